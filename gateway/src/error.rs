@@ -93,6 +93,7 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         | RootRefusal::TooFewNodes
         | RootRefusal::Identity(_)
         | RootRefusal::Remote(_)
+        | RootRefusal::Erasure(_)
         | RootRefusal::Split(_) => S3Error::with_message(S3ErrorCode::InvalidRequest, refusal.to_string()),
     }
 }

@@ -2,6 +2,7 @@
 //! is acknowledged when all of them have committed it.
 
 pub mod buckets;
+mod erasure;
 pub mod format;
 pub mod join;
 pub mod quota;

@@ -1,4 +1,5 @@
-//! Dispatches requests to the root group: buckets, nodes, identities, remotes, migrations and replication.
+//! Dispatches requests to the root group: buckets, nodes, identities, remotes, migrations, replication and erasure
+//! coding.
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Document};
@@ -14,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::buckets::{activate, bucket_changes_wait, delete_bucket, install_everywhere, replace_document};
 use super::format::FormatUpgradeBlocked;
-use super::{Coordinator, format, join, propose, quota, respond};
+use super::{Coordinator, erasure, format, join, propose, quota, respond};
 use crate::custody::living_nodes_upgraded;
 use crate::index::command::{CommandOutcome, RootCommand};
 
@@ -162,6 +163,14 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         RootRequest::ChangeReplication { request, bucket, change } => {
             change_replication(coordinator, request, bucket, change, deadline).await
         }
+        RootRequest::Erasure => {
+            fresh(coordinator, deadline).await?;
+            Ok(Response::Erasure(coordinator.member.group(GroupId::ROOT)?.index().erasure()))
+        }
+        RootRequest::SetErasure { request, enabled } => erasure::switch(coordinator, request, enabled, deadline).await,
+        RootRequest::SetReplicas { request, replicas } => {
+            erasure::set_replicas(coordinator, request, replicas, deadline).await
+        }
         RootRequest::RemoveNode { request, node } => {
             living_nodes_upgraded(&coordinator.member).map_err(CallError::unavailable)?;
             let outcome =
@@ -234,7 +243,7 @@ fn refuse_before_upgrade(coordinator: &Coordinator, form: u8) -> Result<Option<R
 }
 
 /// Why format `form` cannot be used yet. Only the root leader can determine that; other nodes refuse the change anyway.
-fn upgrade_needed(coordinator: &Coordinator, form: u8) -> Result<Option<FormatUpgradeBlocked>, CallError> {
+pub(super) fn upgrade_needed(coordinator: &Coordinator, form: u8) -> Result<Option<FormatUpgradeBlocked>, CallError> {
     let leads = coordinator.member.group(GroupId::ROOT)?.leads();
     Ok(format::read_by_all(coordinator, form).err().filter(|_| leads))
 }
@@ -248,7 +257,7 @@ fn known(coordinator: &Coordinator, name: &BucketName) -> Result<Response, CallE
     }))
 }
 
-async fn fresh(coordinator: &Coordinator, deadline: Instant) -> Result<(), CallError> {
+pub(super) async fn fresh(coordinator: &Coordinator, deadline: Instant) -> Result<(), CallError> {
     let group = coordinator.member.group(GroupId::ROOT)?;
     let index = group.read_index(deadline).await?;
     group.wait_applied(index, deadline).await

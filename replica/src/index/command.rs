@@ -7,6 +7,7 @@
 //! The first byte is the oldest [format version](crate::format) that has this command. `0x00` and `0xff` are
 //! never format versions, because the log uses them for blank and membership entries.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,9 +16,10 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::Remote;
+use holdfast_wire::erasure::{self, CodeWidth, Seat};
 use holdfast_wire::feed::{self, Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
-use holdfast_wire::id::{BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
+use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
 use holdfast_wire::identity::IdentityChange;
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::object::NewBody;
@@ -158,6 +160,12 @@ pub enum Command {
     AbortUploads { bucket: BucketId },
     /// Removes a limited number of a standby's marks and staged uploads that have expired (shards).
     ClearMarks,
+    /// Replaces the seats of all members (shards). Returns [`CommandOutcome::None`] for a seat that does not exist, and
+    /// for an empty map while a referenced blob is coded. An empty map resets the whole coding state.
+    Seat(BTreeMap<NodeId, Seat>),
+    /// Sets the code of those of `blobs` that are referenced (shards). Returns [`CommandOutcome::None`] and changes
+    /// nothing while a split is planned, and for `k` > 1 if there are no seats or a blob has another `k` > 1.
+    Code { blobs: Vec<BlobId>, k: CodeWidth },
 }
 
 /// A change to a feed, other than recording a change.
@@ -216,6 +224,9 @@ impl Command {
             | Self::ClearMarks
             | Self::Write(Write::Replicate(_) | Write::Differs(_))
             | Self::Root(RootCommand::ChangeReplication { .. }) => 3,
+            Self::Seat(_)
+            | Self::Code { .. }
+            | Self::Root(RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. }) => erasure::FORMAT,
             Self::InstallBucket(bucket) if Era::is_used_by(bucket) => 3,
             Self::Root(RootCommand::CreateBucket { documents, .. })
                 if documents.iter().any(|(kind, _)| *kind == Document::Link) =>
@@ -347,6 +358,10 @@ pub enum RootCommand {
     ChangeMove(MigrationChange),
     /// Changes the link or the progress of a bucket's replication.
     ChangeReplication { bucket: BucketId, change: ReplicationChange },
+    /// Turns erasure coding on or off. While it is on, no shard in the map can get fewer voters.
+    SetErasure { enabled: bool },
+    /// Raises the replication factor. The shard map does not change.
+    SetReplicas { replicas: u8 },
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -4,17 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
+use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, BucketId};
 use holdfast_wire::object::{Piece, PieceSource};
 use holdfast_wire::usage::Usage;
 
-use super::IndexError;
 use super::engine::KeySpace;
 use super::feed::{Amount, Feed};
 use super::key::{self, Table};
 use super::record::{self, BlobRow, UploadPosition};
 use super::rows::{GroupRows, read};
 use super::tally::{FeedCounter, Tally};
+use super::{IndexError, coding};
 
 /// The maximum number of problems that are reported.
 const REPORTED_MAX: usize = 20;
@@ -130,10 +131,12 @@ fn deleted(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexE
 
 fn blobs(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexError> {
     let mut named = std::mem::take(&mut seen.named);
+    let mut coded = BTreeMap::new();
     for row in rows.under(&key::table(Table::Blobs)) {
         let (suffix, value) = row?;
         let id = BlobId(key::read_id(&suffix).ok_or(IndexError::Corrupt { table: Table::Blobs as u8 })?);
         let row: BlobRow = read(&suffix, record::decode(&value))?;
+        coding::recount(&mut coded, None, Some(row));
         let names = named.remove(&id).unwrap_or(0);
         if names != row.references {
             seen.report_problem(format!(
@@ -153,6 +156,13 @@ fn blobs(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexErr
     }
     for blob in named.keys() {
         seen.report_problem(format!("blob {blob} is referenced but has no row"));
+    }
+    let ShardCoding { seats, coded: counted, .. } = rows.record(&key::table(Table::Coding))?.unwrap_or_default();
+    if counted != coded {
+        seen.report_problem(format!("the counters of coded blobs are {counted:?}, but the rows add up to {coded:?}"));
+    }
+    if seats.is_empty() && !coded.is_empty() {
+        seen.report_problem("blobs are coded, but no member has a seat".to_owned());
     }
     Ok(())
 }

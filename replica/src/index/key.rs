@@ -29,10 +29,11 @@
 //! 15  Finished     upload u128                                     bucket, key, response to the completion
 //! 16  FinishedAt   time u64 | upload u128                          (empty)
 //! 17  Nulls        bucket u64 | key                                seq of the version `null` in Versions
-//! 20  Blobs        blob u128                                       references, length, time of moving to the trash
+//! 20  Blobs        blob u128                                       references, length, time of moving to the trash, code
 //! 21  Trash        time u64 | blob u128                            (empty)
 //! 22  Deleted      bucket u64 | key escaped | ~group u32 | ~index u64   time, cause, summary, detail (newest first)
 //! 23  DeletedAt    time u64 | bucket u64 | 00 | key escaped | group u32 | index u64   (empty)
+//! 24  Coding       –                                               seats, last change, coded blobs; absent without seats
 //! 30  Expiry       time u64 | bucket u64 | 00 | key escaped | group u32 | index u64   (empty)
 //!                  time u64 | bucket u64 | 01 | upload u128                           (empty)
 //! 31  Reindex      bucket u64                                      progress of reindexing for new rules
@@ -40,6 +41,7 @@
 //! 50  Remotes      –                                               remotes (root)
 //! 51  Moves        bucket u64                                      the bucket's latest migration (root)
 //! 52  KeyStates    bucket u64 | key                                ingest progress and client writes of the key
+//! 53  Erasure      –                                               the switch of erasure coding (root)
 //! 60  Changes      bucket u64 | index u64 | number u16             ordinal, change
 //! 61  Feeds        bucket u64                                      extent and size of the bucket's changes
 //! 62  Cursors      bucket u64                                      the readers' cursors, size of their parked changes
@@ -55,144 +57,11 @@
 
 pub mod feed;
 pub mod replication;
+mod tables;
 
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 
-/// A table of the index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(u8)]
-pub enum Table {
-    /// The group's applied position and state hash.
-    Applied = 0x01,
-    /// The newest Raft membership.
-    Membership = 0x02,
-    /// The shard's hash range and epoch.
-    Shard = 0x03,
-    /// The state of the root group.
-    Root = 0x04,
-    Buckets = 0x05,
-    /// Tombstones of removed buckets.
-    Gone = 0x06,
-    /// Usage counters by bucket.
-    Usage = 0x07,
-    /// Applied requests by log index, for deduplication.
-    Requests = 0x08,
-    /// Users, groups, roles, policies and access keys.
-    Identities = 0x09,
-    /// The shard's share of each bucket's quota.
-    Allowances = 0x0a,
-    /// The number and size of retained deleted objects.
-    Kept = 0x0b,
-    /// The shard's planned split.
-    Split = 0x0c,
-    /// The shard's parent and its latest child.
-    Lineage = 0x0d,
-    /// The root group's record of shard splits.
-    Splits = 0x0e,
-    /// The format version that the group's rows require.
-    Form = 0x0f,
-    /// The current version of each object.
-    Objects = 0x10,
-    /// Noncurrent versions and delete markers.
-    Versions = 0x11,
-    /// Open uploads in listing order.
-    Uploads = 0x12,
-    /// Open uploads by id.
-    UploadIds = 0x13,
-    /// Parts of open uploads.
-    Parts = 0x14,
-    /// Completed uploads by id.
-    Finished = 0x15,
-    /// Completed uploads by time.
-    FinishedAt = 0x16,
-    /// Which row of [`Table::Versions`] is a key's `null` version.
-    Nulls = 0x17,
-    /// Reference counts of blobs.
-    Blobs = 0x20,
-    /// Blobs without references, by time.
-    Trash = 0x21,
-    /// Deleted objects that are retained for undelete.
-    Deleted = 0x22,
-    /// Retained objects by deletion time.
-    DeletedAt = 0x23,
-    /// Scheduled lifecycle checks by time.
-    Expiry = 0x30,
-    /// Reindexing progress of buckets whose lifecycle rules have changed.
-    Reindex = 0x31,
-    /// Object data that is stored inline in the index.
-    Bodies = 0x40,
-    /// Remotes, which are other S3 stores.
-    Remotes = 0x50,
-    /// The latest migration of each bucket.
-    Moves = 0x51,
-    /// The migration state of each key in a bucket that is being migrated.
-    KeyStates = 0x52,
-    /// The changes of buckets that have a feed.
-    Changes = 0x60,
-    /// The extent and size of each feed.
-    Feeds = 0x61,
-    /// The readers of each feed.
-    Cursors = 0x62,
-    /// Changes that a reader's cursor has passed although they are not delivered.
-    Parked = 0x63,
-    /// The latest state of each key that a standby has been sent.
-    Marks = 0x64,
-    /// Marks, and a standby's staged uploads, by the time at which they expire.
-    MarksAt = 0x65,
-    /// The progress of each replicated bucket.
-    Replications = 0x66,
-}
-
-impl Table {
-    const ALL: [Self; 40] = [
-        Self::Applied,
-        Self::Membership,
-        Self::Shard,
-        Self::Root,
-        Self::Buckets,
-        Self::Gone,
-        Self::Usage,
-        Self::Requests,
-        Self::Identities,
-        Self::Allowances,
-        Self::Kept,
-        Self::Split,
-        Self::Lineage,
-        Self::Splits,
-        Self::Form,
-        Self::Objects,
-        Self::Versions,
-        Self::Uploads,
-        Self::UploadIds,
-        Self::Parts,
-        Self::Finished,
-        Self::FinishedAt,
-        Self::Nulls,
-        Self::Blobs,
-        Self::Trash,
-        Self::Deleted,
-        Self::DeletedAt,
-        Self::Expiry,
-        Self::Reindex,
-        Self::Bodies,
-        Self::Remotes,
-        Self::Moves,
-        Self::KeyStates,
-        Self::Changes,
-        Self::Feeds,
-        Self::Cursors,
-        Self::Parked,
-        Self::Marks,
-        Self::MarksAt,
-        Self::Replications,
-    ];
-
-    /// The table of a key without group and generation.
-    pub fn of(suffix: &[u8]) -> Option<Self> {
-        let id = suffix.first()?;
-        Self::ALL.into_iter().find(|table| *table as u8 == *id)
-    }
-}
+pub use tables::Table;
 
 /// The number of bytes before the table ID.
 pub const PREFIX: usize = 8;

@@ -8,6 +8,7 @@ pub mod apply;
 mod batch;
 mod checkpoints;
 mod chunk;
+mod coding;
 pub mod command;
 mod consistency;
 mod decide;
@@ -67,12 +68,12 @@ use self::rows::GroupRows;
 use self::split::SplitBuilder;
 use crate::position::Position;
 
-pub use apply::Effects;
+pub use apply::{Effects, check_codable, check_replicas};
 pub use names::{BlobReference, ReferenceKind};
 pub use page::UploadPage;
 pub use reader::IndexReader;
 pub use reconcile::reconcile_buckets;
-pub use record::{ActiveSplit, Lineage, RetainedUsage, RootRecord, Usage};
+pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{is_in_force, middle};
 

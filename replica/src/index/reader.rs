@@ -18,10 +18,10 @@ use super::batch;
 use super::consistency;
 use super::deleted;
 use super::due;
-use super::engine::{EngineView, KeySpace, behind};
+use super::engine::{EngineView, KeySpace};
 use super::key::{self, PREFIX, Table};
 use super::page::{self, UploadPage};
-use super::record::{self, ApplyProgress, BlobRow, Lineage, QuotaAllowance, ShardRecord};
+use super::record::{self, ApplyProgress, Lineage, QuotaAllowance, ShardRecord};
 use super::rows::{GroupRows, read};
 use super::versions;
 
@@ -166,33 +166,12 @@ impl IndexReader {
 
     /// Lists referenced blobs with their lengths, in ID order, starting after `after`.
     pub fn blobs(&self, after: Option<BlobId>, limit: usize) -> Result<Vec<(BlobId, u64)>, IndexError> {
-        let from = after.map_or_else(
-            || key::table(Table::Blobs),
-            |after| {
-                let mut from = key::blob(after);
-                from.push(0);
-                from
-            },
-        );
-        let mut blobs = Vec::new();
-        for row in self.rows().range(KeySpace::Records, &from, &behind(&key::table(Table::Blobs))) {
-            if blobs.len() == limit {
-                break;
-            }
-            let (suffix, value) = row?;
-            let found: BlobRow = read(&suffix, record::decode(&value))?;
-            let id = key::read_id(&suffix).ok_or(IndexError::Corrupt { table: Table::Blobs as u8 })?;
-            if found.references > 0 {
-                blobs.push((BlobId(id), found.len));
-            }
-        }
-        Ok(blobs)
+        Ok(self.blob_rows(after, limit)?.into_iter().map(|(blob, row)| (blob, row.len)).collect())
     }
 
     /// The number of objects and parts that reference a blob.
     pub fn references(&self, blob: BlobId) -> Result<u64, IndexError> {
-        let row: Option<BlobRow> = self.rows().record(&key::blob(blob))?;
-        Ok(row.map_or(0, |row| row.references))
+        Ok(self.blob_row(blob)?.map_or(0, |row| row.references))
     }
 
     /// Whether the index has a row for a blob, which means that it is referenced or in the trash.

@@ -3,6 +3,7 @@
 //! ```text
 //! every record   01 | postcard(fields in the order of the struct)
 //! Objects, Versions  01 | postcard(Summary) | postcard(Detail)  listings decode only the summary
+//! Blobs          see `blob`
 //! Membership     01 | as the Raft adapter encoded it
 //! Deleted        01 | postcard(deletion time, cause) | postcard(Summary) | postcard(Detail)
 //! Trash, FinishedAt, DeletedAt, Gone   01
@@ -12,6 +13,8 @@
 //! The first byte is the record's version. Postcard encodes integers wider than `u8`, including `u128` IDs, as LEB128
 //! varints. It puts a length before strings and sequences, a byte of 0 or 1 before an option, and the variant index
 //! before an enum's fields.
+
+mod blob;
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
@@ -28,6 +31,7 @@ use serde::{Deserialize, Serialize};
 use super::command::CommandOutcome;
 use crate::position::Position;
 
+pub use blob::BlobRow;
 pub use holdfast_wire::deleted::RetainedUsage;
 pub use holdfast_wire::usage::Usage;
 
@@ -169,17 +173,6 @@ pub struct Reindex {
     pub table: u8,
     /// The last row that was processed. Empty at the start of the table.
     pub after: Vec<u8>,
-}
-
-/// The reference count of a blob.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlobRow {
-    /// The number of objects and parts that reference the blob.
-    pub references: u64,
-    /// The blob's length in bytes.
-    pub len: u64,
-    /// When the blob became unreferenced, in Unix milliseconds.
-    pub trashed_ms: Option<u64>,
 }
 
 /// When and why a retained object was deleted.

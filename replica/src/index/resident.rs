@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::Remotes;
+use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::split::Split;
@@ -41,6 +42,10 @@ pub struct Resident {
     pub remotes: Arc<Remotes>,
     /// Empty in the root group.
     pub feeds: BTreeMap<BucketId, Feed>,
+    /// Empty in the root group.
+    pub coding: Arc<ShardCoding>,
+    /// Off in shards.
+    pub erasure: ErasureSetting,
 }
 
 /// An entry's changes to [`Resident`]. A field that is `None` is unchanged.
@@ -62,6 +67,8 @@ pub struct ResidentChanges {
     pub remotes: Option<Arc<Remotes>>,
     /// Changed feeds; `None` removes one.
     pub feeds: BTreeMap<BucketId, Option<Feed>>,
+    pub coding: Option<ShardCoding>,
+    pub erasure: Option<ErasureSetting>,
 }
 
 impl Resident {
@@ -76,6 +83,8 @@ impl Resident {
             lineage: rows.record(&key::table(Table::Lineage))?,
             splits: rows.record(&key::table(Table::Splits))?,
             remotes: rows.record(&key::table(Table::Remotes))?.map(Arc::new),
+            coding: rows.record(&key::table(Table::Coding))?,
+            erasure: rows.record(&key::table(Table::Erasure))?,
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
@@ -126,6 +135,10 @@ impl Resident {
         self.split = changes.split.unwrap_or(self.split);
         self.lineage = changes.lineage.unwrap_or(self.lineage);
         self.splits = changes.splits.unwrap_or(self.splits);
+        self.erasure = changes.erasure.unwrap_or(self.erasure);
+        if let Some(coding) = changes.coding {
+            self.coding = Arc::new(coding);
+        }
         self.root = changes.root.or(self.root.take());
         if let Some(identities) = changes.identities {
             self.identities = identities;

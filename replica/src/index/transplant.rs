@@ -3,6 +3,7 @@
 //! - the membership, the cluster's identity and the applied position, which are replaced;
 //! - change feeds, which get a gap for the lost time;
 //! - replication, which is suspended;
+//! - erasure coding: a backup holds whole blobs, so seats and codes are dropped, and only the switch stays;
 //! - quota shares, which the new cluster distributes itself;
 //! - the credentials of remotes, which are removed so that a test restore cannot reach production stores or targets.
 
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_wire::elsewhere::Remotes;
+use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::id::{BlobId, BucketId, GroupId};
 use holdfast_wire::moving::Migration;
 use holdfast_wire::placement::HashRange;
@@ -123,13 +125,16 @@ impl Transplant {
             } else if space == KeySpace::Records && suffix[0] == Table::Replications as u8 {
                 let progress = replication::restored(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&progress));
+            } else if space == KeySpace::Records && suffix[0] == Table::Blobs as u8 {
+                let row = BlobRow { k: CodeWidth::COPIES, ..read(&suffix, record::decode(&value))? };
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&row));
             } else if let Some(table @ (Table::Feeds | Table::Cursors)) = Table::of(&suffix) {
                 let feed = self.feeds.entry(key::read_bucket(&suffix).ok_or(IndexError::BrokenSnapshot)?).or_default();
                 match table {
                     Table::Feeds => feed.extent = read(&suffix, record::decode(&value))?,
                     _ => feed.readers = read(&suffix, record::decode(&value))?,
                 }
-            } else if !is(Table::Membership) && !(space == KeySpace::Records && suffix[0] == Table::Allowances as u8) {
+            } else if !matches!(Table::of(&suffix), Some(Table::Membership | Table::Allowances | Table::Coding)) {
                 chunk::put_row(&mut kept, space, &suffix, &value);
             }
         }

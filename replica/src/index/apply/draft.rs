@@ -1,5 +1,7 @@
 //! The uncommitted changes of one log entry, overlaid on the stored rows while the entry is being applied.
 
+mod blobs;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::Remotes;
+use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
@@ -52,6 +55,12 @@ pub struct Effects {
     pub referenced: Vec<BlobId>,
     /// Blobs that lost their last reference, or that a rejected or duplicate write uploaded but did not use.
     pub released: Vec<BlobId>,
+    /// Referenced blobs that were kept in copies and are coded now.
+    pub coded: Vec<BlobId>,
+    /// Referenced blobs that were coded and are kept in copies now.
+    pub uncoded: Vec<BlobId>,
+    /// The seats have changed.
+    pub seats: bool,
     /// The node list or the shard map has changed.
     pub layout: bool,
     /// The child shard, if the shard was split and this node holds the child.
@@ -314,6 +323,16 @@ impl<'a> Draft<'a> {
         self.changes.resident.remotes = Some(Arc::new(remotes));
     }
 
+    /// The switch of erasure coding as it was before the entry.
+    pub fn erasure(&self) -> ErasureSetting {
+        self.resident.erasure
+    }
+
+    pub fn put_erasure(&mut self, setting: ErasureSetting) {
+        self.put(key::table(Table::Erasure), &setting);
+        self.changes.resident.erasure = Some(setting);
+    }
+
     pub fn feed(&self, bucket: BucketId) -> Option<Feed> {
         match self.changes.resident.feeds.get(&bucket) {
             Some(changed) => changed.clone(),
@@ -411,67 +430,9 @@ impl<'a> Draft<'a> {
         body.ok_or(IndexError::Corrupt { table: Table::Bodies as u8 })
     }
 
-    /// Registers a blob that a write has uploaded. Unless the blob gains a reference, it goes to the trash.
-    pub fn name_blob(&mut self, blob: BlobId, len: u64) -> Result<(), IndexError> {
-        self.named.insert(blob);
-        self.blob(blob, len).map(drop)
-    }
-
-    /// Adds a reference to a blob.
-    pub fn retain_blob(&mut self, blob: BlobId, len: u64) -> Result<Piece, IndexError> {
-        self.blob(blob, len)?.references += 1;
-        Ok(Piece { source: PieceSource::Blob(blob), len })
-    }
-
-    /// Releases the data of an object or part: removes its inline bodies and drops its blob references.
-    pub fn release(&mut self, pieces: &[Piece]) -> Result<(), IndexError> {
-        for piece in pieces {
-            match piece.source {
-                PieceSource::Inline(number) => {
-                    self.changes.bodies.insert(number, None);
-                }
-                PieceSource::Blob(blob) => {
-                    let row = self.blob(blob, piece.len)?;
-                    row.references =
-                        row.references.checked_sub(1).ok_or(IndexError::Corrupt { table: Table::Blobs as u8 })?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn blob(&mut self, blob: BlobId, len: u64) -> Result<&mut BlobRow, IndexError> {
-        if !self.blobs.contains_key(&blob) {
-            let before = self.record::<BlobRow>(&key::blob(blob))?;
-            self.blobs.insert(blob, (before, before.unwrap_or(BlobRow { references: 0, len, trashed_ms: None })));
-        }
-        Ok(self.blobs.get_mut(&blob).map(|(_, row)| row).expect("inserted above"))
-    }
-
     /// Writes the blob, usage and feed rows, and returns all changes.
     pub fn finish(mut self) -> EntryChanges {
-        for (blob, (before, mut row)) in std::mem::take(&mut self.blobs) {
-            let referenced = before.is_some_and(|before| before.references > 0);
-            if row.references > 0 {
-                if let Some(trashed_ms) = row.trashed_ms.take() {
-                    self.remove(key::timed(Table::Trash, trashed_ms, blob.0));
-                }
-                if !referenced {
-                    self.changes.effects.referenced.push(blob);
-                }
-            } else {
-                if row.trashed_ms.is_none() {
-                    row.trashed_ms = Some(self.place.now_ms);
-                    self.mark(key::timed(Table::Trash, self.place.now_ms, blob.0));
-                }
-                if referenced || self.named.contains(&blob) {
-                    self.changes.effects.released.push(blob);
-                }
-            }
-            if before != Some(row) {
-                self.put(key::blob(blob), &row);
-            }
-        }
+        self.finish_blobs();
         for (bucket, usage) in &self.changes.resident.usage {
             if let Some(usage) = usage {
                 self.changes.records.insert(key::bucket(Table::Usage, *bucket), Some(record::encode(usage)));

@@ -4,8 +4,10 @@
 //! Every command has an outcome.
 
 mod bucket;
+mod code;
 mod copy;
 mod draft;
+mod erasure;
 mod feed;
 mod gc;
 mod ingest;
@@ -39,6 +41,7 @@ use super::IndexError;
 use super::command::{Command, CommandOutcome};
 
 pub use draft::{Draft, Effects, EntryChanges, EntryContext};
+pub use erasure::{check_codable, check_replicas};
 pub use lifecycle::due as due_of;
 pub use multipart::PART_MIN;
 pub use undelete::{BATCH_SIZE, len as kept_len};
@@ -82,6 +85,8 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::PlanSplit(plan) => Ok(split::plan(draft, plan)),
         Command::DropSplit { child } => Ok(split::forget(draft, child)),
         Command::Split { child, round } => Ok(split::split(draft, child, round)),
+        Command::Seat(seats) => Ok(code::seat(draft, seats)),
+        Command::Code { blobs, k } => code::code(draft, &blobs, k),
     }
 }
 

@@ -16,7 +16,7 @@ use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::draft::Draft;
 use super::layout::{change_layout, moved};
-use super::{feed, migration, remote, replication, split};
+use super::{erasure, feed, migration, remote, replication, split};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::key::{self, Table};
@@ -66,10 +66,14 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         }),
         RootCommand::RemoveBucket { bucket } => remove_bucket(draft, bucket),
         RootCommand::Join { node } => Ok(join(draft, node)),
-        RootCommand::RemoveNode { node } => remove_node(draft, node),
-        RootCommand::SetVoters { group, voters } => set_voters(draft, group, voters),
+        RootCommand::RemoveNode { node } => erasure::keeping_voters(draft, |draft| remove_node(draft, node)),
+        RootCommand::SetVoters { group, voters } => {
+            erasure::keeping_voters(draft, |draft| set_voters(draft, group, voters))
+        }
         RootCommand::UpdateNode { node } => update_node(draft, node),
-        RootCommand::DrainNode { node, drain } => drain_node(draft, node, drain),
+        RootCommand::DrainNode { node, drain } => {
+            erasure::keeping_voters(draft, |draft| drain_node(draft, node, drain))
+        }
         RootCommand::ChangeIdentities { expect, changes } => change_identities(draft, expect, changes),
         RootCommand::ChangeRemote { expect, name, remote } => Ok(remote::change(draft, expect, name, remote)?),
         RootCommand::BeginRound => Ok(CommandOutcome::Round(draft.place.position.index)),
@@ -79,6 +83,8 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         RootCommand::EndSplit { child } => Ok(split::end(draft, child)),
         RootCommand::ChangeMove(change) => Ok(migration::change(draft, change)?),
         RootCommand::ChangeReplication { bucket, change } => Ok(replication::link::change(draft, bucket, change)?),
+        RootCommand::SetErasure { enabled } => erasure::switch(draft, enabled),
+        RootCommand::SetReplicas { replicas } => erasure::set_replicas(draft, replicas),
     };
     Ok(result.unwrap_or_else(CommandOutcome::RootRefused))
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
+use holdfast_wire::erasure::{CodeWidth, CodedUsage};
 use holdfast_wire::id::{BlobId, BucketId};
 use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
@@ -11,13 +12,13 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::usage::Usage;
 
 use super::owner::RowOwner;
-use crate::index::IndexError;
 use crate::index::engine::{Durability, Engine, KeySpace, Mutation};
 use crate::index::feed::{Amount, Feed};
 use crate::index::key::{self, PREFIX, Suffix, Table};
 use crate::index::record::{self, BlobRow};
 use crate::index::rows::GroupRows;
 use crate::index::tally::{FeedCounter, Tally};
+use crate::index::{IndexError, coding};
 
 pub struct Half {
     /// The prefix of its row keys.
@@ -34,6 +35,8 @@ pub struct Half {
     pub kept: RetainedUsage,
     /// The number and size of its stored and parked changes.
     pub feeds: BTreeMap<FeedCounter, Amount>,
+    /// The number and size of the coded blobs that it references. They are not counted in a half that is `known`.
+    pub coded: BTreeMap<CodeWidth, CodedUsage>,
     /// The inline bodies of the rows added since the half last matched a single view. A body can pass from one row to
     /// another, as from a part to its object, and the row that gave it up may be processed some steps later.
     pub arrived: BTreeSet<u64>,
@@ -66,6 +69,7 @@ impl Half {
             usage: BTreeMap::new(),
             kept: RetainedUsage::default(),
             feeds: BTreeMap::new(),
+            coded: BTreeMap::new(),
             arrived: BTreeSet::new(),
         }
     }
@@ -129,7 +133,7 @@ impl Half {
     /// Writes the changes. `whole` is the unsplit shard after them. Returns the blobs that this half did not reference
     /// before.
     pub fn write(
-        &self,
+        &mut self,
         engine: &dyn Engine,
         whole: GroupRows<'_>,
         changes: HalfChanges,
@@ -146,12 +150,16 @@ impl Half {
             let corrupt = IndexError::Corrupt { table: Table::Blobs as u8 };
             let references = before.checked_add_signed(change).ok_or(corrupt)?;
             let row = match whole.record::<BlobRow>(&suffix)? {
-                Some(BlobRow { len, .. }) if references > 0 => Some(BlobRow { references, len, trashed_ms: None }),
+                Some(BlobRow { len, k, .. }) if references > 0 => {
+                    let k = if PlantedBug::KLostInSplit.is_planted() { CodeWidth::COPIES } else { k };
+                    Some(BlobRow { references, len, trashed_ms: None, k })
+                }
                 // The blob's row was removed together with a reference that has not been processed yet.
                 None if references > 0 => here.map(|here| BlobRow { references, ..here }),
                 trashed => trashed.filter(|row| self.parent && row.references == 0),
             };
             if row != here {
+                coding::recount(&mut self.coded, here, row);
                 records.insert(suffix, row.map(|row| record::encode(&row)));
             }
             if before == 0 && references > 0 {

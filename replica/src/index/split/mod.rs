@@ -10,9 +10,11 @@ mod owner;
 mod split_point;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, Epoch, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::{Prepared, Split};
@@ -421,7 +423,11 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         *feed = half.share_of(*bucket, feed.clone());
         feed.rows(*bucket).into_iter().for_each(|(suffix, value)| put(&suffix, value));
     }
-    (resident.usage, resident.kept) = (usage, half.kept);
+    let coding = ShardCoding { coded: half.coded.clone(), ..(*resident.coding).clone() };
+    if coding != ShardCoding::default() {
+        put(&key::table(Table::Coding), record::encode(&coding));
+    }
+    (resident.usage, resident.kept, resident.coding) = (usage, half.kept, Arc::new(coding));
     IndexState { generation, resident, ..state }
 }
 

@@ -49,6 +49,7 @@ impl Placements {
             | Table::Lineage
             | Table::Feeds
             | Table::Cursors
+            | Table::Coding
             | Table::Blobs => Ok(RowOwner::Each),
             // These rows are added and removed as a whole, or are harmless in the wrong half.
             Table::Buckets
@@ -64,6 +65,7 @@ impl Placements {
             | Table::Remotes
             | Table::Splits
             | Table::Moves
+            | Table::Erasure
             | Table::Replications => Ok(RowOwner::Parent),
             Table::Objects | Table::Nulls | Table::KeyStates | Table::Marks => {
                 let name = suffix.get(key::BEFORE_KEY..).ok_or_else(corrupt)?;

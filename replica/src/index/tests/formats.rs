@@ -2,6 +2,7 @@
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{Epoch, NodeId, RequestId, Seq, VersionId};
 use holdfast_wire::identity::{AccessKey, User};
@@ -172,7 +173,12 @@ fn records_are_these_bytes() {
         ("UploadPlace", encode(&UploadPosition { bucket: BucketId(1), key: key("k"), initiated_ms: 5 }), "0101016b05"),
         ("Part", encode(&part), "01ac0203ac0204050165000100ac020400"),
         ("Finished", encode(&finished), "0101016b03ac020165e80700010103ac02"),
-        ("Blob", encode(&BlobRow { references: 1, len: 300, trashed_ms: Some(5) }), "0101ac020105"),
+        (
+            "Blob",
+            encode(&BlobRow { references: 1, len: 300, trashed_ms: Some(5), k: CodeWidth::COPIES }),
+            "0101ac020105",
+        ),
+        ("Coded blob", encode(&BlobRow { references: 1, len: 300, trashed_ms: None, k: CodeWidth(2) }), "0101ac020002"),
         (
             "put",
             envelope(put("k", inline("b"))),
@@ -269,7 +275,7 @@ proptest! {
     #[test]
     fn records_come_back(numbers in any::<(u64, u64, u64, u128)>(), trashed_ms in any::<Option<u64>>(), pieces in pieces(), checksum in checksums()) {
         let (a, b, c, id) = numbers;
-        let blob = BlobRow { references: a, len: b, trashed_ms };
+        let blob = BlobRow { references: a, len: b, trashed_ms, k: CodeWidth(1 + (a % 4) as u8) };
         prop_assert_eq!(decode::<BlobRow>(&encode(&blob)).unwrap(), blob);
         let usage = Usage { objects: a, versions: c, bytes: b, uploads: a, part_bytes: c };
         prop_assert_eq!(decode::<Usage>(&encode(&usage)).unwrap(), usage);

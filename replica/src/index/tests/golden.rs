@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -52,6 +53,10 @@ fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
         again::<FinishedUpload>(value)
     } else if is(Table::Blobs) {
         again::<BlobRow>(value)
+    } else if is(Table::Coding) {
+        again::<ShardCoding>(value)
+    } else if is(Table::Erasure) {
+        again::<ErasureSetting>(value)
     } else if is(Table::Reindex) {
         again::<Reindex>(value)
     } else {
