@@ -106,6 +106,11 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::StaleRules
         | PlantedBug::GapUntold
         | PlantedBug::TargetUnchecked => Finder::Seeds(Scenario::Feed),
+        PlantedBug::LateReplica
+        | PlantedBug::RemovalFirst
+        | PlantedBug::EraUnchecked
+        | PlantedBug::CompletedEarly
+        | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }

@@ -13,6 +13,7 @@ use holdfast_gateway::http::{Gateway, GatewayConfig};
 use holdfast_gateway::limits::Limits;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::migrate::MigrationJob;
+use holdfast_gateway::replicate::job::ReplicationJob;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
 use holdfast_wire::handshake::ClusterSecret;
@@ -23,6 +24,9 @@ use parking_lot::Mutex;
 use super::cluster::keys;
 use crate::rng::Rng;
 
+/// The largest inline body of a gateway that caches or replicates, in bytes.
+pub const SMALL_INLINE_MAX: u64 = 2048;
+
 pub struct GatewayPlan {
     pub name: String,
     /// The cluster secret.
@@ -30,8 +34,10 @@ pub struct GatewayPlan {
     pub seeds: Vec<String>,
     /// With a cache tier, the gateway also serves remote buckets and works on migrations.
     pub tier: Option<Arc<FaultyTier>>,
-    /// Whether the gateway delivers events to targets.
+    /// Whether the gateway delivers changes to targets and standbys.
     pub delivers: bool,
+    /// Whether it also runs the jobs of replicated buckets.
+    pub replicates: bool,
 }
 
 impl GatewayPlan {
@@ -44,9 +50,9 @@ impl GatewayPlan {
         let keys = keys();
         let root = RootKey::new(keys.access.clone(), SigningSecret::new(keys.secret)).expect("a valid key");
         let mut s3 = S3Config::new(keys.access);
-        if self.tier.is_some() {
-            // Only bodies that are not stored inline are cached.
-            s3.inline_max = 2048;
+        if self.tier.is_some() || self.replicates {
+            // Small bodies then become blobs, which are cached and replicated in their own way.
+            s3.inline_max = SMALL_INLINE_MAX;
         }
         let day_ms = s3.lifecycle_day_ms;
         let mut service = S3Service::new(router.clone(), seams.random.clone(), s3);
@@ -65,8 +71,14 @@ impl GatewayPlan {
         }
         let config = GatewayConfig::new(format!("{}:9000", self.name), root);
         let metrics = Arc::new(GatewayMetrics::default());
-        if let Some(targets) = service.targets().filter(|_| self.delivers).cloned() {
-            tokio::spawn(Delivery::new(router, targets, config.region.clone(), metrics.clone(), seams.clone()).run());
+        if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
+            if self.replicates {
+                tokio::spawn(ReplicationJob::new(replicator.clone()).run(seams.clone()));
+            }
+            if self.delivers {
+                let (region, metrics) = (config.region.clone(), metrics.clone());
+                tokio::spawn(Delivery::new(router, targets, replicator, region, metrics, seams.clone()).run());
+            }
         }
         let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)
             .await

@@ -26,5 +26,7 @@ mod retry;
 pub mod run;
 pub mod scenario;
 pub mod setup;
+mod sites;
 mod source;
+pub mod stats;
 mod undelete;

@@ -1,7 +1,6 @@
 //! One simulation run: the workload under faults with invariant checks after every tick (safety), then without faults
 //! until the cluster has recovered (liveness), then the final checkers.
 
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +21,9 @@ use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
 use super::scenario::Scenario;
 use super::setup::Setup;
+use super::sites;
 use super::source::SOURCE;
+use super::stats::RunStats;
 use super::undelete::{self, UndeleteState};
 use crate::check::replicas::{self, Replica};
 use crate::check::{CheckResult, Report};
@@ -74,36 +75,6 @@ pub struct Run {
     pub figures: RunStats,
 }
 
-/// The counters of a run.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct RunStats {
-    pub simulated_ms: u64,
-    /// The number of injected faults.
-    pub faults: u64,
-    /// The number of client operations.
-    pub operations: u64,
-    /// Acknowledged writes among them.
-    pub acknowledged: u64,
-    /// The number of invariant checks.
-    pub checks: u64,
-    /// Logs of groups that were purged on some machine.
-    pub purged: u64,
-    /// Shards at the end.
-    pub shards: u64,
-}
-
-impl fmt::Display for RunStats {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards } = self;
-        write!(
-            f,
-            "{:.1} s simulated, {faults} faults, {operations} operations, {acknowledged} acknowledged writes, {checks} \
-             group checks, {purged} logs purged, {shards} shards",
-            *simulated_ms as f64 / 1000.0
-        )
-    }
-}
-
 impl Run {
     /// A digest of the trace: equal for equal runs.
     pub fn digest(&self) -> String {
@@ -114,6 +85,9 @@ impl Run {
 }
 
 pub fn run(options: &Options) -> Run {
+    if options.scenario == Scenario::Sites {
+        return sites::run(options);
+    }
     let setup = Setup::draw(options);
     let mut simulation = Simulation {
         cluster: Cluster::new(options.seed, setup, options.scenario),

@@ -68,6 +68,8 @@ pub enum Scenario {
     Migrate,
     /// Events go to a webhook that fails, and clients pull changes, while shards are split and nodes are drained.
     Feed,
+    /// A bucket is replicated to a second cluster over a faulty link, and the sites switch roles, also by force.
+    Sites,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -85,7 +87,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -116,6 +118,7 @@ impl Scenario {
         Self::Absence,
         Self::Migrate,
         Self::Feed,
+        Self::Sites,
     ];
 
     /// Parses a scenario's name.
@@ -160,6 +163,7 @@ impl Scenario {
                 Self::Transfer,
                 Self::Members,
             ],
+            Self::Sites => vec![Self::Sites, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             one => vec![one],
         }
     }
@@ -190,7 +194,7 @@ impl Scenario {
     pub fn length(self) -> u64 {
         match self {
             Self::Migrate => 3,
-            Self::Feed => 2,
+            Self::Feed | Self::Sites => 2,
             _ if self.has_operator() => 2,
             _ => 1,
         }
@@ -208,13 +212,28 @@ impl Scenario {
 
     /// Whether shards are split all the time.
     pub fn splits(self) -> bool {
-        matches!(self, Self::Split | Self::Cascade | Self::Directory | Self::Spread | Self::Feed)
+        matches!(self, Self::Split | Self::Cascade | Self::Directory | Self::Spread | Self::Feed | Self::Sites)
     }
 
     /// The shortest time between two requests for a split, in milliseconds.
     pub fn split_pause_ms(self) -> u64 {
-        // Backlogs need time to grow, and every new shard takes a share of `changes-max`.
-        if self == Self::Feed { 3000 } else { 50 }
+        match self {
+            // Backlogs need time to grow, and every new shard takes a share of `changes-max`.
+            Self::Feed => 3000,
+            // Every shard costs CPU time for the rest of the run.
+            Self::Sites => 10_000,
+            _ => 50,
+        }
+    }
+
+    /// The length of a tick in milliseconds. Two sites mostly wait for timers, and idle ticks would dominate their cost.
+    pub fn tick_ms(self) -> u64 {
+        if self == Self::Sites { 4 } else { 1 }
+    }
+
+    /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.
+    pub fn awaits_moves(self) -> bool {
+        self.has_operator() || self == Self::Sites
     }
 
     /// Whether clocks drift.

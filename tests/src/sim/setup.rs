@@ -20,6 +20,7 @@ pub struct Setup {
     pub peers: usize,
     /// The replication factor.
     pub replicas: u8,
+    pub gateways: usize,
     /// Shards at the start.
     pub shards: u32,
     /// Whether a newcomer replays the whole log. Otherwise logs are purged early, and it nearly always gets a snapshot.
@@ -48,6 +49,7 @@ impl Setup {
             nodes,
             peers: nodes,
             replicas: scenario.copies(),
+            gateways: 2,
             shards: options.shards,
             keeps_whole_log: false,
             settles: false,
@@ -82,6 +84,13 @@ impl Setup {
             slowest_ms,
             ..fixed
         }
+    }
+
+    /// The setup of one of two sites, which is as small as its faults allow. Of two nodes, each group needs only one, so
+    /// that the other can be drained.
+    pub fn of_site(options: &Options, nodes: usize) -> Self {
+        let (replicas, gateways) = if nodes < 3 { (1, 1) } else { (3, 2) };
+        Self { nodes, peers: nodes, replicas, gateways, shards: 1, ..Self::draw(options) }
     }
 
     /// Returns the time per blob of the disk of machine `at`, in milliseconds.

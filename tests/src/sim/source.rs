@@ -45,7 +45,14 @@ impl SourceStore {
         };
         let (files, engine) = (Arc::new(self.disk.process()), Arc::new(self.engine.clone()));
         let seeds = vec![PEER_ADDRESS.to_owned()];
-        let gateway = GatewayPlan { name: SOURCE.to_owned(), secret: SECRET, seeds, tier: None, delivers: false };
+        let gateway = GatewayPlan {
+            name: SOURCE.to_owned(),
+            secret: SECRET,
+            seeds,
+            tier: None,
+            delivers: false,
+            replicates: false,
+        };
         self.host.start(async move {
             let _node = Node::start(config, seams.clone(), files, engine).await.expect("its disk has no faults");
             gateway.run(seams).await;

@@ -64,6 +64,25 @@ fn events_arrive_in_order_under_faults_or_a_gap_is_announced() {
     });
 }
 
+/// Three consecutive seeds have a forced promotion, a restore or salvage, and a planned switch.
+#[test]
+fn a_standby_follows_through_switches_and_the_same_seed_repeats_them() {
+    let run = |seed: &str| {
+        let (sound, text) = sim(&["sites", "--seed", seed, "--safety", "2"]);
+        assert!(sound, "{text}");
+        text
+    };
+    let [forced, recovered, planned] = ["1", "2", "3"].map(run);
+    assert!(forced.contains(" 1 forced promotions"), "{forced}");
+    assert!(recovered.contains(" 1 recoveries"), "{recovered}");
+    assert!(planned.contains(" planned switches") && !planned.contains(" 0 planned switches"), "{planned}");
+    for nothing in [" 0 faults", " 0 disturbed requests", " 0 splits"] {
+        assert!([&forced, &recovered, &planned].iter().any(|text| !text.contains(nothing)), "every run has{nothing}");
+    }
+    // The output has a digest of the trace.
+    assert_eq!(run("1"), forced);
+}
+
 #[test]
 fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);

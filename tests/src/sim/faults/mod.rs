@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
+pub(super) use self::strike::drain;
 use super::cluster::{Cluster, RunState, name};
 use super::scenario::Scenario;
 use crate::rng::Rng;
@@ -191,7 +192,7 @@ impl Adversary {
         self.down.clear();
         self.heal_ms = None;
         if let Some(node) = self.drained.take() {
-            strike::drain(cluster, node, false);
+            drain(cluster, node, false);
         }
     }
 

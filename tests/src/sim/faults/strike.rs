@@ -29,6 +29,7 @@ impl Adversary {
             Scenario::Mixed | Scenario::Collect | Scenario::Election | Scenario::Calm | Scenario::Undelete => None,
             Scenario::Migrate => self.disturb_migration(cluster, now),
             Scenario::Feed => Some(self.disturb_delivery(cluster, now)),
+            Scenario::Sites => Some(self.kill_gateway(cluster)),
             Scenario::Kill if self.rng.percent(15) => Some(self.kill_gateway(cluster)),
             Scenario::Kill => {
                 cluster.kill(one);
@@ -319,7 +320,7 @@ impl Adversary {
 }
 
 /// Asks the root group's leader to drain a node, or to cancel the drain.
-pub(super) fn drain(cluster: &Cluster, node: usize, drain: bool) {
+pub(in crate::sim) fn drain(cluster: &Cluster, node: usize, drain: bool) {
     let Some(id) = cluster.node_id(node) else { return };
     for machine in &cluster.machines {
         let running = machine.node.lock();

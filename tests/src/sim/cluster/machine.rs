@@ -1,0 +1,245 @@
+//! The machines of the replica nodes: their processes, power and volumes.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
+use holdfast_replica::index::engine::{Durability, Engine, EngineView, KeySpace, MemoryEngine, Mutation};
+use holdfast_replica::node::{Node, NodeConfig};
+use holdfast_wire::id::NodeId;
+use holdfast_wire::seam::Clock;
+use parking_lot::Mutex;
+
+use super::{Cluster, HostClock, name, peer};
+use crate::rng::Rng;
+use crate::sim::disk::Device;
+use crate::sim::host::Host;
+
+/// Whether a machine is meant to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    /// A supervisor restarts its process.
+    Enabled,
+    /// The operator has stopped it.
+    Stopped,
+    /// It is decommissioned, and its disk is destroyed.
+    Retired,
+}
+
+/// A data volume that is not attached to its machine.
+pub struct Volume {
+    id: Option<NodeId>,
+    pub disk: SimulatedFiles,
+    pub engine: MemoryEngine,
+}
+
+impl Volume {
+    /// An empty volume.
+    pub fn new(seed: u64, clock: Arc<dyn Clock>) -> Self {
+        Self { id: None, disk: SimulatedFiles::new(seed).with_clock(clock), engine: MemoryEngine::with_power_cuts() }
+    }
+}
+
+/// A replica's machine.
+pub struct Machine {
+    pub host: Host,
+    pub disk: SimulatedFiles,
+    /// The index engine, which loses power together with the disk.
+    pub engine: MemoryEngine,
+    /// The pace of its blob writes, and the blob files that it deletes.
+    pub device: Device,
+    /// The node ID that was last seen on this disk.
+    pub id: Option<NodeId>,
+    /// Whether it is meant to run.
+    pub run_state: RunState,
+    /// The running node, once it has started.
+    pub node: Arc<Mutex<Option<Node>>>,
+    /// The reason why the process exited or failed to start.
+    pub died: Arc<Mutex<Option<String>>>,
+    pub clock: HostClock,
+    /// The number of processes started so far.
+    pub lives: u64,
+}
+
+impl Machine {
+    /// Copies the volume as it would be if the process were killed now.
+    pub fn copy_volume(&self) -> Volume {
+        let rows = KeySpace::ALL.into_iter().flat_map(|space| {
+            let rows = self.engine.range(space, &[], &[]).map(|row| row.expect("an engine in memory cannot fail"));
+            rows.map(move |(key, value)| Mutation::Put(space, key.to_vec(), value))
+        });
+        let engine = MemoryEngine::with_power_cuts();
+        engine.write(rows.collect(), Durability::Synced).expect("an engine in memory cannot fail");
+        Volume { id: self.id, disk: self.disk.fork(), engine }
+    }
+}
+
+impl Cluster {
+    /// Starts another replica. The initial replicas bootstrap the cluster, and later ones join it.
+    pub fn add(&mut self) -> usize {
+        let at = self.machines.len();
+        let clock = self.clock();
+        let disk = SimulatedFiles::new(self.seed.wrapping_mul(31) + at as u64);
+        self.machines.push(Machine {
+            host: Host::default(),
+            disk: disk.with_clock(Arc::new(clock.clone())),
+            engine: MemoryEngine::with_power_cuts(),
+            device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }),
+            id: None,
+            run_state: RunState::Enabled,
+            node: Arc::default(),
+            died: Arc::default(),
+            clock,
+            lives: 0,
+        });
+        self.start(at);
+        at
+    }
+
+    /// Enables blob write latency on all disks.
+    pub fn slow_down(&mut self) {
+        self.slow = true;
+        for (at, machine) in self.machines.iter_mut().enumerate() {
+            machine.device.blob_ms = self.setup.blob_ms(at);
+        }
+    }
+
+    /// The configuration of replica number `at`.
+    pub fn node_config(&self, at: usize) -> NodeConfig {
+        let (name, address) = peer(at);
+        let zone = format!("zone-{}", at % 3);
+        NodeConfig { name, data: "/data".into(), zone, listen: address.clone(), address, ..self.config.clone() }
+    }
+
+    /// Starts a replica that is not running.
+    pub fn start(&mut self, at: usize) {
+        // A rebooted machine resets the connections from before its reboot.
+        self.net.kill(&name(at), false);
+        let machine = &mut self.machines[at];
+        machine.lives += 1;
+        let (life, clock) = (machine.lives, machine.clock.clone());
+        let (seams, config) = (self.seams(&name(at), clock, life), self.node_config(at));
+        let machine = &mut self.machines[at];
+        let files = machine.device.attach(machine.disk.process());
+        let engine = Arc::new(machine.engine.clone());
+        machine.node = Arc::default();
+        machine.died = Arc::default();
+        let (slot, died) = (machine.node.clone(), machine.died.clone());
+        machine.host.start(async move {
+            let failed = match Node::start(config, seams, files, engine).await {
+                Ok(node) => {
+                    let failed = node.failure();
+                    *slot.lock() = Some(node);
+                    failed.await
+                }
+                Err(error) => format!("not started: {error}"),
+            };
+            *died.lock() = Some(failed);
+        });
+    }
+
+    /// Kills a replica's process. Its machine keeps running.
+    pub fn kill(&mut self, at: usize) {
+        self.net.kill(&name(at), false);
+        let machine = &mut self.machines[at];
+        machine.host.kill();
+        machine.node = Arc::default();
+    }
+
+    /// The operator stops a replica.
+    pub fn stop(&mut self, at: usize) {
+        self.kill(at);
+        self.machines[at].run_state = RunState::Stopped;
+    }
+
+    /// The operator starts a replica again, if it is stopped.
+    pub fn resume(&mut self, at: usize) {
+        if self.machines[at].run_state == RunState::Stopped {
+            self.machines[at].run_state = RunState::Enabled;
+            self.start(at);
+        }
+    }
+
+    /// Cuts the power of a replica's machine. It stops responding, and loses some or all of its unsynced data.
+    pub fn cut_power(&mut self, at: usize, torn: bool, rng: &mut Rng) {
+        self.net.kill(&name(at), true);
+        let machine = &mut self.machines[at];
+        machine.host.kill();
+        machine.node = Arc::default();
+        machine.disk.power_cut(if torn { PowerCut::Torn } else { PowerCut::Clean });
+        let kept = if torn { rng.below(200) } else { 0 };
+        machine.engine.cut_power(kept);
+    }
+
+    /// Replaces a replica's volume with an empty one, and returns the old volume. The process must not be running.
+    pub fn wipe(&mut self, at: usize) -> Volume {
+        let machine = &mut self.machines[at];
+        let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
+        let empty = Volume::new(seed, Arc::new(machine.clock.clone()));
+        let old = self.mount(at, empty);
+        if let Some(id) = old.id {
+            // A disk that was damaged earlier keeps its earlier snapshot.
+            self.lost.entry(id).or_insert_with(|| old.disk.clone());
+        }
+        old
+    }
+
+    /// Attaches a volume to a replica's machine, and returns the one that it had. Its process must not run.
+    pub fn mount(&mut self, at: usize, volume: Volume) -> Volume {
+        self.swapped.push(at);
+        let machine = &mut self.machines[at];
+        Volume {
+            id: std::mem::replace(&mut machine.id, volume.id),
+            disk: std::mem::replace(&mut machine.disk, volume.disk),
+            engine: std::mem::replace(&mut machine.engine, volume.engine),
+        }
+    }
+
+    /// Destroys a machine that a command has declared safe to remove. Unlike a lost disk, its disk no longer counts as
+    /// a copy. `heir` replaces it in the `peers` of nodes that start later.
+    pub fn retire(&mut self, at: usize, heir: usize) {
+        self.kill(at);
+        if let Some(id) = self.wipe(at).id {
+            self.lost.remove(&id);
+        }
+        self.machines[at].run_state = RunState::Retired;
+        if self.config.peers.contains(&peer(at)) {
+            self.config.peers.retain(|known| *known != peer(at) && *known != peer(heir));
+            self.config.peers.push(peer(heir));
+        }
+    }
+
+    /// Destroys all machines, and starts the first one on a restored or salvaged volume. The gateways restart, because
+    /// the cluster has a new ID.
+    pub fn replace_with(&mut self, volume: Volume) {
+        (1..self.machines.len()).for_each(|at| self.retire(at, 0));
+        self.kill(0);
+        self.mount(0, volume);
+        self.start(0);
+        (0..self.gateways.len()).for_each(|at| self.restart_gateway(at));
+    }
+
+    /// Whether a machine is the only one in `peers`, so that it cannot query a peer for an existing cluster.
+    pub fn is_only_peer(&self, at: usize) -> bool {
+        self.config.peers == [peer(at)]
+    }
+
+    /// The machines that are meant to run.
+    pub fn enabled_machines(&self) -> impl Iterator<Item = usize> + '_ {
+        (0..self.machines.len()).filter(|at| self.machines[*at].run_state == RunState::Enabled)
+    }
+
+    /// The finished blobs on a replica's disk.
+    pub fn blob_files(&self, at: usize) -> Vec<PathBuf> {
+        let (disk, root) = (&self.machines[at].disk, Path::new("/data/blobs"));
+        let list = |dir: &Path| disk.read_dir(dir).unwrap_or_default();
+        let mut found = Vec::new();
+        for group in list(root).into_iter().filter(|entry| entry.is_dir && entry.name != "staging") {
+            for prefix in list(&root.join(&group.name)) {
+                let dir = root.join(&group.name).join(&prefix.name);
+                found.extend(list(&dir).into_iter().map(|entry| dir.join(entry.name)));
+            }
+        }
+        found
+    }
+}

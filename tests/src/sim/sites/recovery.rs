@@ -1,0 +1,119 @@
+//! The operator's restore or salvage of the primary, which takes it back to an older state.
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+use holdfast::backup_source;
+use holdfast_replica::index::transplant;
+use holdfast_replica::node::{NodeConfig, Restore, Salvage};
+use holdfast_wire::id::GroupId;
+use holdfast_wire::replication::ListedRecord;
+
+use super::context::{SiteHandle, SitesPhase, text};
+use super::model::key_number;
+use super::observer::differences;
+use super::operator::SitesOperator;
+use super::plan::{RecoveryMethod, SimSide};
+use crate::sim::cluster::Volume;
+
+/// How long the nodes keep unreferenced blobs for the backup, in milliseconds.
+const HOLD_MS: u32 = 5000;
+/// More than the rows of a group, or a blob, in bytes.
+const BODY_MAX: usize = 16 << 20;
+
+impl SitesOperator {
+    pub(super) async fn recover(&self, method: RecoveryMethod) -> Result<(), String> {
+        let context = &self.context;
+        let (lost, other) = (context.primary(), context.primary().other());
+        let config = NodeConfig { replicas: 1, ..context.with_site(lost, |site| site.cluster.node_config(0)).await };
+        let volume = match method {
+            RecoveryMethod::Restore => {
+                let site = context.site(lost);
+                context.until("back up and restore", || restore(&site, config.clone())).await
+            }
+            RecoveryMethod::Salvage => self.salvage(lost, config).await?,
+        };
+        context.with_log(|log| log.advance(SitesPhase::Faults));
+        self.rest(2000, 8000).await;
+        let paused = context.writing.write().await;
+        // With no backlog left, any later change at the other site is the work of the recovered one.
+        let before = self.settled(context.converge(false).await?);
+        self.start_over(other).await;
+        context.with_site(lost, move |site| site.replace_with(volume)).await;
+        context.reconnect(lost).await;
+        context.with_log(|log| log.stats.recoveries += 1);
+        // Even with its credentials, and asked to, the site must send nothing.
+        self.add_remote(lost).await;
+        let written = self.try_write(lost).await?;
+        self.verify(lost).await;
+        self.rest(2000, 3000).await;
+        let after = self.settled(context.until("list the other site", || context.inspect(other)).await);
+        if after != before {
+            return Err(format!(
+                "recovery sends nothing: after the {method:?}, {other:?} {}",
+                differences(&before, &after)
+            ));
+        }
+        if let Some(written) = written {
+            return Err(format!("recovery sends nothing: after the {method:?}, {lost:?} has acknowledged {written:?}"));
+        }
+        let primary = if self.percent(30) { lost } else { other };
+        self.promote(primary, true).await;
+        let missing = self.start_over(primary).await;
+        context.with_log(|log| log.stats.forced += 1);
+        drop(paused);
+        self.rejoin(primary.other(), &missing).await
+    }
+
+    /// Leaves out the keys for which a write without a response may still be on its way.
+    fn settled(&self, mut records: Vec<ListedRecord>) -> Vec<ListedRecord> {
+        self.context.with_log(|log| {
+            records.retain(|record| key_number(record.key.as_str()).is_none_or(|key| log.model.settled(key).is_some()));
+        });
+        records
+    }
+
+    /// Salvages a copy of the first node's volume, as if that node had been cut off from now on.
+    async fn salvage(&self, side: SimSide, config: NodeConfig) -> Result<Volume, String> {
+        let volume = self.context.with_site(side, |site| site.cluster.machines[0].copy_volume()).await;
+        let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
+        let site = self.context.site(side);
+        let salvaged = async { Salvage::open(config, &site.seams, files, engine).await?.found().await };
+        let lost = salvaged.await.map_err(|error| format!("liveness: the salvage has failed: {error}"))?;
+        self.context.note(format!("operator: the salvage loses {} objects", lost.len()));
+        Ok(volume)
+    }
+}
+
+/// Sends the requests of `holdfast backup create`, and restores their responses to a new volume.
+async fn restore(site: &SiteHandle, config: NodeConfig) -> Result<Volume, String> {
+    let (cluster, seams) = (&site.admin.cluster, &site.seams);
+    let volume = Volume::new(seams.random.next_u64(), seams.clock.clone());
+    let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
+    backup_source::hold_blobs(cluster, None, HOLD_MS).await.map_err(text)?;
+    let view = cluster.view().ok_or("the shard map is not known yet")?;
+    let mut groups: Vec<GroupId> = view.layout.map.groups.iter().map(|place| place.group).collect();
+    groups.sort();
+    let (mut restore, mut blobs) = (Restore::begin(config, seams, files, engine).await.map_err(text)?, Vec::new());
+    for group in groups {
+        let (_, body) = backup_source::cut(cluster, group).await.map_err(text)?;
+        let mut rows: Bytes = body.collect(BODY_MAX).await.map_err(text)?;
+        restore.begin_group(group).map_err(text)?;
+        while rows.has_remaining() {
+            let len = rows.get_u32_le() as usize;
+            let chunk = rows.split_to(len);
+            blobs.extend(transplant::blobs(&chunk).map_err(text)?.into_iter().map(|(blob, _)| (group, blob)));
+            restore.push(chunk).map_err(text)?;
+        }
+        restore.end_group().await.map_err(text)?;
+    }
+    for (group, blob) in blobs {
+        let body = backup_source::blob(cluster, group, blob).await.map_err(text)?;
+        let bytes = body.collect(BODY_MAX).await.map_err(text)?;
+        let mut writer = restore.create_blob(group, blob, seams.clock.unix_millis()).map_err(text)?;
+        writer.write(bytes).await.map_err(text)?;
+        writer.finish().await.map_err(text)?;
+    }
+    restore.finish().await.map_err(text)?;
+    Ok(volume)
+}

@@ -1,0 +1,62 @@
+//! The counters of a run, which show what it has exercised.
+
+use std::fmt;
+
+/// The counters of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RunStats {
+    pub simulated_ms: u64,
+    /// The number of injected faults.
+    pub faults: u64,
+    /// The number of client operations.
+    pub operations: u64,
+    /// Acknowledged writes among them.
+    pub acknowledged: u64,
+    /// The number of invariant checks.
+    pub checks: u64,
+    /// Logs of groups that were purged on some machine.
+    pub purged: u64,
+    /// Shards at the end.
+    pub shards: u64,
+    /// Set in a run of two sites.
+    pub sites: Option<SitesStats>,
+}
+
+impl fmt::Display for RunStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards, sites } = self;
+        let seconds = *simulated_ms as f64 / 1000.0;
+        write!(f, "{seconds:.1} s simulated, {faults} faults, {operations} operations, ")?;
+        write!(f, "{acknowledged} acknowledged writes, ")?;
+        match sites {
+            Some(sites) => sites.fmt(f),
+            None => write!(f, "{checks} group checks, {purged} logs purged, {shards} shards"),
+        }
+    }
+}
+
+/// The further counters of a run of two sites.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SitesStats {
+    /// Requests between the sites that were delayed, repeated or lost.
+    pub disturbed: u64,
+    pub splits: u64,
+    pub drains: u64,
+    pub planned: u64,
+    pub forced: u64,
+    /// Restores and salvages.
+    pub recoveries: u64,
+    /// Acknowledged versions that a forced promotion has left behind.
+    pub named: u64,
+}
+
+impl fmt::Display for SitesStats {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { disturbed, splits, drains, planned, forced, recoveries, named } = self;
+        write!(
+            f,
+            "{disturbed} disturbed requests, {splits} splits, {drains} drains, {planned} planned switches, {forced} \
+             forced promotions, {recoveries} recoveries, {named} named versions"
+        )
+    }
+}
