@@ -49,7 +49,7 @@ def describe(store, bucket, key):
     """An object's data, and the headers that its copy must share."""
     response = store.s3.get_object(Bucket=bucket, Key=key)
     metadata = {name: value for name, value in response["Metadata"].items() if name != "holdfast-source"}
-    return response["Body"].read(), response["ContentType"], response.get("CacheControl"), metadata
+    return response["Body"].read(), response.get("ContentType"), response.get("CacheControl"), metadata
 
 
 class Replication(Test):
