@@ -60,7 +60,9 @@ pub async fn restore(
     let mut restore = Restore::begin(config, seams, files, Arc::new(engine)).await?;
 
     let (blob_count, blob_bytes) = manifest.blobs();
-    let bar = progress::bar("rows", manifest.groups.iter().map(|group| group.rows_bytes).sum());
+    let rows_bytes = manifest.groups.iter().map(|group| group.rows_bytes).sum();
+    restore.check_room(rows_bytes, blob_count, blob_bytes)?;
+    let bar = progress::bar("rows", rows_bytes);
     let mut groups = manifest.groups.clone();
     // The root group is restored first, because it determines the new node's identity.
     groups.sort_by_key(|group| group.id);

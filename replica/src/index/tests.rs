@@ -7,8 +7,10 @@ use super::command::{Command, Envelope};
 use super::engine::MemoryEngine;
 use super::*;
 
+mod coding;
 mod cost;
 mod durability;
+mod erasure;
 mod feed;
 mod formats;
 mod golden;

@@ -90,14 +90,23 @@ impl NodeIdentity {
 
     /// Loads the identity in `data`, whatever state the rest of the directory is in.
     pub(super) fn stamped(files: &dyn Files, data: &Path, name: &str) -> Result<Option<Self>, IdentityError> {
-        let path = Self::path(data);
-        let bytes = file::read(files, &path).map_err(|source| IdentityError::Io { path: path.clone(), source })?;
-        let Some(bytes) = bytes else { return Ok(None) };
-        let identity = Self::decode(&bytes).ok_or(IdentityError::Unreadable(path))?;
+        let Some(identity) = Self::read(files, data)? else { return Ok(None) };
         if identity.name != name {
             return Err(IdentityError::OtherName { found: identity.name, wanted: name.to_owned() });
         }
         Ok(Some(identity))
+    }
+
+    /// Loads the identity in `data`, whichever node it belongs to.
+    pub(super) fn read(files: &dyn Files, data: &Path) -> Result<Option<Self>, IdentityError> {
+        let path = Self::path(data);
+        let bytes = file::read(files, &path).map_err(|source| IdentityError::Io { path: path.clone(), source })?;
+        bytes.map(|bytes| Self::decode(&bytes).ok_or(IdentityError::Unreadable(path))).transpose()
+    }
+
+    /// The id of the node that owns `data`; `None` if its identity is missing or cannot be read.
+    pub(crate) fn owner_of(files: &dyn Files, data: &Path) -> Option<NodeId> {
+        Self::decode(&file::read(files, &Self::path(data)).ok()??).map(|identity| identity.node)
     }
 
     /// Durably writes the identity to `data`.

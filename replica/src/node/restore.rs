@@ -13,8 +13,8 @@ use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::seam::Seams;
 
-use super::{IdentityError, NodeConfig, NodeIdentity, log_salt, log_start};
-use crate::blob::{BlobError, BlobStore, BlobWriter};
+use super::{DiskRoom, IdentityError, NoDiskRoom, NodeConfig, NodeIdentity, log_salt, log_start};
+use crate::blob::{BlobError, BlobStore, BlobWriter, format};
 use crate::file::Files;
 use crate::format::{Format, FormatError};
 use crate::index::engine::Engine;
@@ -49,6 +49,8 @@ pub enum RestoreError {
     Rows { group: GroupId, source: IndexError },
     #[error(transparent)]
     Blob(#[from] BlobError),
+    #[error(transparent)]
+    Room(#[from] NoDiskRoom),
     /// The root group must come first in the backup.
     #[error("the backup does not begin with the root group, or has rows outside of a group")]
     NoRoot,
@@ -111,6 +113,15 @@ impl Restore {
             groups: Vec::new(),
             current: None,
         })
+    }
+
+    /// Checks that the disk has room for `rows_bytes` of index rows and whole copies of `blobs` blobs with `blob_bytes`.
+    /// Call it before the first group, while the directory can still be used for another attempt.
+    pub fn check_room(&self, rows_bytes: u64, blobs: u64, blob_bytes: u64) -> Result<(), RestoreError> {
+        let footers = format::footer_len(blob_bytes).saturating_add(blobs.saturating_mul(format::footer_len(1)));
+        let needed = rows_bytes.saturating_add(blob_bytes).saturating_add(footers);
+        let room = DiskRoom::measure(&*self.files, &self.blobs, &self.config.data, needed);
+        Ok(room.map_err(|source| RestoreError::Data { path: self.config.data.clone(), source })?.check()?)
     }
 
     /// Begins a group; root comes first. Its rows follow, chunk by chunk, until [`end_group`](Self::end_group).

@@ -6,30 +6,39 @@
 //! copy, and objects whose data had not arrived yet. Writes that were acknowledged without this node cannot be listed;
 //! only the time of the last entry that it received is known.
 //!
+//! The new cluster keeps whole copies. Coded blobs are rebuilt with the fragments in other nodes' directories, which are
+//! only read, and a salvage that would lose a coded blob needs the operator's consent.
+//!
 //! From the first change until the new identity is written, a marker file prevents a node from starting. An interrupted
 //! salvage must be repeated, and every step is idempotent.
 
+mod rebuild;
+mod report;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, ObjectKey};
+use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::object::{Piece, PieceSource};
-use holdfast_wire::placement::{HashRange, ShardMap};
+use holdfast_wire::placement::{GroupPlacement, ShardMap};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::split::Split;
 
 use super::identity::salvage_mark;
 use super::restore::settle;
-use super::{IdentityError, NodeConfig, NodeIdentity, cluster_mismatch, log_salt, log_start};
-use crate::blob::{BlobError, BlobStore};
+use super::{DiskRoom, NodeConfig, NodeIdentity, cluster_mismatch, log_salt, log_start};
+use crate::blob::BlobStore;
 use crate::file::{self, Files};
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::engine::Engine;
-use crate::index::{BlobReference, CommittedEntry, Index, IndexError, ReferenceKind, RootRecord, reconcile_buckets};
-use crate::log::{Log, LogError, LogOptions};
+use crate::index::{CommittedEntry, Index, IndexError, RootRecord, reconcile_buckets};
+use crate::log::{Log, LogOptions};
 use crate::position::{Ballot, Position};
 use crate::raft::types::{self, MemberSets};
+
+use rebuild::AbsentBlobs;
+pub use report::{LostObject, RebuildPreview, SalvageError, SurvivingData, SurvivingGroup};
 
 /// The number of blobs looked up per batch.
 const PAGE: usize = 1000;
@@ -37,75 +46,6 @@ const PAGE: usize = 1000;
 const READ: usize = 4 << 20;
 /// How many of the newest entries are searched for the time of the last write.
 const LATEST: u64 = 64;
-
-/// Why a salvage failed.
-#[derive(Debug, thiserror::Error)]
-pub enum SalvageError {
-    /// The directory has no identity file.
-    #[error("data directory {0} does not belong to a cluster")]
-    Nobodys(PathBuf),
-    /// An I/O error in the data directory.
-    #[error("data directory {path}: {source}")]
-    Data { path: PathBuf, source: std::io::Error },
-    #[error(transparent)]
-    Identity(#[from] IdentityError),
-    #[error(transparent)]
-    Log(#[from] LogError),
-    /// Reading or writing a group's log failed.
-    #[error("failed to access the log of group {group}: {source}")]
-    Entries { group: GroupId, source: std::io::Error },
-    #[error("failed to access the index of group {group}: {source}")]
-    Index { group: GroupId, source: IndexError },
-    #[error(transparent)]
-    Blobs(#[from] BlobError),
-    /// Without the root group there are no buckets, users or shard map.
-    #[error(
-        "this node held no copy of the root group, which stores the buckets, users and shard map. \
-         Use the data directory of another node, or restore a backup"
-    )]
-    NoRoot,
-}
-
-/// What a data directory holds of one group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SurvivingGroup {
-    pub group: GroupId,
-    /// The group's hash range; `None` for the root group.
-    pub range: Option<HashRange>,
-    /// `None` if the directory has no copy of the group. Otherwise the time of the newest entry in Unix milliseconds,
-    /// if the log still contains it.
-    pub copy: Option<Option<u64>>,
-    /// How many referenced blobs are missing from this disk.
-    pub missing_blobs: u64,
-}
-
-/// What a data directory holds of its cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SurvivingData {
-    pub cluster: ClusterId,
-    /// The names of its nodes.
-    pub nodes: Vec<String>,
-    /// The names of the other nodes that are still running.
-    pub running: Vec<String>,
-    /// Its groups, root first.
-    pub groups: Vec<SurvivingGroup>,
-    /// The names of its remotes, whose secrets a salvage removes.
-    pub remotes: Vec<String>,
-}
-
-/// An object or open upload that is lost because this node lacks its data.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LostObject {
-    /// The bucket's name.
-    pub bucket: String,
-    pub key: ObjectKey,
-    /// The S3 version id, in a versioned bucket.
-    pub version: Option<String>,
-    /// Whether it was an upload that had not been completed.
-    pub upload: bool,
-    /// Whether it was already deleted or overwritten, and kept only for `undelete`.
-    pub deleted: bool,
-}
 
 /// A data directory that is being salvaged.
 pub struct Salvage {
@@ -115,17 +55,22 @@ pub struct Salvage {
     engine: Arc<dyn Engine>,
     log: Log,
     blobs: BlobStore,
+    /// The blobs of other nodes, which are only read.
+    others: Vec<BlobStore>,
     before: NodeIdentity,
 }
 
 /// The preview changes no file.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum SalvageMode {
     Preview,
     Founding,
 }
 
 impl Salvage {
+    /// The directory in the data directory that keeps this node's fragments of the blobs that could not be rebuilt.
+    pub const LOST_FRAGMENTS: &str = "lost-fragments";
+
     /// Opens the directory that `config` names as a start would, and changes nothing that a start would not.
     pub async fn open(
         config: NodeConfig,
@@ -139,7 +84,28 @@ impl Salvage {
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
         let log = Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?;
         let blobs = BlobStore::open(files.clone(), config.data.join("blobs"), seams.clock.clone()).await?;
-        Ok(Self { config, seams: seams.clone(), files, engine, log, blobs, before })
+        Ok(Self { config, seams: seams.clone(), files, engine, log, blobs, others: Vec::new(), before })
+    }
+
+    /// Adds the data directory of another node of the same cluster as a source of blobs. Nothing is written to it.
+    pub fn add_directory(&mut self, files: Arc<dyn Files>, data: &Path) -> Result<(), SalvageError> {
+        let identity = NodeIdentity::read(&*files, data)?.ok_or_else(|| SalvageError::Nobodys(data.to_owned()))?;
+        let (found, wanted) = (identity.cluster, self.before.cluster);
+        if !self.mark()?.contains(&mark_line(found)) {
+            return Err(SalvageError::OtherCluster { path: data.to_owned(), found, wanted });
+        }
+        let blobs = BlobStore::open_for_reading(files, data.join("blobs"), self.seams.clock.clone());
+        self.others.push(blobs.map_err(|source| SalvageError::Data { path: data.to_owned(), source })?);
+        Ok(())
+    }
+
+    /// The text of the marker file. It lists each cluster that the directory has belonged to since the salvage began,
+    /// because an interrupted run may already have replaced the identity.
+    fn mark(&self) -> Result<String, SalvageError> {
+        let data = &self.config.data;
+        let before = file::read(&*self.files, &salvage_mark(data));
+        let before = before.map_err(|source| SalvageError::Data { path: data.clone(), source })?;
+        Ok(String::from_utf8_lossy(&before.unwrap_or_default()).into_owned() + &mark_line(self.before.cluster))
     }
 
     /// Previews what the directory holds.
@@ -147,16 +113,14 @@ impl Salvage {
         let index = self.applied(GroupId::ROOT, false)?.ok_or(SalvageError::NoRoot)?;
         let (root, remotes) = (index.root().ok_or(SalvageError::NoRoot)?, index.remotes());
         drop(index);
-        let mut groups = Vec::new();
-        for place in &root.layout.map.groups {
-            let index = self.applied(place.group, false)?;
-            let copy = index.as_ref().map(|_| self.newest(place.group)).transpose()?;
-            let missing_blobs = match &index {
-                Some(index) => self.missing_blobs(index, SalvageMode::Preview).await?.len() as u64,
-                None => 0,
-            };
-            groups.push(SurvivingGroup { group: place.group, range: place.range, copy, missing_blobs });
-        }
+        let unseen = |place: &GroupPlacement| SurvivingGroup {
+            group: place.group,
+            range: place.range,
+            copy: None,
+            missing_blobs: 0,
+        };
+        let mut groups: Vec<_> = root.layout.map.groups.iter().map(unseen).collect();
+        let rebuild = self.preview_groups(&mut groups).await?;
         let others = root.layout.nodes.iter().filter(|node| node.id != self.before.node);
         let others: Vec<_> = others.map(|node| (node.name.clone(), node.address.clone())).collect();
         Ok(SurvivingData {
@@ -165,14 +129,40 @@ impl Salvage {
             running: cluster_mismatch::kin(&self.before, &others, &self.config, &self.seams).await,
             groups,
             remotes: remotes.stores.keys().cloned().collect(),
+            rebuild,
         })
     }
 
+    /// Fills in what the directory holds of `groups`. The blobs of shards that root does not know yet count too.
+    async fn preview_groups(&self, groups: &mut [SurvivingGroup]) -> Result<RebuildPreview, SalvageError> {
+        let mut next: BTreeSet<GroupId> = groups.iter().map(|held| held.group).chain(self.log.groups()).collect();
+        let (mut blobs, mut growth, mut overlap, mut lost_blobs, mut lost) = (0, 0, 0, 0, Vec::new());
+        while let Some(group) = next.pop_first() {
+            let Some(index) = self.applied(group, false)? else { continue };
+            next.extend(index.last_split().into_iter().flat_map(|split| group.0 + 1..=split.child.0).map(GroupId));
+            let absent = self.absent_blobs(&index, SalvageMode::Preview).await?;
+            if let Some(held) = groups.iter_mut().find(|held| held.group == group) {
+                (held.copy, held.missing_blobs) = (Some(self.newest(group)?), absent.missing.len() as u64);
+            }
+            (blobs, growth, overlap) = (blobs + absent.rebuilt, growth + absent.growth, absent.overlap.max(overlap));
+            if !absent.coded.is_empty() {
+                let names = index.reader().names_of(&absent.coded);
+                lost.extend(LostObject::all(&index, names.map_err(|source| SalvageError::Index { group, source })?));
+                lost_blobs += absent.coded.len() as u64;
+            }
+        }
+        let room = DiskRoom::measure(&*self.files, &self.blobs, &self.config.data, growth + overlap);
+        let room = room.map_err(|source| SalvageError::Data { path: self.config.data.clone(), source })?;
+        Ok(RebuildPreview { blobs, room, lost_blobs, lost })
+    }
+
     /// Bootstraps the new cluster. Returns the objects that are lost although this node had a copy of their group.
-    pub async fn found(self) -> Result<Vec<LostObject>, SalvageError> {
+    /// Nothing is changed unless `preview`, the result of [`look`](Self::look), passes [`SurvivingData::check`].
+    pub async fn found(self, preview: &SurvivingData, lose_coded: bool) -> Result<Vec<LostObject>, SalvageError> {
+        preview.check(lose_coded)?;
         let data = &self.config.data;
         let data_error = |source| SalvageError::Data { path: data.clone(), source };
-        file::replace(&*self.files, &salvage_mark(data), b"see `holdfast salvage`\n").map_err(data_error)?;
+        file::replace(&*self.files, &salvage_mark(data), self.mark()?.as_bytes()).map_err(data_error)?;
 
         let root = self.applied(GroupId::ROOT, true)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
@@ -188,6 +178,15 @@ impl Salvage {
             self.seams.clock.unix_millis(),
         )
         .map_err(|source| SalvageError::Index { group: GroupId::ROOT, source })?;
+        let mut absent = BTreeMap::new();
+        for index in &shards {
+            absent.insert(index.group(), self.absent_blobs(index, SalvageMode::Founding).await?);
+        }
+        // A disk may have failed since the preview. No object is removed for missing data before this point.
+        let lost_blobs: usize = absent.values().map(|absent| absent.coded.len()).sum();
+        if lost_blobs > 0 && !lose_coded {
+            return Err(SalvageError::CodedLost(lost_blobs as u64));
+        }
         let buckets = held.get(&GroupId::ROOT).map(Index::buckets).unwrap_or_default();
         let highest = held.values().filter_map(|index| index.applied().position).map(|at| at.index).max();
         let start = log_start::after(highest.unwrap_or(0), &self.seams);
@@ -201,7 +200,8 @@ impl Salvage {
                 |at| MemberSets { position: Some(at), voters: vec![only.clone()], nodes: only.clone() }.encode();
             let position = match held.remove(&group) {
                 Some(index) => {
-                    lost.extend(self.drop_lost_objects(&index).await?);
+                    lost.extend(self.drop_lost_objects(&index, absent.remove(&group).unwrap_or_default()).await?);
+                    index.forget_coding(self.seams.clock.unix_millis()).map_err(failed)?;
                     let position = Position { index: start, ..index.applied().position.unwrap_or_default() };
                     let change = |root: &mut RootRecord| {
                         root.layout.map = map.clone();
@@ -305,70 +305,30 @@ impl Salvage {
         Ok(entries.iter().filter_map(|entry| Envelope::decode(&entry.payload).ok()).map(|it| it.now_ms).max())
     }
 
-    /// The blobs that `index` references and this disk lacks.
-    async fn missing_blobs(&self, index: &Index, step: SalvageMode) -> Result<BTreeSet<BlobId>, SalvageError> {
-        let group = index.group();
-        let failed = |source| SalvageError::Index { group, source };
-        let (mut missing, mut after) = (BTreeSet::new(), None);
-        loop {
-            let page = index.blobs(after, PAGE).map_err(failed)?;
-            let Some((last, _)) = page.last() else { break };
-            after = Some(*last);
-            for (blob, len) in page {
-                if !self.holds(group, blob, len, step).await? {
-                    missing.insert(blob);
-                }
-            }
-        }
-        Ok(missing)
-    }
-
     /// Removes everything that references a missing blob. Otherwise joining nodes would wait for those blobs forever.
-    async fn drop_lost_objects(&self, index: &Index) -> Result<Vec<LostObject>, SalvageError> {
-        let group = index.group();
-        let failed = |source| SalvageError::Index { group, source };
-        let missing = self.missing_blobs(index, SalvageMode::Founding).await?;
+    async fn drop_lost_objects(&self, index: &Index, absent: AbsentBlobs) -> Result<Vec<LostObject>, SalvageError> {
+        let (group, AbsentBlobs { missing, coded, .. }) = (index.group(), absent);
         if missing.is_empty() {
             return Ok(Vec::new());
         }
-        let buckets: BTreeMap<BucketId, String> =
-            index.buckets().iter().map(|bucket| (bucket.id, bucket.name.to_string())).collect();
+        for blob in coded {
+            self.blobs.keep_in(&self.config.data.join(Self::LOST_FRAGMENTS), group, blob).await?;
+        }
         let mut lost = Vec::new();
         let is_missing = |piece: &Piece| matches!(piece.source, PieceSource::Blob(blob) if missing.contains(&blob));
-        let report = |BlobReference { bucket, key, named }| {
-            let bucket = buckets.get(&bucket).cloned().unwrap_or_else(|| format!("bucket {bucket}"));
-            let version = match &named {
-                ReferenceKind::Version(summary) => summary.versioned.then(|| summary.version().to_string()),
-                ReferenceKind::Deleted(_) | ReferenceKind::Upload(_) => None,
-            };
-            let (upload, deleted) =
-                (matches!(named, ReferenceKind::Upload(_)), matches!(named, ReferenceKind::Deleted(_)));
-            lost.push(LostObject { bucket, key, version, upload, deleted });
-        };
-        let now_ms = self.seams.clock.unix_millis();
-        index.remove_where(now_ms, |_, pieces| pieces.iter().any(is_missing), report).map_err(failed)?;
-        Ok(lost)
+        index
+            .remove_where(
+                self.seams.clock.unix_millis(),
+                |_, pieces| pieces.iter().any(is_missing),
+                |name| lost.push(name),
+            )
+            .map_err(|source| SalvageError::Index { group, source })?;
+        Ok(LostObject::all(index, lost))
     }
+}
 
-    /// Whether this node has the blob. Except in the preview, a file under an older shard is linked.
-    async fn holds(&self, group: GroupId, blob: BlobId, len: u64, step: SalvageMode) -> Result<bool, SalvageError> {
-        let held = match step {
-            SalvageMode::Preview => {
-                self.blobs.open_blob(group, blob).await.map(|reader| reader.map(|reader| reader.len()))
-            }
-            SalvageMode::Founding => self.blobs.durable_len(group, blob).await,
-        };
-        match held {
-            Ok(held) => Ok(held == Some(len)),
-            Err(BlobError::Corrupt { .. }) => Ok(false),
-            // The read may succeed later.
-            Err(error @ BlobError::Unreadable { .. }) => {
-                tracing::warn!(%error, "failed to read a blob; keeping its objects in case the error is transient");
-                Ok(true)
-            }
-            Err(error) => Err(error.into()),
-        }
-    }
+fn mark_line(cluster: ClusterId) -> String {
+    format!("`holdfast salvage` has begun on the data of cluster {cluster}\n")
 }
 
 /// Applies a command directly, bypassing the log.

@@ -1,13 +1,16 @@
 //! `holdfast salvage`: reports what one data directory contains, asks for confirmation, and bootstraps a new cluster
 //! from it.
 
+use std::fmt;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
 use holdfast_replica::file::{Files, RealFiles};
-use holdfast_replica::node::{LostObject, Salvage, SurvivingData, SurvivingGroup, format};
+use holdfast_replica::node::{LostObject, RebuildPreview, Salvage, SurvivingData, SurvivingGroup, format};
 use holdfast_wire::seam::Seams;
+use indicatif::HumanBytes;
 use serde::Serialize;
 
 use crate::command::confirm::confirm;
@@ -21,6 +24,9 @@ use crate::process::lock::DataLock;
 use crate::process::{compose, index};
 use crate::tls::{Tls, date};
 
+/// The maximum number of objects that the preview names as text.
+const LISTED_MAX: usize = 100;
+
 /// Last resort after permanent loss of quorum: bootstrap a new cluster from one data directory
 #[derive(Debug, Args)]
 #[command(args = flags::of_role(CommandRole::Replica))]
@@ -28,6 +34,12 @@ pub struct SalvageCommand {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
+    /// Read missing blobs and erasure-coded fragments from another node's data directory (repeatable)
+    #[arg(long = "with", value_name = "DIR")]
+    others: Vec<PathBuf>,
+    /// Continue although erasure-coded objects cannot be rebuilt, and remove those objects
+    #[arg(long)]
+    lose_coded: bool,
     #[command(flatten)]
     flags: Flags,
     #[command(flatten)]
@@ -36,7 +48,7 @@ pub struct SalvageCommand {
 
 impl Run for SalvageCommand {
     fn run(self, _: &Program) -> CommandResult {
-        salvage(self.flags, self.yes, self.output.is_json()).map_err(usage_error)?.map_or(Ok(ExitCode::SUCCESS), Err)
+        salvage(self).map_err(usage_error)?.map_or(Ok(ExitCode::SUCCESS), Err)
     }
 }
 
@@ -51,6 +63,16 @@ struct SalvageReport {
     groups: Vec<SalvagedGroup>,
     /// The remotes, which lose their secrets and must be added again.
     remotes: Vec<String>,
+    /// The number of blobs that are rebuilt from fragments or copied from the other directories.
+    rebuilt_blobs: u64,
+    /// The disk space that those copies need.
+    needed_bytes: u64,
+    /// The disk space that they may use.
+    available_bytes: u64,
+    /// The number of erasure-coded blobs that cannot be rebuilt.
+    lost_coded_blobs: u64,
+    /// The objects that are lost with those blobs.
+    lost_coded: Vec<LostObjectView>,
     /// Whether the new cluster was bootstrapped.
     founded: bool,
     /// The objects that are lost although this directory has their metadata.
@@ -59,7 +81,8 @@ struct SalvageReport {
 
 impl From<SurvivingData> for SalvageReport {
     fn from(remains: SurvivingData) -> Self {
-        let SurvivingData { cluster, nodes, running, groups, remotes } = remains;
+        let SurvivingData { cluster, nodes, running, groups, remotes, rebuild } = remains;
+        let RebuildPreview { blobs, room, lost_blobs, lost } = rebuild;
         let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
             range: range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
@@ -68,7 +91,20 @@ impl From<SurvivingData> for SalvageReport {
             missing_blobs,
         };
         let groups = groups.into_iter().map(group).collect();
-        Self { cluster: cluster.to_string(), nodes, running, groups, remotes, founded: false, lost: Vec::new() }
+        Self {
+            cluster: cluster.to_string(),
+            nodes,
+            running,
+            groups,
+            remotes,
+            rebuilt_blobs: blobs,
+            needed_bytes: room.needed,
+            available_bytes: room.available,
+            lost_coded_blobs: lost_blobs,
+            lost_coded: lost.into_iter().map(LostObjectView::from).collect(),
+            founded: false,
+            lost: Vec::new(),
+        }
     }
 }
 
@@ -92,9 +128,27 @@ impl SalvageReport {
             if group.missing_blobs > 0 {
                 text += &format!(
                     "    INCOMPLETE: {} blobs are not on this disk, and their objects would be lost. Check \
-                     the other nodes first.\n",
+                     the other nodes first, and add their directories with --with.\n",
                     group.missing_blobs
                 );
+            }
+        }
+        if self.rebuilt_blobs > 0 {
+            text += &format!(
+                "{} blobs are rebuilt or copied from the other directories, which needs {} of disk space ({} \
+                 available)\n",
+                self.rebuilt_blobs,
+                HumanBytes(self.needed_bytes),
+                HumanBytes(self.available_bytes)
+            );
+        }
+        if self.lost_coded_blobs > 0 {
+            text += &format!("TOO FEW FRAGMENTS: {} erasure-coded blobs cannot be rebuilt\n", self.lost_coded_blobs);
+            for lost in self.lost_coded.iter().take(LISTED_MAX) {
+                text += &format!("  would be lost: {lost}\n");
+            }
+            if self.lost_coded.len() > LISTED_MAX {
+                text += &format!("  and {} more, which --json lists\n", self.lost_coded.len() - LISTED_MAX);
             }
         }
         text + "Writes that other nodes acknowledged after these times without this node are lost, and cannot be \
@@ -104,14 +158,14 @@ impl SalvageReport {
     /// Describes the result, and the next steps.
     fn outcome(&self, config: &Config) -> String {
         let mut text = String::new();
-        for LostObjectView { bucket, key, version, upload, deleted } in &self.lost {
-            let version = version.as_ref().map_or(String::new(), |version| format!(" version {version}"));
-            let what = match (upload, deleted) {
-                (true, _) => "incomplete upload",
-                (_, true) => "deleted object",
-                _ => "object",
-            };
-            text += &format!("lost: {what} {bucket}/{key}{version}: its data had not reached this node\n");
+        for lost in &self.lost {
+            text += &format!("lost: {lost}: its data had not reached this node\n");
+        }
+        if self.lost_coded_blobs > 0 {
+            text += &format!(
+                "This node's fragments of the lost objects are kept in {}. Nothing reads or deletes them.\n",
+                config.data.join(Salvage::LOST_FRAGMENTS).display()
+            );
         }
         if !self.lost.is_empty() || self.groups.iter().any(|group| !group.here) {
             text += "Keep the old directories of the other nodes: they may have the only copies of the lost \
@@ -158,8 +212,22 @@ impl From<LostObject> for LostObjectView {
     }
 }
 
+impl fmt::Display for LostObjectView {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let what = match (self.upload, self.deleted) {
+            (true, _) => "incomplete upload",
+            (_, true) => "deleted object",
+            _ => "object",
+        };
+        write!(f, "{what} {}/{}", self.bucket, self.key)?;
+        self.version.as_ref().map_or(Ok(()), |version| write!(f, " version {version}"))
+    }
+}
+
 /// Fails if the directory cannot be read. Otherwise returns the reason why no cluster was bootstrapped, if any.
-fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<CommandError>, AnyError> {
+fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
+    let SalvageCommand { yes, others, lose_coded, flags, output } = command;
+    let json = output.is_json();
     let config = Config::new(CommandRole::Replica, &flags.load()?, &host::read)?;
     if !config.data.join("identity").exists() {
         return Err(format!("{} is not a node's data directory", config.data.display()).into());
@@ -174,8 +242,12 @@ fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<CommandError>, 
     let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
-        let salvage = Salvage::open(node, &seams, files, engine).await?;
-        let mut report = SalvageReport::from(salvage.look().await?);
+        let mut salvage = Salvage::open(node, &seams, files.clone(), engine).await?;
+        for other in &others {
+            salvage.add_directory(files.clone(), other)?;
+        }
+        let preview = salvage.look().await?;
+        let mut report = SalvageReport::from(preview.clone());
         let show = |report: &SalvageReport| {
             if json {
                 println!("{}", serde_json::to_string_pretty(report).expect("a report is always serializable"));
@@ -193,13 +265,17 @@ fn salvage(flags: Flags, yes: bool, json: bool) -> Result<Option<CommandError>, 
             );
             return Ok(Some(failed(text)));
         }
+        if let Err(refusal) = preview.check(lose_coded) {
+            show(&report);
+            return Ok(Some(failed(format!("{refusal}. Nothing was changed"))));
+        }
         if !yes
             && !confirm("Bootstrap a new cluster from this directory? You cannot return to the old cluster afterwards.")
         {
             show(&report);
             return Ok(Some(failed("nothing was changed; use --yes to bootstrap the cluster without confirmation")));
         }
-        report.lost = salvage.found().await?.into_iter().map(LostObjectView::from).collect();
+        report.lost = salvage.found(&preview, lose_coded).await?.into_iter().map(LostObjectView::from).collect();
         report.founded = true;
         show(&report);
         if !json {

@@ -27,8 +27,8 @@ fn place(group: u32, voters: &[u64]) -> GroupPlacement {
     }
 }
 
-struct Cluster {
-    index: Index,
+pub struct Cluster {
+    pub index: Index,
     log: Log,
 }
 
@@ -37,7 +37,7 @@ impl Cluster {
         Self { index: Index::open(Arc::new(MemoryEngine::new()), GroupId::ROOT).unwrap(), log: Log::default() }
     }
 
-    fn new(nodes: u64, voters: &[u64]) -> Self {
+    pub fn new(nodes: u64, voters: &[u64]) -> Self {
         let mut cluster = Self::empty();
         let nodes = (1..=nodes).map(|id| node(id, &format!("n{id}"))).collect();
         let groups = (0..3).map(|group| place(group, voters)).collect();
@@ -48,7 +48,7 @@ impl Cluster {
         cluster
     }
 
-    fn apply(&mut self, command: RootCommand) -> CommandOutcome {
+    pub fn apply(&mut self, command: RootCommand) -> CommandOutcome {
         self.log.apply(&self.index, 10, Command::Root(command))
     }
 

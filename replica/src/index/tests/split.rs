@@ -13,6 +13,7 @@ use holdfast_wire::split::Split;
 use holdfast_wire::usage::{Quota, QuotaShare};
 use proptest::prelude::*;
 
+use super::coding::{code, seats};
 use super::support::*;
 use super::*;
 use crate::index::command::{FeedCommand, QuotaStep};
@@ -42,6 +43,10 @@ enum Step {
     Park(u64),
     /// The bucket's oldest change is removed, even if the reader needs it.
     Trim(u64),
+    /// This many members get seats.
+    Seat(u8),
+    /// All blobs get this code.
+    Code(u8),
     /// The preparing member performs one step.
     Prepare,
 }
@@ -63,6 +68,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         3 => (1..3u64).prop_map(Step::Feed),
         3 => (1..3u64).prop_map(Step::Park),
         1 => (1..3u64).prop_map(Step::Trim),
+        3 => prop_oneof![Just(0), 3..5u8].prop_map(Step::Seat),
+        4 => prop_oneof![1 => Just(1u8), 3 => Just(2u8)].prop_map(Step::Code),
         9 => Just(Step::Prepare),
     ];
     proptest::collection::vec(step, 0..50)
@@ -125,6 +132,8 @@ impl Step {
             Self::Trim(id) => {
                 Command::Feed(BucketId(*id), FeedCommand::Trim { before_ms: at, bytes: 1, overflow: true })
             }
+            Self::Seat(count) => seats(*count),
+            Self::Code(k) => code(&Vec::from_iter(index.blobs(None, 1000).unwrap().iter().map(|(id, _)| id.0)), *k),
             Self::Prepare => return Vec::new(),
         }]
     }
@@ -196,6 +205,11 @@ fn changes(index: &Index) -> BTreeSet<(BucketId, ChangeId, bool)> {
     all
 }
 
+/// The referenced blobs, each with its code.
+fn codes(index: &Index) -> BTreeSet<(BlobId, u8)> {
+    index.reader().blob_rows(None, 1000).unwrap().into_iter().map(|(blob, row)| (blob, row.k.0)).collect()
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
     #[test]
@@ -207,7 +221,9 @@ proptest! {
         }
         follow(&mut ready, &mut late, &after);
         let (all, all_changes) = (keys(&ready.index), changes(&ready.index));
+        let all_codes = codes(&ready.index);
         let halves = [ready.split(), late.split()];
+        prop_assert_eq!(&codes(&ready.index) | &codes(&halves[0]), all_codes);
         prop_assert_eq!(rows(&halves[0]), rows(&halves[1]));
         prop_assert_eq!(rows(&ready.index), rows(&late.index));
         prop_assert_eq!(ready.index.applied(), late.index.applied());
@@ -297,6 +313,26 @@ fn the_copy_ends_although_more_is_written_in_each_rest_than_a_step_brings() {
         }
     }
     assert!(copied[400] >= 50 && copied[400] == copied[499], "{copied:?}");
+}
+
+#[test]
+fn both_halves_keep_the_latest_seats_and_count_their_own_coded_blobs() {
+    let mut member = Member::new();
+    let [low, high] = two_names();
+    for command in [put(&low, blob(1, 100)), put(&high, blob(2, 20)), seats(3), code(&[1, 2], 2)] {
+        member.apply(command);
+    }
+    member.apply(Command::PlanSplit(PLAN));
+    while !member.index.prepare().unwrap().unwrap().ready {}
+    assert_eq!(member.apply(code(&[1], 1)), CommandOutcome::None);
+    assert_eq!(member.apply(seats(4)), CommandOutcome::Done);
+    let changed = member.log.index;
+    let child = member.split();
+    for (half, blob, bytes) in [(&member.index, 1, 100), (&child, 2, 20)] {
+        let coding = half.reader().coding().unwrap();
+        assert_eq!((coding.seats.len(), coding.changed, codes(half)), (4, changed, [(BlobId(blob), 2)].into()));
+        assert_eq!(Vec::from_iter(coding.coded.values().map(|usage| (usage.blobs, usage.bytes))), [(1, bytes)]);
+    }
 }
 
 #[test]

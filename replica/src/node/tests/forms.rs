@@ -3,6 +3,7 @@
 use futures::StreamExt;
 use futures::future::join_all;
 use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::erasure::ErasureRefusal;
 use holdfast_wire::feed::{FeedChange, FeedRefusal, KEEP_MIN_MS};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::UploadId;
@@ -123,6 +124,30 @@ async fn a_gateway_of_protocol_2_holds_up_feeds_but_not_splits() {
     drop(gateway);
     cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
     assert!(matches!(keep().await, Response::Bucket(_)));
+    cluster.until_all_have_format(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_turning_erasure_coding_on_raises_the_format() {
+    let secret = ClusterSecret::new("secret");
+    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
+    let gateway = cluster.gateway_speaking(2).await;
+    let request = || RequestId(OsRandom.next_u128());
+    let switch = |enabled| cluster.ask(Request::Root(RootRequest::SetErasure { request: request(), enabled }));
+    let refused = switch(true).await;
+    assert!(matches!(refused, Response::RootRefused(RootRefusal::Erasure(ErasureRefusal::TooEarly(_)))), "{refused:?}");
+    drop(gateway);
+    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
+    assert_eq!(switch(false).await, Response::Done);
+    let refused = cluster.ask(Request::Root(RootRequest::SetReplicas { request: request(), replicas: 4 })).await;
+    let too_few = ErasureRefusal::TooFewNodes { wanted: 4, nodes: 3 };
+    assert_eq!(refused, Response::RootRefused(RootRefusal::Erasure(too_few)));
+    cluster.create_bucket("photos").await;
+    cluster.until_all_have_format(2).await;
+
+    assert_eq!(switch(true).await, Response::Done);
+    let setting = cluster.ask(Request::Root(RootRequest::Erasure)).await;
+    assert!(matches!(setting, Response::Erasure(setting) if setting.enabled), "{setting:?}");
     cluster.until_all_have_format(3).await;
 }
 

@@ -104,6 +104,7 @@ impl Cluster {
         let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
         let files = Arc::new(self.disks[at].process());
         let mut restore = Restore::begin(config, &seams, files, self.engines[at].clone()).await?;
+        restore.check_room(0, kept.blobs.len() as u64, kept.blobs.values().map(|bytes| bytes.len() as u64).sum())?;
         for (group, chunks) in &kept.groups {
             restore.begin_group(*group)?;
             chunks.iter().try_for_each(|chunk| restore.push(chunk.clone()))?;
@@ -139,6 +140,10 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
     old.put(bucket.id, "later/k", b"behind the cut").await;
 
     let mut new = Cluster::empty(3, 3);
+    let small = Cluster::empty(1, 1);
+    small.disks[0].set_capacity(20 * large.len() as u64);
+    let refused = small.restore(0, &kept).await.unwrap_err();
+    assert!(matches!(refused, RestoreError::Room(_)), "{refused}");
     assert_eq!(new.restore(0, &kept).await.expect("the backup is whole"), 20);
     let again = new.restore(0, &kept).await.unwrap_err();
     assert!(matches!(again, RestoreError::Taken(_)), "{again}");

@@ -8,7 +8,7 @@ use crate::file::Files;
 use crate::node::{LostObject, Salvage, SalvageError, SurvivingData};
 
 impl Cluster {
-    async fn open(&self, at: usize) -> Result<Salvage, SalvageError> {
+    pub(super) async fn open(&self, at: usize) -> Result<Salvage, SalvageError> {
         let config = NodeConfig {
             name: name(at),
             data: "/data".into(),
@@ -22,7 +22,8 @@ impl Cluster {
     pub(super) async fn salvage(&self, at: usize) -> (SurvivingData, Vec<LostObject>) {
         let salvage = self.open(at).await.expect("it was a node's");
         let remains = salvage.look().await.expect("it has root");
-        (remains, salvage.found().await.expect("the disk is well"))
+        let lost = salvage.found(&remains, false).await.expect("the disk is well");
+        (remains, lost)
     }
 
     /// All lose power at once; only the disk of one node comes back.

@@ -1,0 +1,143 @@
+//! Seats, the code of each blob, and the counters of coded blobs.
+
+use std::collections::BTreeMap;
+
+use holdfast_wire::erasure::{CodeWidth, CodedUsage, Seat, ShardCoding};
+use holdfast_wire::id::NodeId;
+
+use super::support::*;
+use super::*;
+use crate::index::transplant::Transplant;
+
+pub fn seats(count: u8) -> Command {
+    Command::Seat((0..count).map(|seat| (NodeId(u64::from(seat) + 1), Seat(seat))).collect())
+}
+
+pub fn code(blobs: &[u128], k: u8) -> Command {
+    Command::Code { blobs: blobs.iter().copied().map(BlobId).collect(), k: CodeWidth(k) }
+}
+
+/// A shard with the objects `a` (blob 1, 100 bytes) and `b` (blob 2, 20 bytes).
+fn filled() -> (Index, Log) {
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
+    for command in [Command::InstallBucket(bucket(1)), put("a", blob(1, 100)), put("b", blob(2, 20))] {
+        log.apply(&index, 1, command);
+    }
+    (index, log)
+}
+
+fn coded() -> (Index, Log) {
+    let (index, mut log) = filled();
+    for command in [seats(3), code(&[1, 2], 2)] {
+        assert_eq!(log.apply(&index, 1, command), CommandOutcome::Done);
+    }
+    (index, log)
+}
+
+/// The counters as `(k, blobs, bytes)`, after checking them against the rows.
+fn counters(index: &Index) -> Vec<(u8, u64, u64)> {
+    assert_eq!(index.reader().unsound().unwrap(), Vec::<String>::new());
+    assert_eq!(*index.coding(), index.reader().coding().unwrap());
+    index.coding().coded.iter().map(|(k, CodedUsage { blobs, bytes })| (k.0, *blobs, *bytes)).collect()
+}
+
+fn k_of(index: &Index, blob: u128) -> u8 {
+    index.reader().blob_row(BlobId(blob)).unwrap().unwrap().k.0
+}
+
+#[test]
+fn coding_and_decoding_leave_the_rows_as_they_were() {
+    let (index, mut log) = filled();
+    let stored = |index: &Index| {
+        let is_compared = |suffix: &Bytes| ![Table::Applied as u8, Table::Form as u8].contains(&suffix[0]);
+        Vec::from_iter(rows(index).into_iter().filter(|(_, suffix, _)| is_compared(suffix)))
+    };
+    let before = stored(&index);
+    assert_eq!(log.apply(&index, 1, code(&[1], 2)), CommandOutcome::None, "there are no seats");
+    log.apply(&index, 1, seats(3));
+    assert_eq!((log.effects.seats, index.coding().changed), (true, log.index));
+
+    log.apply(&index, 1, code(&[1, 1, 2, 99], 2));
+    let changed = log.index;
+    assert_eq!(log.effects.coded, [BlobId(1), BlobId(2)]);
+    assert_eq!((counters(&index), index.reader().knows(BlobId(99)).unwrap()), (vec![(2, 2, 120)], false));
+    for repeated in [seats(3), code(&[1], 2)] {
+        assert_eq!(log.apply(&index, 1, repeated), CommandOutcome::Done);
+        assert_eq!((log.effects.is_empty(), index.coding().changed), (true, changed));
+    }
+    assert_eq!(shard(index.0.engine.clone()).coding(), index.coding());
+
+    log.apply(&index, 1, code(&[1, 2], 1));
+    assert_eq!((&log.effects.uncoded[..], index.coding().changed), (&[BlobId(1), BlobId(2)][..], log.index));
+    assert_eq!(log.apply(&index, 1, seats(0)), CommandOutcome::Done);
+    assert_eq!(stored(&index), before);
+}
+
+#[test]
+fn a_refused_command_changes_nothing() {
+    let (index, mut log) = coded();
+    log.apply(&index, 1, code(&[1], 1));
+    let before = index.coding();
+    for refused in [seats(0), seats(8), code(&[1, 2], 3), code(&[1], 0), code(&[1], 5)] {
+        assert_eq!(log.apply(&index, 1, refused.clone()), CommandOutcome::None, "{refused:?}");
+        assert_eq!((log.effects.is_empty(), index.coding(), k_of(&index, 1)), (true, before.clone(), 1));
+    }
+}
+
+#[test]
+fn only_referenced_blobs_are_counted_and_none_is_coded_without_seats() {
+    let (index, mut log) = coded();
+    log.apply(&index, 2, copy(&index, "a", "c"));
+    assert_eq!(counters(&index), [(2, 2, 120)]);
+    for command in [delete(&["a", "b"]), forget()] {
+        log.apply(&index, 3, command);
+    }
+    assert_eq!(counters(&index), [(2, 1, 100)]);
+    log.apply(&index, 3, code(&[2], 1));
+    assert_eq!(k_of(&index, 2), 2, "a blob in the trash keeps its code");
+    log.apply(&index, 4, put("b", blob(2, 20)));
+    assert_eq!(counters(&index), [(2, 2, 120)]);
+
+    for command in [delete(&["b", "c"]), forget(), seats(0), put("b", blob(2, 20))] {
+        log.apply(&index, 5, command);
+    }
+    assert_eq!((counters(&index), k_of(&index, 2)), (vec![], 1));
+}
+
+#[test]
+fn the_check_finds_wrong_counters_and_missing_seats() {
+    let (index, _) = coded();
+    let wrong = ShardCoding { coded: BTreeMap::new(), seats: BTreeMap::new(), changed: 1 };
+    let overwrite = |draft: &mut apply::Draft<'_>| {
+        draft.put(key::table(Table::Coding), &wrong);
+        Ok(())
+    };
+    index.edit(1, overwrite).unwrap();
+    assert_eq!(index.reader().unsound().unwrap().len(), 2);
+}
+
+#[test]
+fn a_snapshot_keeps_the_coding_and_a_restore_or_salvage_drops_it() {
+    let (index, _) = coded();
+    let [member, restored] = [(); 2].map(|()| shard(Arc::new(MemoryEngine::new())));
+    let (mut installer, mut transplant) = (member.install(), Transplant::new(&restored));
+    for chunk in index.snapshot().chunks().map(Result::unwrap) {
+        installer.push(chunk.clone()).unwrap();
+        transplant.push(chunk, &mut |_| {}).unwrap();
+    }
+    installer.finish().unwrap();
+    transplant.finish(|cut| cut + 1, |_| Bytes::new()).unwrap();
+    assert_eq!((member.coding(), k_of(&member, 1)), (index.coding(), 2));
+    index.forget_coding(9).unwrap();
+    for index in [restored, index] {
+        assert_eq!((counters(&index), k_of(&index, 1), index.coding()), (vec![], 1, Arc::default()));
+    }
+}
+
+#[test]
+fn a_blob_record_has_one_encoding() {
+    let copies = record::encode(&BlobRow { references: 1, len: 300, ..BlobRow::default() });
+    let with = |tail: &[u8]| record::decode::<BlobRow>(&[&copies[..], tail].concat()).ok().map(|row| row.k.0);
+    assert_eq!([with(&[]), with(&[3]), with(&[1]), with(&[0]), with(&[3, 0])], [Some(1), Some(3), None, None, None]);
+    assert!(record::decode::<BlobRow>(&copies[..copies.len() - 1]).is_err());
+}
