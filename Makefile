@@ -209,7 +209,7 @@ test-long: toolchain tools build-tests
 measure: toolchain
 	cargo test --release --locked -p holdfast-replica -p holdfast-gateway --lib -- --ignored --exact --nocapture --test-threads 1 \
 	  log::tests::load::cost_of_an_entry index::tests::cost::cost blob::measure::the_cost_of_uploads_and_reads \
-	  http::tests::cost::cost_of_the_outer_layer
+	  blob::measure::the_cost_of_parity http::tests::cost::cost_of_the_outer_layer
 
 search: toolchain
 	.ci/search

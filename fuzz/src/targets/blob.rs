@@ -7,9 +7,11 @@ use std::sync::Arc;
 use arbitrary::Unstructured;
 use bytes::Bytes;
 use futures::StreamExt;
-use holdfast_replica::blob::format::{Footer, FooterBuilder, footer_len, len_in};
+use holdfast_replica::blob::format::{Footer, FooterBuilder, SUM, footer_len, len_in};
+use holdfast_replica::blob::fragment::{self, FragmentFooter, StoredFooter};
 use holdfast_replica::blob::{BlobError, BlobOptions, BlobStore};
 use holdfast_replica::file::SimulatedFiles;
+use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::SystemClock;
 
@@ -61,7 +63,41 @@ fn footers(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     if let Some(len) = len_in(file_len) {
         assert_eq!(len + footer_len(len), file_len);
     }
+    either_form(&tail, file_len, same, &StoredFooter::Copy(footer.clone()));
+    fragment_footers(u, &footer)
+}
+
+/// As [`footers`], for a fragment of the blob that `copy` describes.
+fn fragment_footers(u: &mut Unstructured<'_>, copy: &Footer) -> arbitrary::Result<()> {
+    let kind = FragmentKind { k: CodeWidth(u.int_in_range(2..=4)?), seat: Seat(u.int_in_range(0..=6)?) };
+    let len = copy.trailer().len;
+    let table = vec![u.arbitrary::<u8>()?; fragment::stripes(len, kind.k) as usize * SUM];
+    let footer = FragmentFooter::new(*copy.trailer(), kind, &table, copy.table()).expect("the tables fit");
+    let mut tail = footer.bytes().to_vec();
+    let valid_len = fragment::blocks_len(len, kind) + tail.len() as u64;
+    for _ in 0..u.int_in_range(0..=2)? {
+        Edit::of(u, tail.len())?.apply(&mut tail);
+    }
+    let file_len = if u.arbitrary()? { u.arbitrary()? } else { valid_len };
+    // Another node sends a footer without a file.
+    assert_eq!(FragmentFooter::parse(&tail).is_ok(), tail == footer.bytes(), "{tail:?}");
+    let same = tail.ends_with(footer.bytes()) && file_len == valid_len;
+    either_form(&tail, file_len, same, &StoredFooter::Fragment(footer));
     Ok(())
+}
+
+/// Parses a tail as the reader does, which does not know the form. `same` says whether it is that of `valid`.
+fn either_form(tail: &[u8], file_len: u64, same: bool, valid: &StoredFooter) {
+    let (parsed, held) = measured(|| StoredFooter::parse(tail, file_len));
+    assert!(held <= 4096 + 4 * tail.len(), "{held} bytes for a footer of {}", tail.len());
+    match parsed {
+        Ok(Ok(parsed)) => assert!(same && parsed == *valid, "a changed footer is accepted: {tail:?} of {file_len}"),
+        Ok(Err(needed)) => {
+            assert!(!same && needed > tail.len(), "it needs what it has: {tail:?} of {file_len}");
+            assert!(needed as u64 <= 128 + file_len / 1000, "it needs {needed} bytes: {tail:?} of {file_len}");
+        }
+        Err(_) => assert!(!same, "a valid footer is refused: {tail:?} of {file_len}"),
+    }
 }
 
 fn files(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {

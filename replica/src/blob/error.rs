@@ -26,6 +26,12 @@ pub enum BlobError {
     /// process should exit.
     #[error("the blob store accepts no more writes because a disk sync failed")]
     SyncFailed,
+    /// The bytes to be written did not arrive: their stream failed with this error. Nothing was stored.
+    #[error("failed to read the blob's content: {0}")]
+    Source(CallError),
+    /// A fragment was not written, because it would not have rebuilt the blob.
+    #[error("blob {group}/{id} cannot be encoded: {reason}")]
+    Unencodable { group: GroupId, id: BlobId, reason: &'static str },
     /// An I/O operation failed. Nothing was stored.
     #[error("{doing} failed")]
     Io {
@@ -72,7 +78,8 @@ impl From<&BlobError> for CallError {
             BlobError::Corrupt { .. } | BlobError::Unreadable { .. } => Self::NotHeld,
             BlobError::NoSpace => Self::NoSpace,
             BlobError::Exists { .. } => Self::Malformed { reason: error.to_string() },
-            BlobError::SyncFailed => Self::Unavailable { reason: error.to_string() },
+            BlobError::Source(source) => source.clone(),
+            BlobError::SyncFailed | BlobError::Unencodable { .. } => Self::Unavailable { reason: error.to_string() },
             BlobError::Io { source, .. } => Self::Unavailable { reason: format!("{error}: {source}") },
         }
     }

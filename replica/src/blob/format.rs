@@ -1,4 +1,4 @@
-//! The on-disk format of a blob file. Pure.
+//! The on-disk format of a whole copy of a blob. Pure.
 //!
 //! ```text
 //! blocks   64 KiB each, back to back; the last may be shorter; none when the blob is empty
@@ -19,9 +19,11 @@ pub const BLOCK: usize = 64 << 10;
 /// The size of the trailer in bytes.
 pub const TRAILER: usize = 52;
 /// The size of a block's checksum in bytes.
-const SUM: usize = 4;
-/// The last byte is the format's version.
-const MAGIC: [u8; 8] = *b"HFBLOB\x00\x01";
+pub const SUM: usize = 4;
+/// The start of a trailer. The version follows it.
+const MAGIC: [u8; 7] = *b"HFBLOB\x00";
+/// The version in a copy's trailer.
+const VERSION: u8 = 1;
 
 /// The decoded trailer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +37,51 @@ pub struct BlobTrailer {
     pub created_ms: u64,
 }
 
+impl BlobTrailer {
+    /// Whether the file belongs to this blob of `group`. After a split, the trailer still names the parent shard.
+    pub(super) fn names(&self, group: GroupId, id: BlobId) -> bool {
+        self.id == id && self.group <= group
+    }
+
+    /// Completes `bytes`, the part of a footer that precedes the trailer.
+    pub(super) fn append_to(&self, mut bytes: Vec<u8>, version: u8) -> Vec<u8> {
+        bytes.extend_from_slice(&MAGIC);
+        bytes.push(version);
+        bytes.extend_from_slice(&self.group.0.to_le_bytes());
+        bytes.extend_from_slice(&(BLOCK as u32).to_le_bytes());
+        bytes.extend_from_slice(&self.id.0.to_le_bytes());
+        bytes.extend_from_slice(&self.len.to_le_bytes());
+        bytes.extend_from_slice(&self.created_ms.to_le_bytes());
+        let sum = crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, &bytes) as u32;
+        bytes.extend_from_slice(&sum.to_le_bytes());
+        bytes
+    }
+
+    /// Decodes the trailer that ends `tail` if it has this version. The checksum is not verified.
+    pub(super) fn at_end_of(tail: &[u8], version: u8) -> Option<Self> {
+        let trailer = tail.last_chunk::<TRAILER>()?;
+        (trailer[..7] == MAGIC && trailer[7] == version && u32_at(trailer, 12) as usize == BLOCK).then(|| Self {
+            group: GroupId(u32_at(trailer, 8)),
+            id: BlobId(u128::from_le_bytes(trailer[16..32].try_into().expect("16 bytes"))),
+            len: u64_at(trailer, 32),
+            created_ms: u64_at(trailer, 40),
+        })
+    }
+}
+
+/// Whether a whole footer matches the checksum at its end.
+pub(super) fn is_summed(footer: &[u8]) -> bool {
+    footer.split_last_chunk::<SUM>().is_some_and(|(summed, sum)| {
+        crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, summed) as u32 == u32::from_le_bytes(*sum)
+    })
+}
+
+/// The checksum that `table` has for block `number`.
+pub fn sum_in(table: &[u8], number: u64) -> Option<u32> {
+    let at = usize::try_from(number).ok()?.checked_mul(SUM)?;
+    table.get(at..)?.first_chunk().copied().map(u32::from_le_bytes)
+}
+
 /// The number of blocks in a blob of `len` bytes.
 pub fn blocks(len: u64) -> u64 {
     len.div_ceil(BLOCK as u64)
@@ -45,7 +92,7 @@ pub fn footer_len(len: u64) -> u64 {
     blocks(len).saturating_mul(SUM as u64).saturating_add(TRAILER as u64)
 }
 
-/// The length of the blob in a file of `file_len` bytes; `None` if no blob file has that size.
+/// The length of the blob in a copy of `file_len` bytes; `None` if no copy has that size.
 pub fn len_in(file_len: u64) -> Option<u64> {
     let body = file_len.checked_sub(TRAILER as u64)?;
     let blocks_in = body.div_ceil((BLOCK + SUM) as u64);
@@ -119,16 +166,7 @@ impl FooterBuilder {
             self.close_block();
         }
         let trailer = BlobTrailer { group, id: self.id, len: self.len, created_ms };
-        let mut bytes = self.table;
-        bytes.extend_from_slice(&MAGIC);
-        bytes.extend_from_slice(&trailer.group.0.to_le_bytes());
-        bytes.extend_from_slice(&(BLOCK as u32).to_le_bytes());
-        bytes.extend_from_slice(&trailer.id.0.to_le_bytes());
-        bytes.extend_from_slice(&trailer.len.to_le_bytes());
-        bytes.extend_from_slice(&trailer.created_ms.to_le_bytes());
-        let sum = crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, &bytes) as u32;
-        bytes.extend_from_slice(&sum.to_le_bytes());
-        Footer { trailer, bytes }
+        Footer::of(trailer, self.table)
     }
 }
 
@@ -140,6 +178,11 @@ pub struct Footer {
 }
 
 impl Footer {
+    /// `table` must have one checksum for each block.
+    pub(super) fn of(trailer: BlobTrailer, table: Vec<u8>) -> Self {
+        Self { trailer, bytes: trailer.append_to(table, VERSION) }
+    }
+
     /// Reads the footer out of the last bytes of a file of `file_len` bytes.
     ///
     /// Returns `Ok(Err(needed))` if `tail` is too short and the last `needed` bytes are required.
@@ -148,18 +191,8 @@ impl Footer {
         let needed = usize::try_from(footer_len(len)).map_err(|_| Damage::Footer)?;
         let Some(start) = tail.len().checked_sub(needed) else { return Ok(Err(needed)) };
         let bytes = &tail[start..];
-        let trailer = &bytes[needed - TRAILER..];
-        let (summed, sum) = bytes.split_at(needed - SUM);
-        let sound = trailer[..8] == MAGIC
-            && crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, summed) as u32 == u32_at(sum, 0)
-            && u32_at(trailer, 12) as usize == BLOCK
-            && u64_at(trailer, 32) == len;
-        if !sound {
-            return Err(Damage::Footer);
-        }
-        let id = u128::from_le_bytes(trailer[16..32].try_into().expect("16 bytes"));
-        let trailer =
-            BlobTrailer { group: GroupId(u32_at(trailer, 8)), id: BlobId(id), len, created_ms: u64_at(trailer, 40) };
+        let trailer = BlobTrailer::at_end_of(bytes, VERSION).filter(|trailer| trailer.len == len && is_summed(bytes));
+        let trailer = trailer.ok_or(Damage::Footer)?;
         Ok(Ok(Self { trailer, bytes: bytes.to_vec() }))
     }
 
@@ -179,8 +212,7 @@ impl Footer {
 
     /// The checksum that block `number` must have.
     pub fn sum(&self, number: u64) -> Option<u32> {
-        let at = usize::try_from(number).ok()?.checked_mul(SUM)?;
-        (at + SUM <= self.table().len()).then(|| u32_at(&self.bytes, at))
+        sum_in(self.table(), number)
     }
 
     /// Checks whole blocks that begin with block `first`; the last may be the blob's short last one.

@@ -1,4 +1,4 @@
-//! Measures the cost of uploads and reads, and asserts nothing. Run it with
+//! Measures the cost of uploads, reads and erasure coding, and asserts nothing. Run it with
 //! `cargo test --release -p holdfast-replica blob::measure -- --ignored --nocapture`. Everything runs in this process,
 //! so upload figures cover all three nodes.
 #![expect(clippy::disallowed_methods, reason = "reads its own CPU time from the system")]
@@ -6,11 +6,12 @@
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::id::{BlobId, NodeId};
+use rustfs_erasure_codec::galois_8;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-use super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client};
-use super::{fanout, format, peer};
+use super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client, kind};
+use super::{code, fanout, format, peer};
 use crate::file::{Files, OpenMode, RealFiles};
 
 const SIZE: usize = 64 << 20;
@@ -133,4 +134,39 @@ async fn the_cost_of_uploads_and_reads() {
     .await;
     println!("{:?}", own.store.stats());
     followers.iter().for_each(|node| node.stop.cancel());
+}
+
+/// Prints the best of several passes over `data`, one stripe of `k` blocks at a time.
+fn per_mib<T>(what: &str, k: u8, data: &Bytes, mut work: impl FnMut(&[Bytes]) -> T) {
+    let blocks: Vec<_> = data.chunks(format::BLOCK).map(|block| data.slice_ref(block)).collect();
+    let pass = |_| {
+        let began = Instant::now();
+        blocks.chunks(usize::from(k)).for_each(|stripe| drop(std::hint::black_box(work(stripe))));
+        began.elapsed()
+    };
+    let best = (0..20).map(pass).min().unwrap_or_default();
+    println!("k = {k}, {what:34} {:6.1} µs per MiB of blob", best.as_secs_f64() * 1e6 / (data.len() >> 20) as f64);
+}
+
+#[test]
+#[ignore = "`make measure` runs it: a measurement"]
+fn the_cost_of_parity() {
+    let data = bytes(12 << 20, 1);
+    println!("the library uses {}", galois_8::active_backend_name());
+    for k in 2..=4 {
+        let kind = kind(k, 6);
+        let table = |j: u8| -> [u8; 256] { std::array::from_fn(|byte| galois_8::div(byte as u8, kind.seat.0 ^ j)) };
+        let tables: Vec<_> = (0..k).map(table).collect();
+        per_mib("parity, plain table loop", k, &data, |stripe| {
+            let mut parity = vec![0; format::BLOCK];
+            for (table, block) in tables.iter().zip(stripe) {
+                parity.iter_mut().zip(block.iter()).for_each(|(sum, byte)| *sum ^= table[usize::from(*byte)]);
+            }
+            parity
+        });
+        per_mib("parity, library", k, &data, |stripe| code::encode(kind, stripe));
+        per_mib("parity and its test, library", k, &data, |stripe| {
+            code::rebuilds_from(kind, &code::encode(kind, stripe), stripe)
+        });
+    }
 }

@@ -5,22 +5,35 @@
 //! - a [`BlobReader`] returns no byte before verifying its block's checksum, which is bound to the blob and offset;
 //! - an upload is on disk on a majority, including this node, once [`fanout::receive`] succeeds. A failed or aborted
 //!   upload is stored nowhere, except on unreachable nodes, where it is later collected as unreferenced;
+//! - a file is replaced only by one that has been checked and synced, be it a copy or a fragment ([`BlobClaim`]);
 //! - a finished blob is deleted only by [`BlobStore::delete`], which takes a
 //!   [`DeletionProof`](crate::custody::DeletionProof).
 //!
-//! From the bottom up: [`format`] (the file format), [`store`] (file names, [`writer`], [`reader`]), [`peer`]
-//! (node-to-node transfers), [`fanout`] (the receiver's side of an upload).
+//! From the bottom up: [`format`] (the file of a copy), [`code`] and [`fragment`] (erasure coding and its file),
+//! [`store`] (file names, [`writer`], [`reader`]), [`peer`] (node-to-node transfers), [`fanout`] (the receiver's side of
+//! an upload).
 
 mod buffer;
+mod claim;
+#[cfg(test)]
+mod claim_tests;
+pub mod code;
+#[cfg(test)]
+mod code_tests;
+mod content;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
+mod encode;
 mod error;
 pub mod fanout;
 pub mod format;
+pub mod fragment;
+mod fragment_reader;
 mod lanes;
 #[cfg(test)]
 mod measure;
+mod offline;
 pub mod peer;
 mod pins;
 pub mod reader;
@@ -28,6 +41,7 @@ pub mod rebuild;
 mod staged;
 pub mod stats;
 pub mod store;
+mod stored;
 pub mod writer;
 
 #[cfg(test)]
@@ -35,9 +49,14 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use claim::BlobClaim;
+pub use content::BlobContent;
 pub use error::{BlobError, Damage};
+pub use fragment::FragmentFooter;
+pub use fragment_reader::FragmentReader;
 pub use pins::DeletionGuard;
 pub use reader::BlobReader;
 pub use stats::BlobStats;
 pub use store::{BlobOptions, BlobStore, ListedBlob};
+pub use stored::{BlobForm, HeldBlob, StoredBlob};
 pub use writer::BlobWriter;

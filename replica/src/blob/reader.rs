@@ -16,27 +16,62 @@ use tokio::task::{coop, yield_now};
 
 use super::buffer::{Buffer, RUN};
 use super::error::{BlobError, Damage};
-use super::format::{BLOCK, Footer};
+use super::format::{self, BLOCK, Footer};
+use super::fragment::{self, FragmentFooter, StoredFooter};
+use super::fragment_reader::FragmentReader;
 use super::lanes::begun;
 use super::stats::count;
 use super::store::BlobStoreShared;
+use super::stored::StoredBlob;
 use crate::file::File;
 
 /// The number of bytes per read, a whole number of blocks.
 pub const READ: usize = RUN;
 /// How many chunks are read from the page cache before yielding to other tasks.
 const CHUNKS_PER_YIELD: usize = 8;
+/// How many separate blocks are read in one trip to a lane.
+const BLOCKS_PER_TRIP: usize = 8;
 
-/// An open blob with a valid footer. Cheap to clone, and still readable after the blob is removed or replaced.
+/// An open copy with a valid footer. Cheap to clone, and still readable after the blob is removed or replaced.
 #[derive(Clone)]
-pub struct BlobReader(Arc<BlobReaderInner>);
+pub struct BlobReader(Arc<BlockFile<Footer>>);
 
-struct BlobReaderInner {
+/// An open file of blocks that a footer of type `F` follows.
+pub(super) struct BlockFile<F> {
     shared: Arc<BlobStoreShared>,
     group: GroupId,
     id: BlobId,
     file: Arc<dyn File>,
-    footer: Footer,
+    pub footer: F,
+}
+
+/// The checksums of a file's blocks.
+pub(super) trait BlockSums: Send + Sync + 'static {
+    /// The combined length of the blocks.
+    fn blocks_len(&self) -> u64;
+
+    /// Checks whole blocks that begin with block `first`.
+    fn check_blocks(&self, first: u64, bytes: &[u8]) -> Result<(), Damage>;
+}
+
+impl BlockSums for Footer {
+    fn blocks_len(&self) -> u64 {
+        self.trailer().len
+    }
+
+    fn check_blocks(&self, first: u64, bytes: &[u8]) -> Result<(), Damage> {
+        self.check(first, bytes)
+    }
+}
+
+impl BlockSums for FragmentFooter {
+    fn blocks_len(&self) -> u64 {
+        fragment::blocks_len(self.trailer().len, self.kind())
+    }
+
+    fn check_blocks(&self, first: u64, bytes: &[u8]) -> Result<(), Damage> {
+        (first..).zip(bytes.chunks(BLOCK)).try_for_each(|(stripe, block)| self.check(stripe, block))
+    }
 }
 
 /// What to do with a file that is only in the directory of an older shard.
@@ -50,11 +85,11 @@ pub(super) enum InheritedLookup {
 
 enum Opened {
     Absent,
-    Open(Arc<dyn File>, Footer),
+    Open(Arc<dyn File>, StoredFooter),
     Damaged(Damage),
 }
 
-impl BlobReader {
+impl StoredBlob {
     pub(super) async fn open(
         shared: &Arc<BlobStoreShared>,
         group: GroupId,
@@ -73,13 +108,20 @@ impl BlobReader {
         };
         match opened.map_err(|source| shared.unreadable(group, id, source))? {
             Opened::Absent => Ok(None),
-            Opened::Open(file, footer) => {
-                Ok(Some(Self(Arc::new(BlobReaderInner { shared: shared.clone(), group, id, file, footer }))))
+            Opened::Open(file, StoredFooter::Copy(footer)) => {
+                let file = BlockFile { shared: shared.clone(), group, id, file, footer };
+                Ok(Some(Self::Copy(BlobReader(Arc::new(file)))))
+            }
+            Opened::Open(file, StoredFooter::Fragment(footer)) => {
+                let file = BlockFile { shared: shared.clone(), group, id, file, footer };
+                Ok(Some(Self::Fragment(FragmentReader(Arc::new(file)))))
             }
             Opened::Damaged(damage) => Err(shared.corrupt(group, id, damage)),
         }
     }
+}
 
+impl BlobReader {
     /// The length of the blob in bytes.
     pub fn len(&self) -> u64 {
         self.0.footer.trailer().len
@@ -103,13 +145,20 @@ impl BlobReader {
     /// Streams `range`, clamped to the blob's length, in chunks of up to [`READ`] bytes. An error ends the stream;
     /// every byte before it has been verified.
     pub fn read(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
-        let end = range.end.min(self.len());
-        let ahead = ReadAhead { inner: self.0.clone(), next: range.start, end, job: None, cached: 0 };
-        futures::stream::unfold(ahead, |mut ahead| async move {
-            let chunk = ahead.chunk().await?;
-            Some((chunk, ahead))
-        })
-        .boxed()
+        self.0.stream(range)
+    }
+
+    /// Streams every `step`-th block from block `first` on, verified.
+    pub(super) fn read_column(&self, first: u64, step: usize) -> BoxStream<'static, Result<Bytes, BlobError>> {
+        let (inner, len) = (self.0.clone(), self.len());
+        let range = move |number: u64| number * BLOCK as u64..len.min((number + 1) * BLOCK as u64);
+        let ranges = futures::stream::iter((first..format::blocks(len)).step_by(step).map(range));
+        let trip = move |ranges: Vec<Range<u64>>| {
+            let (inner, shared) = (inner.clone(), inner.shared.clone());
+            let read = move || ranges.into_iter().map(|range| inner.read(range)).collect::<Vec<_>>();
+            async move { futures::stream::iter(shared.reading.run(read).await) }
+        };
+        ranges.chunks(BLOCKS_PER_TRIP).then(trip).flatten().boxed()
     }
 
     /// Reads and checks every block.
@@ -138,7 +187,7 @@ fn with_footer(
 ) -> io::Result<Opened> {
     let (file_len, mut tail) = (file.len()?, Vec::new());
     let footer = loop {
-        let needed = match Footer::parse(&tail, file_len) {
+        let needed = match StoredFooter::parse(&tail, file_len) {
             Ok(Ok(footer)) => break footer,
             Ok(Err(needed)) => needed,
             Err(damage) => return Ok(Opened::Damaged(damage)),
@@ -149,17 +198,16 @@ fn with_footer(
             read => read?,
         }
     };
-    let (of, named) = (footer.trailer().group, footer.trailer().id);
-    // After a split, the footer still names the parent shard.
-    Ok(match named == id && of <= group {
+    let trailer = *footer.trailer();
+    Ok(match trailer.names(group, id) {
         true => Opened::Open(file, footer),
-        false => Opened::Damaged(Damage::Foreign { group: of, id: named }),
+        false => Opened::Damaged(Damage::Foreign { group: trailer.group, id: trailer.id }),
     })
 }
 
 /// Reads from the page cache as far as possible, and then prefetches one chunk ahead.
-struct ReadAhead {
-    inner: Arc<BlobReaderInner>,
+struct ReadAhead<F> {
+    inner: Arc<BlockFile<F>>,
     /// The offset of the first byte not yet requested.
     next: u64,
     end: u64,
@@ -168,7 +216,7 @@ struct ReadAhead {
     cached: usize,
 }
 
-impl ReadAhead {
+impl<F: BlockSums> ReadAhead<F> {
     async fn chunk(&mut self) -> Option<Result<Bytes, BlobError>> {
         let job = match self.job.take() {
             Some(job) => job,
@@ -209,7 +257,23 @@ fn block_start(byte: u64) -> u64 {
     byte - byte % BLOCK as u64
 }
 
-impl BlobReaderInner {
+impl<F: BlockSums> BlockFile<F> {
+    /// Streams a range of the blocks' bytes, as [`BlobReader::read`] describes.
+    pub fn stream(self: &Arc<Self>, range: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
+        let end = range.end.min(self.footer.blocks_len());
+        let ahead = ReadAhead { inner: self.clone(), next: range.start, end, job: None, cached: 0 };
+        futures::stream::unfold(ahead, |mut ahead| async move {
+            let chunk = ahead.chunk().await?;
+            Some((chunk, ahead))
+        })
+        .boxed()
+    }
+
+    /// Marks the file as damaged.
+    pub fn corrupt(&self, damage: Damage) -> BlobError {
+        self.shared.corrupt(self.group, self.id, damage)
+    }
+
     fn read(&self, range: Range<u64>) -> Result<Bytes, BlobError> {
         let mut buffer = self.buffer_for(&range);
         let checked = match self.file.read_exact_at(buffer.bytes_mut(), block_start(range.start)) {
@@ -217,7 +281,7 @@ impl BlobReaderInner {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Damage::CutOff),
             Err(source) => return Err(self.shared.unreadable(self.group, self.id, source)),
         };
-        checked.map_err(|damage| self.shared.corrupt(self.group, self.id, damage))
+        checked.map_err(|damage| self.corrupt(damage))
     }
 
     fn cached(&self, range: Range<u64>) -> Option<Bytes> {
@@ -228,14 +292,14 @@ impl BlobReaderInner {
 
     /// A buffer for the blocks that `range` touches.
     fn buffer_for(&self, range: &Range<u64>) -> Buffer {
-        let stop = range.end.next_multiple_of(BLOCK as u64).min(self.footer.trailer().len);
+        let stop = range.end.next_multiple_of(BLOCK as u64).min(self.footer.blocks_len());
         self.shared.buffers.take((stop - block_start(range.start)) as usize)
     }
 
     /// Verifies the blocks and returns the bytes of `range` from them.
     fn checked(&self, blocks: Buffer, range: Range<u64>) -> Result<Bytes, Damage> {
         let start = block_start(range.start);
-        self.footer.check(start / BLOCK as u64, blocks.as_ref())?;
+        self.footer.check_blocks(start / BLOCK as u64, blocks.as_ref())?;
         let mut bytes = blocks.freeze();
         bytes.truncate((range.end - start) as usize);
         bytes.advance((range.start - start) as usize);

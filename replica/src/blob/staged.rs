@@ -14,7 +14,6 @@ use holdfast_wire::planted::PlantedBug;
 
 use super::buffer::BufferBatch;
 use super::error::BlobError;
-use super::format::Footer;
 use super::stats::count;
 use super::store::{BlobStoreShared, absent_is_fine};
 use crate::file::{ALIGNED, File, OpenMode, is_full};
@@ -29,8 +28,10 @@ const WRITEBACK: u64 = 2 << 20;
 pub(super) enum StagingPurpose {
     /// A new blob, which must not exist yet.
     New,
-    /// A replacement for any existing copy of the blob.
+    /// A copy that replaces any existing file of the blob.
     Replace,
+    /// A fragment that replaces any existing file of the blob.
+    Fragment,
 }
 
 /// A file in the staging directory, created on the first write. It is removed if dropped unfinished.
@@ -44,17 +45,36 @@ pub(super) struct StagedFile {
     len: u64,
     /// Writeback has been started for everything before this offset.
     begun: u64,
+    /// Whether it may use half of the reserve, because it frees more than it takes.
+    makes_room: bool,
     finished: bool,
 }
 
 impl StagedFile {
     pub fn new(shared: Arc<BlobStoreShared>, group: GroupId, id: BlobId, purpose: StagingPurpose) -> Self {
         let part = shared.part_path(group, id);
-        Self { shared, group, id, purpose, part, file: None, len: 0, begun: 0, finished: false }
+        Self { shared, group, id, purpose, part, file: None, len: 0, begun: 0, makes_room: false, finished: false }
     }
 
     pub fn is_made(&self) -> bool {
         self.file.is_some()
+    }
+
+    /// Fails if the store cannot take the file. A fragment that replaces a file is how a full disk gets room again.
+    pub fn admit(&mut self) -> Result<(), BlobError> {
+        if self.shared.failed.load(Ordering::Relaxed) {
+            return Err(BlobError::SyncFailed);
+        }
+        self.makes_room = self.purpose == StagingPurpose::Fragment && self.is_name_taken()?;
+        self.check_space()
+    }
+
+    fn check_space(&self) -> Result<(), BlobError> {
+        if self.makes_room { self.shared.check_space_within_reserve() } else { self.shared.check_space() }
+    }
+
+    fn is_name_taken(&self) -> Result<bool, BlobError> {
+        self.shared.is_there(self.group, self.id).map_err(|e| BlobError::write("looking up a blob", e))
     }
 
     /// Appends full runs, of which there may be none.
@@ -65,7 +85,7 @@ impl StagedFile {
         count(&self.shared.counters.bytes_written, runs.len() as u64);
         let unbegun = self.len - self.begun;
         if unbegun >= WRITEBACK {
-            self.shared.check_space()?;
+            self.check_space()?;
             file.start_writeback(self.begun, unbegun).map_err(unwritten)?;
             self.begun = self.len;
         }
@@ -73,12 +93,13 @@ impl StagedFile {
     }
 
     /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory.
-    pub fn finish(mut self, left: BufferBatch, footer: &Footer) -> Result<(), BlobError> {
+    pub fn finish(mut self, left: BufferBatch, footer: &[u8]) -> Result<(), BlobError> {
         let file = self.file()?;
         self.write_end(&*file, left, footer).map_err(unwritten)?;
         let (shared, group, id) = (&*self.shared, self.group, self.id);
         count(&shared.counters.syncs, 1);
-        if !PlantedBug::BlobUnsynced.is_planted() {
+        let unsynced = self.purpose == StagingPurpose::Fragment && PlantedBug::FragmentUnsynced.is_planted();
+        if !unsynced && !PlantedBug::BlobUnsynced.is_planted() {
             synced(shared, file.sync_data())?;
         }
 
@@ -87,14 +108,26 @@ impl StagedFile {
         shared.files.rename(&self.part, &path).map_err(|e| BlobError::write("renaming a staged blob", e))?;
         let named = match PlantedBug::NameUnsynced.is_planted() {
             true => Ok(()),
-            false => synced(shared, shared.sync_dir(path.parent().expect("blobs lie in directories"))),
+            false => shared.sync_dir(path.parent().expect("blobs lie in directories")),
         };
-        if let Err(error) = named {
-            // The name may not survive a power failure, and the blob has not been acknowledged to anyone.
-            drop(shared.files.remove_file(&path));
-            return Err(error);
+        match named {
+            Ok(()) => {}
+            // The old file is gone, so the new one has to stay. A power failure may bring back either, so neither counts
+            // until the next start has synced the directory.
+            Err(error) if self.purpose != StagingPurpose::New && error.kind() != io::ErrorKind::NotFound => {
+                shared.unsynced.lock().insert((group, id));
+                return Err(give_up(shared, &error));
+            }
+            Err(error) => {
+                // The name may not survive a power failure, and the blob has not been acknowledged to anyone.
+                let failed = synced(shared, Err(error));
+                if self.purpose == StagingPurpose::New {
+                    drop(shared.files.remove_file(&path));
+                }
+                return failed;
+            }
         }
-        if self.purpose == StagingPurpose::Replace && shared.damaged.lock().remove(&(group, id)) {
+        if self.purpose != StagingPurpose::New && shared.damaged.lock().remove(&(group, id)) {
             count(&shared.counters.repaired, 1);
         }
         count(&shared.counters.finished, 1);
@@ -102,15 +135,15 @@ impl StagedFile {
         Ok(())
     }
 
-    fn write_end(&self, file: &dyn File, left: BufferBatch, footer: &Footer) -> io::Result<()> {
+    fn write_end(&self, file: &dyn File, left: BufferBatch, footer: &[u8]) -> io::Result<()> {
         let direct = if left.len() < DIRECT_FROM { 0 } else { left.len() - left.len() % ALIGNED };
         if direct > 0 {
             file.write_runs_at(&left.slices(0..direct), self.len)?;
         }
         let mut tail = left.slices(direct..left.len());
-        tail.push(footer.bytes());
+        tail.push(footer);
         file.write_all_at(&tail.concat(), self.len + direct as u64)?;
-        count(&self.shared.counters.bytes_written, (left.len() + footer.bytes().len()) as u64);
+        count(&self.shared.counters.bytes_written, (left.len() + footer.len()) as u64);
         Ok(())
     }
 
@@ -119,9 +152,7 @@ impl StagedFile {
             return Ok(file.clone());
         }
         let (shared, group, id) = (&*self.shared, self.group, self.id);
-        if self.purpose == StagingPurpose::New
-            && shared.is_there(group, id).map_err(|e| BlobError::write("looking up a blob", e))?
-        {
+        if self.purpose == StagingPurpose::New && self.is_name_taken()? {
             return Err(BlobError::Exists { group, id });
         }
         let file =
@@ -163,8 +194,12 @@ fn synced(shared: &BlobStoreShared, result: io::Result<()>) -> Result<(), BlobEr
         if error.kind() == io::ErrorKind::NotFound {
             return BlobError::write("opening the directory of a blob", error);
         }
-        tracing::error!(%error, "failed to sync the blob store; it accepts no more writes");
-        shared.failed.store(true, Ordering::Relaxed);
-        BlobError::SyncFailed
+        give_up(shared, &error)
     })
+}
+
+fn give_up(shared: &BlobStoreShared, error: &io::Error) -> BlobError {
+    tracing::error!(%error, "failed to sync the blob store; it accepts no more writes");
+    shared.failed.store(true, Ordering::Relaxed);
+    BlobError::SyncFailed
 }

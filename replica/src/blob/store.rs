@@ -16,18 +16,20 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::buffer::Buffers;
+use super::claim::BlobClaim;
 use super::error::{BlobError, Damage};
-use super::format;
 use super::lanes::Lanes;
 use super::pins::BlobPins;
 use super::reader::{BlobReader, InheritedLookup};
 use super::staged::StagingPurpose;
 use super::stats::{BlobStats, Counters, count};
+use super::stored::{BlobForm, HeldBlob, StoredBlob};
 use super::writer::BlobWriter;
 use crate::file::{File, Files, OpenMode};
 
@@ -57,8 +59,8 @@ impl Default for BlobOptions {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListedBlob {
     pub id: BlobId,
-    /// The blob's length; `None` if the file size is invalid.
-    pub len: Option<u64>,
+    /// The size of the file in bytes. Only its trailer tells the blob's length, since it may be a fragment.
+    pub file_len: u64,
     /// When this copy was written, Unix milliseconds, by the file system.
     pub stored_ms: u64,
 }
@@ -87,7 +89,9 @@ pub(super) struct BlobStoreShared {
     /// Groups whose directories exist and are durable. The lock is held while they are created, so that none is used
     /// before it is synced.
     pub prepared: Mutex<HashSet<GroupId>>,
-    /// Blobs being written.
+    /// Replaced files whose directory failed to sync. It is empty unless the store has failed.
+    pub unsynced: Mutex<BTreeSet<(GroupId, BlobId)>>,
+    /// Blobs being written or replaced.
     pub claimed: Mutex<HashMap<(GroupId, BlobId), Arc<Notify>>>,
     /// Blobs whose local copy was found corrupt and has not been replaced since.
     pub damaged: Mutex<BTreeSet<(GroupId, BlobId)>>,
@@ -107,25 +111,7 @@ impl BlobStore {
         clock: Arc<dyn Clock>,
         options: BlobOptions,
     ) -> Result<Self, BlobError> {
-        let shared = Arc::new(BlobStoreShared {
-            reading: Lanes::new(&*files, "blob-read", options.read_lanes),
-            writing: Lanes::new(&*files, "blob-write", options.write_lanes),
-            syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
-            buffers: Buffers::new(),
-            files,
-            clock,
-            dir,
-            options,
-            counters: Counters::default(),
-            serial: AtomicU64::new(0),
-            failed: AtomicBool::new(false),
-            directories: Mutex::default(),
-            pins: BlobPins::default(),
-            prepared: Mutex::default(),
-            claimed: Mutex::default(),
-            damaged: Mutex::default(),
-            damage: Notify::new(),
-        });
+        let shared = BlobStoreShared::new(files, dir, clock, options);
         let on_lane = shared.clone();
         shared
             .writing
@@ -139,7 +125,7 @@ impl BlobStore {
     ///
     /// # Errors
     /// [`BlobError::NoSpace`] if less than the reserve is free, and [`BlobError::Exists`] if the blob is being written.
-    /// If the blob is already stored, the writer reports that on its first disk access.
+    /// If a copy or a fragment is already stored, the writer reports that on its first disk access.
     pub fn create(&self, group: GroupId, id: BlobId) -> Result<BlobWriter, BlobError> {
         let created_ms = self.0.clock.unix_millis();
         BlobWriter::create(&self.0, group, id, created_ms, StagingPurpose::New)
@@ -172,26 +158,60 @@ impl BlobStore {
         group == under || self.0.older_than(group).contains(&under)
     }
 
-    /// Opens a blob for reading; `None` when it is not held here.
+    /// Opens the copy or fragment of a blob for reading; `None` when neither is here.
     ///
     /// # Errors
     /// [`BlobError::Corrupt`] when the footer is invalid or is another blob's; [`BlobError::Unreadable`].
-    pub async fn open_blob(&self, group: GroupId, id: BlobId) -> Result<Option<BlobReader>, BlobError> {
-        BlobReader::open(&self.0, group, id, InheritedLookup::InPlace).await
+    pub async fn open_stored(&self, group: GroupId, id: BlobId) -> Result<Option<StoredBlob>, BlobError> {
+        StoredBlob::open(&self.0, group, id, InheritedLookup::InPlace).await
     }
 
-    /// The length of a blob that is durably stored in `group`'s own directory. A file of an older shard is linked
-    /// first.
+    /// As [`open_stored`](Self::open_stored), but `None` for a fragment.
+    pub async fn open_blob(&self, group: GroupId, id: BlobId) -> Result<Option<BlobReader>, BlobError> {
+        Ok(self.open_stored(group, id).await?.and_then(StoredBlob::into_copy))
+    }
+
+    /// What is durably stored of a blob in `group`'s own directory; `None` while the blob is claimed. A file of an older
+    /// shard is linked first.
     ///
     /// # Errors
-    /// As [`open_blob`](Self::open_blob).
-    pub async fn durable_len(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
-        let reader = BlobReader::open(&self.0, group, id, InheritedLookup::Link).await?;
-        // A file gets its final name shortly before that name is synced.
-        Ok(reader.filter(|_| !self.0.claimed.lock().contains_key(&(group, id))).map(|reader| reader.len()))
+    /// As [`open_stored`](Self::open_stored).
+    pub async fn durable(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
+        loop {
+            let was_claimed = self.is_claimed(group, id);
+            let stored = StoredBlob::open(&self.0, group, id, InheritedLookup::Link).await?;
+            // A file gets its final name shortly before that name is synced.
+            if self.is_claimed(group, id) {
+                return Ok(None);
+            }
+            // Otherwise the claim has just ended, and may have replaced the file that was opened.
+            if !was_claimed {
+                return Ok(stored.map(|stored| stored.held()));
+            }
+        }
     }
 
-    /// Whether `group`'s own directory has a finished blob, intact or not.
+    /// The length of a [`durable`](Self::durable) copy; `None` for a fragment.
+    pub async fn durable_len(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
+        Ok(self.durable(group, id).await?.filter(|held| held.form == BlobForm::Copy).map(|held| held.len))
+    }
+
+    /// Takes the exclusive right to write or replace a blob's file.
+    ///
+    /// # Errors
+    /// [`BlobError::Exists`] if the blob is claimed or being written.
+    pub fn claim(&self, group: GroupId, id: BlobId) -> Result<BlobClaim, BlobError> {
+        BlobClaim::new(&self.0, group, id)
+    }
+
+    /// Whether a blob is claimed or being written, so that its file may be about to change.
+    pub fn is_claimed(&self, group: GroupId, id: BlobId) -> bool {
+        let claimed = self.0.claimed.lock().contains_key(&(group, id));
+        let unsynced = || self.has_failed() && self.0.unsynced.lock().contains(&(group, id));
+        (claimed || unsynced()) && !PlantedBug::ClaimIgnored.is_planted()
+    }
+
+    /// Whether `group`'s own directory has a finished copy or fragment, intact or not.
     pub async fn holds(&self, group: GroupId, id: BlobId) -> Result<bool, BlobError> {
         let shared = self.0.clone();
         self.0.reading.run(move || shared.is_there(group, id)).await.map_err(|source| BlobError::Unreadable {
@@ -228,11 +248,16 @@ impl BlobStore {
         page.map_err(|source| BlobError::Io { doing: "listing blobs", source })
     }
 
-    /// Verifies every block of a blob and returns its length, or `None` if this node does not have it.
+    /// Verifies every block of a copy or fragment; `None` if this node has neither.
+    pub async fn verify_stored(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
+        let Some(stored) = self.open_stored(group, id).await? else { return Ok(None) };
+        stored.verify().await?;
+        Ok(Some(stored.held()))
+    }
+
+    /// As [`verify_stored`](Self::verify_stored), returning only the blob's length.
     pub async fn verify(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
-        let Some(reader) = self.open_blob(group, id).await? else { return Ok(None) };
-        reader.verify().await?;
-        Ok(Some(reader.len()))
+        Ok(self.verify_stored(group, id).await?.map(|held| held.len))
     }
 
     /// Blobs whose copy here was found bad and has been neither replaced nor removed since.
@@ -267,6 +292,29 @@ impl BlobStore {
 }
 
 impl BlobStoreShared {
+    pub fn new(files: Arc<dyn Files>, dir: PathBuf, clock: Arc<dyn Clock>, options: BlobOptions) -> Arc<Self> {
+        Arc::new(Self {
+            reading: Lanes::new(&*files, "blob-read", options.read_lanes),
+            writing: Lanes::new(&*files, "blob-write", options.write_lanes),
+            syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
+            buffers: Buffers::new(),
+            files,
+            clock,
+            dir,
+            options,
+            counters: Counters::default(),
+            serial: AtomicU64::new(0),
+            failed: AtomicBool::new(false),
+            directories: Mutex::default(),
+            pins: BlobPins::default(),
+            prepared: Mutex::default(),
+            unsynced: Mutex::default(),
+            claimed: Mutex::default(),
+            damaged: Mutex::default(),
+            damage: Notify::new(),
+        })
+    }
+
     pub fn group_dir(&self, group: GroupId) -> PathBuf {
         self.dir.join(group.to_string())
     }
@@ -294,6 +342,10 @@ impl BlobStoreShared {
         }
         let groups = self.files.read_dir(&self.dir)?.into_iter().filter_map(|entry| entry.name.parse().ok());
         self.directories.lock().extend(groups.map(GroupId));
+        // A process that died between a rename and its sync has left a name that a power failure could still take back.
+        if !self.directories.lock().is_empty() {
+            self.files.sync_tree(&self.dir)?;
+        }
         Ok(())
     }
 
@@ -358,8 +410,17 @@ impl BlobStoreShared {
 
     /// Fails if less than the reserve is free.
     pub fn check_space(&self) -> Result<(), BlobError> {
+        self.check_free(1)
+    }
+
+    /// Fails if less than half of the reserve is free.
+    pub fn check_space_within_reserve(&self) -> Result<(), BlobError> {
+        self.check_free(2)
+    }
+
+    fn check_free(&self, reserve_divisor: u64) -> Result<(), BlobError> {
         let space = self.files.space(&self.dir).map_err(|e| BlobError::write("checking free space", e))?;
-        if space.free < self.options.reserve.min(space.total / 20) {
+        if space.free < self.options.reserve.min(space.total / 20) / reserve_divisor {
             return Err(BlobError::NoSpace);
         }
         Ok(())
@@ -415,7 +476,7 @@ impl BlobStoreShared {
             for entry in self.entries(&self.group_dir(group).join(format!("{prefix:02x}")))? {
                 let Ok(id) = entry.name.parse::<BlobId>() else { continue };
                 if after.is_none_or(|after| id > after) {
-                    page.push(ListedBlob { id, len: format::len_in(entry.len), stored_ms: entry.modified_ms });
+                    page.push(ListedBlob { id, file_len: entry.len, stored_ms: entry.modified_ms });
                 }
                 if page.len() >= limit {
                     return Ok(page);

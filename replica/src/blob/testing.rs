@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
+use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::{ClusterSecret, PeerIdentity};
 use holdfast_wire::id::{BlobId, GroupId};
@@ -33,6 +34,10 @@ pub fn bytes(len: usize, seed: u64) -> Bytes {
     let mut all: Vec<u8> = (0..len.div_ceil(8) as u64).flat_map(word).collect();
     all.truncate(len);
     all.into()
+}
+
+pub fn kind(k: u8, seat: u8) -> FragmentKind {
+    FragmentKind { k: CodeWidth(k), seat: Seat(seat) }
 }
 
 /// The faults to inject into real files.
@@ -110,6 +115,9 @@ impl Files for FaultyFiles {
         }
         self.0.note("sync_dir", path);
         RealFiles.sync_dir(path)
+    }
+    fn sync_tree(&self, path: &Path) -> io::Result<()> {
+        RealFiles.sync_tree(path)
     }
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let space = RealFiles.space(path)?;

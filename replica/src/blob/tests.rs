@@ -341,7 +341,8 @@ async fn listings_are_paged_in_order_and_per_group() {
     let mut sorted = ids.clone();
     sorted.sort();
     assert_eq!(listed.iter().map(|held| held.id).collect::<Vec<_>>(), sorted);
-    assert!(listed.iter().all(|held| held.len == Some(held.id.0 as u64 % 100) && held.stored_ms > 0));
+    let len = |held: &super::ListedBlob| super::format::len_in(held.file_len);
+    assert!(listed.iter().all(|held| len(held) == Some(held.id.0 as u64 % 100) && held.stored_ms > 0));
 
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     rig.store.remove(GROUP, ids[3]).await.unwrap();

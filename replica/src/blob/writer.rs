@@ -49,7 +49,7 @@ enum BlobWriterState {
 }
 
 /// The exclusive right to write a blob id.
-struct WriteClaim {
+pub(super) struct WriteClaim {
     shared: Arc<BlobStoreShared>,
     of: (GroupId, BlobId),
     /// Notified when another writer tries to claim the blob.
@@ -57,7 +57,7 @@ struct WriteClaim {
 }
 
 impl WriteClaim {
-    fn new(shared: &Arc<BlobStoreShared>, group: GroupId, id: BlobId) -> Result<Self, BlobError> {
+    pub fn new(shared: &Arc<BlobStoreShared>, group: GroupId, id: BlobId) -> Result<Self, BlobError> {
         match shared.claimed.lock().entry((group, id)) {
             Entry::Occupied(holder) => {
                 holder.get().notify_one();
@@ -171,7 +171,7 @@ impl BlobWriter {
         }
         let work = move || {
             let _until_it_has_its_name = claim;
-            staged.finish(batch, &footer).map(|()| footer.trailer().len)
+            staged.finish(batch, footer.bytes()).map(|()| footer.trailer().len)
         };
         shared.syncing.run(work).await
     }

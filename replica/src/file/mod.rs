@@ -81,6 +81,13 @@ pub trait Files: Send + Sync + 'static {
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
     /// Makes the directory's entries durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
+    /// Makes the entries of a directory and of all directories below it durable. It may sync the whole file system.
+    fn sync_tree(&self, path: &Path) -> io::Result<()> {
+        for entry in self.read_dir(path)?.iter().filter(|entry| entry.is_dir) {
+            self.sync_tree(&path.join(&entry.name))?;
+        }
+        self.sync_dir(path)
+    }
     /// The capacity of the file system that holds `path`.
     fn space(&self, path: &Path) -> io::Result<DiskSpace>;
     /// A lane on which blocking work of one kind runs in order.

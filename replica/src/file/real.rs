@@ -116,6 +116,12 @@ impl Files for RealFiles {
         fs::File::open(path)?.sync_all()
     }
 
+    /// One call flushes the device once, while each of thousands of directories would flush it again.
+    #[cfg(target_os = "linux")]
+    fn sync_tree(&self, path: &Path) -> io::Result<()> {
+        Ok(rustix::fs::syncfs(fs::File::open(path)?)?)
+    }
+
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let about = rustix::fs::statvfs(path)?;
         let is_short = about.f_favail < INODE_RESERVE.min(about.f_files / 20);

@@ -82,6 +82,11 @@ impl Files for SlowFiles {
         self.inner.sync_dir(path)
     }
 
+    fn sync_tree(&self, path: &Path) -> io::Result<()> {
+        self.delay.wait();
+        self.inner.sync_tree(path)
+    }
+
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         self.inner.space(path)
     }

@@ -91,6 +91,10 @@ impl Files for Attached {
         self.disk.sync_dir(path)
     }
 
+    fn sync_tree(&self, path: &Path) -> io::Result<()> {
+        self.disk.sync_tree(path)
+    }
+
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         self.disk.space(path)
     }

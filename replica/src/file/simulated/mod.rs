@@ -293,6 +293,18 @@ impl Files for SimulatedFiles {
         Ok(())
     }
 
+    fn sync_tree(&self, path: &Path) -> io::Result<()> {
+        let mut disk = self.lock()?;
+        disk.operation(Some(IoFault::Sync))?;
+        disk.dir(path)?;
+        for (_, dir) in disk.dirs.iter_mut().filter(|(below, dir)| !dir.pending.is_empty() && below.starts_with(path)) {
+            dir.durable.clone_from(&dir.current);
+            dir.pending.clear();
+        }
+        disk.collect();
+        Ok(())
+    }
+
     fn space(&self, _path: &Path) -> io::Result<DiskSpace> {
         let mut disk = self.lock()?;
         disk.fault(None)?;
