@@ -103,5 +103,6 @@ async function scrub(into) {
   replace(into, el("header", {}, el("h2", {}, "Scrub"), !told.running && me().may_change_cluster && el("button", { type: "button", onclick: () => attempt(wrong, async () => {
     await call("POST", "v1/scrub");
     await scrub(into);
-  }) }, "Start scrub")), el("p", {}, `${state} ${found}`), wrong);
+  }) }, "Start scrub")), el("p", {}, `${state} ${found}`),
+  told.lost?.length > 0 && el("p", {}, `No node can supply or rebuild the data of ${told.lost.join(", ")}.`), wrong);
 }

@@ -8,14 +8,16 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::erasure::FragmentKind;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::seam::Clock;
 
-use crate::blob::BlobStore;
+use crate::blob::{BlobForm, BlobStore, HeldBlob};
 use crate::file::{self, Files};
-use crate::index::Index;
 use crate::index::engine::Engine;
+use crate::index::{BlobRow, Index};
 use crate::log::{Log, LogEntry, LogOptions};
+use crate::node::NodeIdentity;
 use crate::position::Position;
 
 /// The number of blobs looked up per batch.
@@ -73,6 +75,7 @@ pub async fn verify(
             return report;
         }
     };
+    let node = NodeIdentity::owner_of(&*files, data);
     let blobs = match BlobStore::open(files, data.join("blobs"), clock).await {
         Ok(blobs) => blobs,
         Err(error) => {
@@ -98,7 +101,9 @@ pub async fn verify(
             }
             Err(error) => report.problems.push(format!("group {id}: failed to read the index: {error}")),
         }
-        if let Err(error) = check_blobs(&blobs, &index, &mut report).await {
+        let applied = index.applied().position.map_or(0, |position| position.index);
+        let lagging = log.group(id).state().last.is_some_and(|last| last.index > applied);
+        if let Err(error) = check_blobs(&blobs, &index, node, lagging, &mut report).await {
             report.problems.push(format!("group {id}: {error}"));
         }
     }
@@ -192,21 +197,36 @@ fn check_log(log: &crate::log::GroupLog, index: &Index, report: &mut VerifyRepor
     }
 }
 
-async fn check_blobs(blobs: &BlobStore, index: &Index, report: &mut VerifyReport) -> Result<(), String> {
+/// After a crash the index may be `lagging` behind the log, and so behind the files: an entry that it has lost may have
+/// called for any fragment. Fragments are then only verified in themselves.
+async fn check_blobs(
+    blobs: &BlobStore,
+    index: &Index,
+    node: Option<NodeId>,
+    lagging: bool,
+    report: &mut VerifyReport,
+) -> Result<(), String> {
     let (id, mut named, mut after) = (index.group(), BTreeSet::new(), None);
+    let seat = node.and_then(|node| index.coding().seats.get(&node).copied());
     loop {
-        let page = index.blobs(after, PAGE).map_err(|error| format!("failed to read the index: {error}"))?;
+        let page = index.reader().blob_rows(after, PAGE);
+        let page = page.map_err(|error| format!("failed to read the index: {error}"))?;
         let Some((last, _)) = page.last() else { break };
         after = Some(*last);
-        for (blob, len) in page {
+        for (blob, BlobRow { len, k, .. }) in page {
             named.insert(blob);
-            match blobs.verify(id, blob).await {
-                Ok(Some(held)) if held == len => {
+            match blobs.verify_stored(id, blob).await {
+                Ok(Some(HeldBlob { len: held, .. })) if held != len => {
+                    report.problems.push(format!("group {id}: blob {blob} has {held} bytes instead of {len}"));
+                }
+                Ok(Some(HeldBlob { form, .. })) if !lagging && !form.fits(k, seat) => {
+                    let wanted = seat.filter(|_| k.is_coded()).map(|seat| FragmentKind { k, seat });
+                    let wanted = wanted.map_or(BlobForm::Copy, BlobForm::Fragment);
+                    report.problems.push(format!("group {id}: blob {blob} is stored as {form} instead of {wanted}"));
+                }
+                Ok(Some(_)) => {
                     report.blobs += 1;
                     report.bytes += len;
-                }
-                Ok(Some(held)) => {
-                    report.problems.push(format!("group {id}: blob {blob} has {held} bytes instead of {len}"));
                 }
                 Ok(None) => report.problems.push(format!("group {id}: blob {blob} is missing")),
                 Err(error) => report.problems.push(error.to_string()),

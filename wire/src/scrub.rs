@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 /// The path for sending a [`ScrubCommand`]. The response is a [`ScrubState`].
 pub const SCRUB: &str = "/scrub";
+/// The path for listing some of the objects whose data no node can supply or rebuild. It takes `()`, and the response
+/// is a `Vec<String>`.
+pub const SCRUB_LOST: &str = "/scrub/lost";
 
 /// A command for a node's scrub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
@@ -20,7 +21,13 @@ const WAIT: Duration = Duration::from_millis(500);
 const LIMIT: usize = 10;
 
 #[derive(Default)]
-pub(super) struct MissingScanCache(Arc<Mutex<BTreeMap<GroupId, MissingScan>>>);
+pub(super) struct MissingScanCache {
+    failing: MissingScans,
+    /// Kept apart, because a blob that fails to be fetched need not be lost.
+    lost: MissingScans,
+}
+
+type MissingScans = Arc<Mutex<BTreeMap<GroupId, MissingScan>>>;
 
 #[derive(Default)]
 struct MissingScan {
@@ -32,10 +39,23 @@ struct MissingScan {
 
 /// Describes some of the objects that reference one of `blobs`.
 pub(super) async fn objects(custody: &Custody, group: &RaftGroup, blobs: BTreeSet<BlobId>) -> Vec<String> {
+    scanned(custody, &custody.missing.failing, group, blobs).await
+}
+
+/// Describes some of the objects, in all shards, whose data no node can supply or rebuild.
+pub(crate) async fn lost_objects(custody: &Custody) -> Vec<String> {
+    let groups = custody.member.groups();
+    let scans = groups.iter().map(|group| {
+        scanned(custody, &custody.missing.lost, group, custody.repair.lost(group.id()).into_iter().collect())
+    });
+    join_all(scans).await.concat()
+}
+
+async fn scanned(custody: &Custody, cache: &MissingScans, group: &RaftGroup, blobs: BTreeSet<BlobId>) -> Vec<String> {
     if blobs.is_empty() {
         return Vec::new();
     }
-    let (id, cache) = (group.id(), &custody.missing.0);
+    let id = group.id();
     let due = {
         let mut cache = cache.lock();
         let scan = cache.entry(id).or_default();

@@ -19,7 +19,7 @@ mod descendants;
 pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
-mod missing;
+pub(crate) mod missing;
 mod proof;
 pub(crate) mod report;
 pub(crate) mod wanted;

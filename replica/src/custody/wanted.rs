@@ -114,6 +114,20 @@ impl Repair {
         report
     }
 
+    /// Whether repair is going to look at a blob: it is queued, or its group has yet to be compared with the disk.
+    pub fn is_pending(&self, group: GroupId, blob: BlobId) -> bool {
+        let state = self.state.lock();
+        state.rescan.contains_key(&group) || state.wanted.get(&group).is_some_and(|wanted| wanted.contains_key(&blob))
+    }
+
+    /// Some of a group's blobs that no node can supply or rebuild.
+    pub fn lost(&self, group: GroupId) -> Vec<BlobId> {
+        let state = self.state.lock();
+        let lost =
+            state.wanted.get(&group).into_iter().flatten().filter(|(_, named)| named.last == RepairOutcome::Lost);
+        lost.map(|(blob, _)| *blob).take(REPORTED).collect()
+    }
+
     /// The number of queued blobs in all groups.
     pub fn queued(&self) -> usize {
         self.state.lock().wanted.values().map(BTreeMap::len).sum()

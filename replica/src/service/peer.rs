@@ -11,7 +11,7 @@ use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
 use holdfast_wire::error::CallError;
-use holdfast_wire::scrub::SCRUB;
+use holdfast_wire::scrub::{SCRUB, SCRUB_LOST};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
@@ -25,6 +25,7 @@ use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::fetch::{self, BlobQuery, INTACT_PATH};
 use crate::custody::holders::{self, HOLDS, PULL};
+use crate::custody::missing;
 use crate::custody::report::{self, REPORT};
 use crate::member::marks::MARKS;
 use crate::raft::message::{
@@ -79,6 +80,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             Ok((encode(&state), Body::empty()))
         }
         .boxed(),
+        SCRUB_LOST => {
+            async move { Ok((encode(&missing::lost_objects(&handler.custody).await), Body::empty())) }.boxed()
+        }
         WORKERS => futures::future::ready(Ok((encode(&handler.workers.statuses()), Body::empty()))).boxed(),
         FIGURES => async move {
             let pause = handler.balancing.adopt_pause(decode(&head)?).map_err(CallError::unavailable)?;

@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn waiting_ends_when_a_newer_scrub_has_finished() {
-        let node = |running, last| NodeScrub { node: "n1".to_owned(), reached: true, running, last };
+        let node = |running, last| NodeScrub { node: "n1".to_owned(), reached: true, running, last, lost: Vec::new() };
         let before = LastScrubs::from([("n1".to_owned(), 5)]);
         for (running, last, over) in
             [(None, findings(5, 9), false), (findings(7, 4), findings(5, 9), false), (None, findings(7, 9), true)]

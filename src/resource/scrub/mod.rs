@@ -3,9 +3,11 @@
 pub mod command;
 pub mod routes;
 
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
-use holdfast_wire::scrub::{SCRUB, ScrubCommand, ScrubReport, ScrubState};
+use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, ScrubCommand, ScrubReport, ScrubState};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +35,9 @@ pub struct ClusterScrub {
     pub damaged: u64,
     /// The earliest end of any node's last scrub, in Unix milliseconds. It is 0 if some node has not finished one.
     pub all_read_ms: u64,
+    /// Some of the objects whose data no node can supply or rebuild, as `s3://BUCKET/KEY`.
+    #[serde(default)]
+    pub lost: BTreeSet<String>,
     pub nodes: Vec<NodeScrub>,
 }
 
@@ -66,6 +71,7 @@ impl ClusterScrub {
             repaired: sum(|found| found.repaired),
             damaged: sum(|found| found.log_damaged + found.index_damaged),
             all_read_ms: finished.min().unwrap_or(0),
+            lost: nodes.iter().flat_map(|node| node.lost.iter().cloned()).collect(),
             nodes,
         }
     }
@@ -87,7 +93,8 @@ impl std::fmt::Display for ClusterScrub {
             0 => f.write_str("; not all nodes have finished a scrub yet")?,
             ms => write!(f, "; all nodes have finished a scrub since {}", timestamp::format(*ms))?,
         }
-        self.nodes.iter().try_for_each(|node| write!(f, "\n{node}"))
+        self.nodes.iter().try_for_each(|node| write!(f, "\n{node}"))?;
+        self.lost.iter().try_for_each(|object| write!(f, "\nLOST: no node can supply or rebuild the data of {object}"))
     }
 }
 
@@ -99,11 +106,14 @@ pub struct NodeScrub {
     pub running: Option<ScrubFindings>,
     /// The findings of the last finished scrub.
     pub last: Option<ScrubFindings>,
+    /// Some of the objects whose data this node needs and no node can supply or rebuild.
+    #[serde(default)]
+    pub lost: Vec<String>,
 }
 
 impl std::fmt::Display for NodeScrub {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { node, reached, running, last } = self;
+        let Self { node, reached, running, last, .. } = self;
         if !reached {
             return write!(f, "{node}: does not respond");
         }
@@ -188,7 +198,13 @@ pub async fn on_all_nodes(cluster: &Cluster, order: ScrubCommand) -> Result<Vec<
     let asks = view.layout().nodes.iter().map(|info| async {
         let state: Result<ScrubState, CallError> = cluster.call_node(info.id, SCRUB, &order, READ_TIMEOUT).await;
         let (reached, ScrubState { running, last }) = (state.is_ok(), state.unwrap_or_default());
-        NodeScrub { node: info.name.clone(), reached, running: running.map(Into::into), last: last.map(Into::into) }
+        // A node of an older release does not know the path.
+        let lost: Vec<String> = match reached {
+            true => cluster.call_node(info.id, SCRUB_LOST, &(), READ_TIMEOUT).await.unwrap_or_default(),
+            false => Vec::new(),
+        };
+        let (running, last) = (running.map(Into::into), last.map(Into::into));
+        NodeScrub { node: info.name.clone(), reached, running, last, lost }
     });
     Ok(join_all(asks).await)
 }
@@ -198,7 +214,14 @@ mod tests {
     use super::*;
 
     fn node(running: Option<ScrubFindings>, last: Option<ScrubFindings>) -> NodeScrub {
-        NodeScrub { node: "n".to_owned(), reached: true, running, last }
+        NodeScrub { node: "n".to_owned(), reached: true, running, last, lost: Vec::new() }
+    }
+
+    #[test]
+    fn a_lost_object_is_named_once() {
+        let lacking = NodeScrub { lost: vec!["s3://photos/cat".to_owned()], ..node(None, None) };
+        let text = ClusterScrub::of(vec![lacking.clone(), lacking, node(None, None)], 1).to_string();
+        assert_eq!(text.matches("s3://photos/cat").count(), 1, "{text}");
     }
 
     #[test]

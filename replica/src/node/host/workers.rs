@@ -82,6 +82,7 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), evictor));
         workers.spawn(ScrubWorker {
             scrub: handler.scrub.clone(),
+            node: handler.member.id(),
             groups: groups(),
             blobs: blobs(),
             repair: handler.custody.repair.clone(),

@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use super::*;
+use crate::custody::missing::lost_objects;
 use crate::file::Files;
+use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 
 fn order(cluster: &Cluster, order: ScrubCommand) -> ScrubState {
@@ -101,4 +103,29 @@ async fn it_tells_of_a_log_that_has_rotted_since_it_was_written() {
     order(&cluster, ScrubCommand::Start);
     wait(&cluster, "the next one has ended", within, || last(&cluster).finished_ms > before).await;
     assert!(last(&cluster).log_damaged > 0, "{:?}", last(&cluster));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fragment_that_nothing_calls_for_is_damage_and_a_lost_object_is_named() {
+    let mut cluster = Cluster::start(1, NodeConfig::default()).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    let blob = cluster.put_blob(bucket, "cat", Bytes::from(vec![7; 200_000])).await;
+    let (host, shard) = (cluster.host(0), cluster.shard_of(bucket, &"cat".parse().unwrap()));
+    let custody = &host.handler.custody;
+    cluster.until("repair has seen the blob", || custody.repair.missing(shard) == 0).await;
+    let copy = host.blobs().open_blob(shard, blob).await.unwrap().unwrap();
+    let kind = FragmentKind { k: CodeWidth(2), seat: Seat(0) };
+    host.blobs().claim(shard, blob).unwrap().reduce(kind, &copy).await.unwrap();
+
+    order(&cluster, ScrubCommand::Start);
+    wait(&cluster, "the fragment is found", Duration::from_secs(20), || last(&cluster).corrupt == 1).await;
+    cluster.until("repair has given up", || custody.repair.lost(shard) == [blob]).await;
+    assert_eq!(lost_objects(custody).await, ["s3://photos/cat"]);
+
+    cluster.stop_node(0).await;
+    let (files, engine) = (Arc::new(cluster.disks[0].process()), cluster.engines[0].clone());
+    let report = crate::verify::verify(files, Path::new("/data"), engine, Arc::new(SystemClock)).await;
+    let problem =
+        format!("group {shard}: blob {blob} is stored as the fragment of seat 0 with k = 2 instead of a copy");
+    assert_eq!(report.problems, [problem]);
 }

@@ -1,18 +1,19 @@
 //! The scrub verifies every blob that an index references, so that bit rot is found while other copies are still
-//! intact. Corrupt and missing blobs go to [`repair`](super::repair). It then verifies the log and the index files,
-//! which may otherwise not be read before the restart that needs them. Damage there is only reported: the node has to
-//! be replaced by emptying its data directory.
+//! intact. Corrupt and missing blobs go to [`repair`](super::repair), and so do fragments of the wrong code or seat. It
+//! then verifies the log and the index files, which may otherwise not be read before the restart that needs them. Damage
+//! there is only reported: the node has to be replaced by emptying its data directory.
 //!
 //! A scrub runs on a schedule or on request, with a bandwidth limit. It resumes from its checkpoint after a restart.
 
 mod checkpoint;
+mod form;
 mod stored;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
@@ -20,10 +21,11 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use self::checkpoint::ScrubCheckpoint;
-use crate::blob::BlobStore;
+use crate::blob::{BlobForm, BlobStore};
 use crate::custody::wanted::Repair;
 use crate::file::{self, Files, Lane};
 use crate::group::RaftGroup;
+use crate::index::BlobRow;
 use crate::index::engine::Engine;
 use crate::member::Groups;
 use crate::worker::{Activity, Next, Throttle, Worker};
@@ -84,6 +86,7 @@ impl Scrub {
 /// Runs scrubs when they are due or requested.
 pub struct ScrubWorker {
     pub scrub: Arc<Scrub>,
+    pub node: NodeId,
     pub groups: Groups,
     pub blobs: BlobStore,
     pub repair: Arc<Repair>,
@@ -194,14 +197,24 @@ impl ScrubWorker {
         activity: &Activity,
     ) -> Result<(), String> {
         loop {
-            let page = group.index().blobs(after, PAGE).map_err(|error| error.to_string())?;
+            let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = Some(*last);
-            for (blob, len) in page {
+            for (blob, BlobRow { len, .. }) in page {
                 let began = Instant::now();
                 let at = (group.id(), blob);
-                let report = match self.blobs.verify(group.id(), blob).await {
-                    Ok(Some(held)) if held == len => self.scrub.count(at, |report| {
+                let verified = self.blobs.verify_stored(group.id(), blob).await;
+                let (read, misfit) = match verified.as_ref().ok().and_then(|held| held.map(|held| held.form)) {
+                    Some(BlobForm::Fragment(kind)) => (len / u64::from(kind.k.0), self.is_misfit(group, blob).await?),
+                    Some(BlobForm::Copy) | None => (len, false),
+                };
+                let report = match verified {
+                    Ok(Some(_)) if misfit => {
+                        tracing::error!(group = %group.id(), %blob, "a fragment has the wrong code or seat; repairing it");
+                        self.repair.want(group.id(), blob);
+                        self.scrub.count(at, |report| report.corrupt += 1)
+                    }
+                    Ok(Some(held)) if held.len == len => self.scrub.count(at, |report| {
                         report.blobs += 1;
                         report.bytes += len;
                     }),
@@ -217,7 +230,7 @@ impl ScrubWorker {
                     self.save(activity);
                 }
                 activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
-                self.throttle.pause_after(began, len).await;
+                self.throttle.pause_after(began, read).await;
             }
         }
     }
