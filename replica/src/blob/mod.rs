@@ -10,9 +10,10 @@
 //!   [`DeletionProof`](crate::custody::DeletionProof).
 //!
 //! From the bottom up: [`format`] (the file of a copy), [`code`] and [`fragment`] (erasure coding and its file),
-//! [`store`] (file names, [`writer`], [`reader`]), [`peer`] (node-to-node transfers), [`fanout`] (the receiver's side of
+//! [`store`] (file names, [`writer`], [`reader`]), [`peer`] (node-to-node transfers), [`assemble`] (reading from fragments), [`fanout`] (the receiver's side of
 //! an upload).
 
+pub mod assemble;
 mod buffer;
 mod claim;
 #[cfg(test)]

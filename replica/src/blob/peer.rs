@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::error::BlobError;
 use super::store::BlobStore;
+use super::stored::{BlobForm, HeldBlob};
 use super::writer::BlobWriter;
 use crate::custody::DeletionProof;
 
@@ -76,9 +77,19 @@ pub enum FetchError {
     /// This node failed to store the blob.
     #[error(transparent)]
     Store(#[from] BlobError),
-    /// Every copy that could be read is damaged in this block, counted from 0.
+    /// This block, counted from 0, is damaged in every copy that could be read, and too few fragments can rebuild it.
     #[error("no reachable node has an intact copy of block {0}")]
     NoGoodBlock(u64),
+}
+
+impl FetchError {
+    /// The error of a write whose bytes came from other nodes.
+    pub fn of_write(error: BlobError) -> Self {
+        match error {
+            BlobError::Source(error) => Self::Holder(error),
+            error => Self::Store(error),
+        }
+    }
 }
 
 /// Handles [`WRITE`] by storing what the receiver of an upload sends. The blob is on disk before the response. Nothing
@@ -151,7 +162,8 @@ pub async fn read(
 }
 
 /// Copies a blob from a holder into this store and returns its length. The copy is kept only if its checksums match the
-/// holder's. No request is sent if the blob is already stored.
+/// holder's, and replaces a local fragment. No request is sent if a copy is already stored. A holder that has only a
+/// fragment responds with [`CallError::NotHeld`].
 pub async fn fetch(
     store: &BlobStore,
     client: &Client,
@@ -159,10 +171,12 @@ pub async fn fetch(
     group: GroupId,
     id: BlobId,
 ) -> Result<u64, FetchError> {
-    if let Some(len) = store.durable_len(group, id).await? {
-        return Ok(len);
-    }
-    copy(client, target, group, id, |answer| store.create_copy(group, id, answer.created_ms)).await
+    let create = match store.durable(group, id).await? {
+        Some(HeldBlob { len, form: BlobForm::Copy }) => return Ok(len),
+        Some(_) => BlobStore::replace,
+        None => BlobStore::create_copy,
+    };
+    copy(client, target, group, id, |answer| create(store, group, id, answer.created_ms)).await
 }
 
 pub(super) async fn copy(

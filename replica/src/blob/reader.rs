@@ -122,6 +122,10 @@ impl StoredBlob {
 }
 
 impl BlobReader {
+    pub(super) fn id(&self) -> BlobId {
+        self.0.id
+    }
+
     /// The length of the blob in bytes.
     pub fn len(&self) -> u64 {
         self.0.footer.trailer().len

@@ -8,11 +8,13 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::{Client, PeerTarget};
 use tokio::time::timeout;
 
+use super::assemble;
 use super::error::{BlobError, Damage};
 use super::format::{BLOCK, block_sum};
 use super::peer::{self, BlobReadResponse, FetchError, PROGRESS_TIMEOUT};
 use super::reader::BlobReader;
 use super::store::BlobStore;
+use super::stored::{BlobForm, StoredBlob};
 
 /// The footer values that all copies share.
 struct Expected {
@@ -24,6 +26,9 @@ struct Expected {
 /// Reads this node's copy again and, if it is bad or missing, replaces it by a holder's: the first in `targets` that
 /// has a good one. If none has, it is rebuilt from the good blocks of all copies. `true` if it was replaced.
 ///
+/// The result is always a copy. A local fragment, even an intact one, is replaced by the [assembled](assemble) blob.
+/// Other nodes' fragments are used only in that case, so that a shard without fragments never requests any.
+///
 /// # Errors
 /// [`FetchError::NoGoodBlock`] if a block is corrupt in every copy. If no footer can be read, the last holder's error,
 /// or [`CallError::NotHeld`] if there are no holders.
@@ -34,12 +39,21 @@ pub async fn repair(
     group: GroupId,
     id: BlobId,
 ) -> Result<bool, FetchError> {
-    match store.verify(group, id).await {
-        Ok(Some(_)) => {
+    let intact = match store.open_stored(group, id).await {
+        Ok(Some(StoredBlob::Copy(copy))) => copy.verify().await.map(|()| true),
+        Ok(Some(StoredBlob::Fragment(_))) => {
+            let claim = store.claim(group, id)?;
+            let content = assemble::content(store, client, targets, group, id).await?;
+            return claim.write(BlobForm::Copy, content).await.map(|()| true).map_err(FetchError::of_write);
+        }
+        opened => opened.map(|_| false),
+    };
+    match intact {
+        Ok(true) => {
             store.clear_damage_mark(group, id);
             return Ok(false);
         }
-        Ok(None) => {}
+        Ok(false) => {}
         Err(error) if error.is_bad_copy() => {}
         Err(error) => return Err(error.into()),
     }

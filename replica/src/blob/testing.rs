@@ -22,6 +22,7 @@ use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::assemble::{FRAGMENT, serve_fragment};
 use super::peer::{self, DROP, READ, WRITE};
 use super::{BlobError, BlobOptions, BlobStore};
 use crate::file::{DirEntry, DiskSpace, File, Files, Lane, OpenMode, RealFiles};
@@ -248,7 +249,7 @@ pub struct BlobTestNode {
     pub rig: Rig,
     pub target: PeerTarget,
     pub stop: CancellationToken,
-    /// While set, the node accepts no more blob data.
+    /// While set, the node accepts no more blob data, and never responds to a request for a fragment.
     pub stalled: Arc<AtomicBool>,
 }
 
@@ -272,6 +273,8 @@ impl PeerHandler for BlobTestHandler {
                     peer::serve_write(&store, head, Body::streamed(stream)).await
                 }
                 READ => peer::serve_read(&store, head).await,
+                FRAGMENT if stalled.load(Ordering::Relaxed) => std::future::pending().await,
+                FRAGMENT => serve_fragment(&store, head).await,
                 DROP => peer::serve_drop(&store, head).await,
                 _ => Err(CallError::Malformed { reason: path }),
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
@@ -12,6 +12,7 @@ use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::Instant;
 
 use super::Handler;
+use crate::custody::read;
 
 /// The longest time for which one request can suspend garbage collection.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
@@ -50,8 +51,6 @@ async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceRes
 }
 
 async fn whole_blob(handler: &Handler, group: GroupId, blob: BlobId) -> ServiceResponse {
-    let reader = handler.custody.blobs.open_blob(group, blob).await?.ok_or(CallError::NotHeld)?;
-    let len = reader.len();
-    let stream = reader.read(0..len).map_err(CallError::from).boxed();
-    Ok((Response::Done, Body { len: Some(len), stream }))
+    let content = read::open(&handler.custody, group, blob).await?.content().await?;
+    Ok((Response::Done, Body { len: Some(content.len), stream: content.bytes }))
 }

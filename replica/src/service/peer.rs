@@ -20,13 +20,15 @@ use tokio::time::Instant;
 
 use super::upload::{self, RECLAIM};
 use super::{Handler, snapshot};
-use crate::blob::peer as blob_peer;
+use crate::blob::{assemble, peer as blob_peer};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
-use crate::custody::fetch::{self, BlobQuery, INTACT_PATH};
+use crate::custody::confirm::{self, CONFIRM_COPIES};
+use crate::custody::fetch::{self, BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
 use crate::custody::holders::{self, HOLDS, PULL};
 use crate::custody::missing;
 use crate::custody::report::{self, REPORT};
+use crate::custody::share::{self, HOLDS_SHARE};
 use crate::member::marks::MARKS;
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
@@ -109,6 +111,17 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             async move { Ok((encode(&fetch::has_intact_copy(&handler.custody, decode(&head)?).await?), Body::empty())) }
                 .boxed()
         }
+        INTACT_FORM_PATH => {
+            async move { Ok((encode(&fetch::intact_form(&handler.custody, decode(&head)?).await?), Body::empty())) }
+                .boxed()
+        }
+        HOLDS_SHARE => {
+            async move { Ok((encode(&share::holds(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
+        }
+        CONFIRM_COPIES => {
+            async move { Ok((encode(&confirm::respond(&handler.custody, &decode(&head)?).await?), Body::empty())) }
+                .boxed()
+        }
         REPORT => async move { Ok((encode(&report::own(&handler.custody, decode(&head)?)?), Body::empty())) }.boxed(),
         blob_peer::DROP => async move { blob_peer::serve_drop(&handler.custody.blobs, head).await }.boxed(),
         RECLAIM => async move {
@@ -119,6 +132,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         .boxed(),
         blob_peer::WRITE => async move { blob_peer::serve_write(&handler.custody.blobs, head, payload).await }.boxed(),
         blob_peer::READ => async move { blob_peer::serve_read(&handler.custody.blobs, head).await }.boxed(),
+        assemble::FRAGMENT => async move { assemble::serve_fragment(&handler.custody.blobs, head).await }.boxed(),
         other => {
             let reason = format!("no such path: {other}");
             futures::future::ready(Err(CallError::Malformed { reason })).boxed()

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::due::DuePage;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, BucketId, Seq};
+use holdfast_wire::id::{BucketId, Seq};
 use holdfast_wire::moving::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
@@ -21,7 +21,9 @@ use holdfast_wire::usage::BucketUsage;
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::blob::{BlobError, BlobReader};
+use crate::blob::assemble;
+use crate::custody;
+use crate::custody::read::ReadableBlob;
 use crate::group::RaftGroup;
 
 /// Handles a read request.
@@ -234,7 +236,7 @@ async fn get_object(
 /// A contiguous part of a response body.
 enum ByteRun {
     Inline(Bytes),
-    Blob(BlobId, BlobReader, std::ops::Range<u64>),
+    Blob(ReadableBlob, std::ops::Range<u64>),
 }
 
 /// The stored bytes of `range`; `None` if an inline body is gone because the object was replaced.
@@ -260,18 +262,9 @@ async fn body(
                         None => return Ok(None),
                     }
                 }
-                PieceSource::Blob(blob) => match handler.custody.blobs.open_blob(group.id(), *blob).await {
-                    Ok(Some(reader)) => runs.push(ByteRun::Blob(*blob, reader, within)),
-                    Ok(None) => {
-                        handler.custody.repair.want(group.id(), *blob);
-                        return Err(CallError::NotHeld);
-                    }
-                    // The blob store records the damage, and the repair worker replaces the blob.
-                    Err(error) => {
-                        tracing::warn!(group = %group.id(), %blob, %error, "failed to open a blob");
-                        return Err(CallError::NotHeld);
-                    }
-                },
+                PieceSource::Blob(blob) => {
+                    runs.push(ByteRun::Blob(custody::read::open(&handler.custody, group.id(), *blob).await?, within))
+                }
             }
         }
         at += len;
@@ -279,18 +272,17 @@ async fn body(
     if let [ByteRun::Inline(bytes)] = &runs[..] {
         return Ok(Some(Body::from(bytes.clone())));
     }
-    let id = group.id();
-    let stream = futures::stream::iter(runs).flat_map(move |run| -> BoxStream<'static, Result<Bytes, CallError>> {
-        match run {
-            ByteRun::Inline(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
-            ByteRun::Blob(blob, reader, range) => {
-                let failed = move |error: BlobError| {
-                    tracing::warn!(group = %id, %blob, %error, "failed to read a blob");
-                    CallError::NotHeld
-                };
-                reader.read(range).map_err(failed).boxed()
+    let assembled = matches!(runs.first(), Some(ByteRun::Blob(blob, _)) if blob.is_assembled());
+    // A part is read when its turn comes, so other nodes stream the fragments of only one part at a time.
+    let stream = futures::stream::iter(runs)
+        .flat_map(move |run| -> BoxStream<'static, Result<Bytes, CallError>> {
+            match run {
+                ByteRun::Inline(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
+                ByteRun::Blob(blob, range) => blob.read(range),
             }
-        }
-    });
-    Ok(Some(Body { len: Some(count), stream: stream.boxed() }))
+        })
+        .boxed();
+    // An error in place of the response makes the gateway try another replica.
+    let stream = if assembled { assemble::started(stream).await? } else { stream };
+    Ok(Some(Body { len: Some(count), stream }))
 }
