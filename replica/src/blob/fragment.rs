@@ -141,7 +141,7 @@ impl FragmentFooter {
 fn ending(tail: &[u8]) -> Option<(BlobTrailer, FragmentKind)> {
     let ending = tail.last_chunk::<ENDING>()?;
     let kind = FragmentKind { k: CodeWidth(ending[0]), seat: Seat(ending[1]) };
-    Some((BlobTrailer::at_end_of(ending, VERSION)?, kind)).filter(|_| kind.is_valid())
+    kind.is_valid().then_some((BlobTrailer::at_end_of(ending, VERSION)?, kind))
 }
 
 /// The validated footer of a file of either form.
