@@ -8,7 +8,7 @@
 //! A split moves no file. The new shard finds its blobs in the directories of older shards, which have lower ids, until
 //! it has hard links of its own.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,20 +16,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::buffer::Buffers;
-use super::claim::BlobClaim;
 use super::error::{BlobError, Damage};
 use super::lanes::Lanes;
 use super::pins::BlobPins;
-use super::reader::{BlobReader, InheritedLookup};
+use super::reader::InheritedLookup;
 use super::staged::StagingPurpose;
 use super::stats::{BlobStats, Counters, count};
-use super::stored::{BlobForm, HeldBlob, StoredBlob};
 use super::writer::BlobWriter;
 use crate::file::{File, Files, OpenMode};
 
@@ -85,6 +82,8 @@ pub(super) struct BlobStoreShared {
     pub failed: AtomicBool,
     /// Groups that have a directory.
     pub directories: Mutex<BTreeSet<GroupId>>,
+    /// The shard that each shard was split off, as far as that is known.
+    parents: Mutex<BTreeMap<GroupId, GroupId>>,
     pub pins: BlobPins,
     /// Groups whose directories exist and are durable. The lock is held while they are created, so that none is used
     /// before it is synced.
@@ -148,6 +147,11 @@ impl BlobStore {
         done.map_err(|source| BlobError::write("linking blobs", source))
     }
 
+    /// Records that `child` was split off `parent`, whose files it then prefers to those of other shards.
+    pub fn note_parent(&self, child: GroupId, parent: GroupId) {
+        self.0.parents.lock().extend((parent < child).then_some((child, parent)));
+    }
+
     /// The groups that have a directory here.
     pub fn directories(&self) -> Vec<GroupId> {
         self.0.directories.lock().iter().copied().collect()
@@ -156,59 +160,6 @@ impl BlobStore {
     /// Whether a blob of `group` is looked for in the directory of `under`.
     pub fn searches(&self, group: GroupId, under: GroupId) -> bool {
         group == under || self.0.older_than(group).contains(&under)
-    }
-
-    /// Opens the copy or fragment of a blob for reading; `None` when neither is here.
-    ///
-    /// # Errors
-    /// [`BlobError::Corrupt`] when the footer is invalid or is another blob's; [`BlobError::Unreadable`].
-    pub async fn open_stored(&self, group: GroupId, id: BlobId) -> Result<Option<StoredBlob>, BlobError> {
-        StoredBlob::open(&self.0, group, id, InheritedLookup::InPlace).await
-    }
-
-    /// As [`open_stored`](Self::open_stored), but `None` for a fragment.
-    pub async fn open_blob(&self, group: GroupId, id: BlobId) -> Result<Option<BlobReader>, BlobError> {
-        Ok(self.open_stored(group, id).await?.and_then(StoredBlob::into_copy))
-    }
-
-    /// What is durably stored of a blob in `group`'s own directory; `None` while the blob is claimed. A file of an older
-    /// shard is linked first.
-    ///
-    /// # Errors
-    /// As [`open_stored`](Self::open_stored).
-    pub async fn durable(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
-        loop {
-            let was_claimed = self.is_claimed(group, id);
-            let stored = StoredBlob::open(&self.0, group, id, InheritedLookup::Link).await?;
-            // A file gets its final name shortly before that name is synced.
-            if self.is_claimed(group, id) {
-                return Ok(None);
-            }
-            // Otherwise the claim has just ended, and may have replaced the file that was opened.
-            if !was_claimed {
-                return Ok(stored.map(|stored| stored.held()));
-            }
-        }
-    }
-
-    /// The length of a [`durable`](Self::durable) copy; `None` for a fragment.
-    pub async fn durable_len(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
-        Ok(self.durable(group, id).await?.filter(|held| held.form == BlobForm::Copy).map(|held| held.len))
-    }
-
-    /// Takes the exclusive right to write or replace a blob's file.
-    ///
-    /// # Errors
-    /// [`BlobError::Exists`] if the blob is claimed or being written.
-    pub fn claim(&self, group: GroupId, id: BlobId) -> Result<BlobClaim, BlobError> {
-        BlobClaim::new(&self.0, group, id)
-    }
-
-    /// Whether a blob is claimed or being written, so that its file may be about to change.
-    pub fn is_claimed(&self, group: GroupId, id: BlobId) -> bool {
-        let claimed = self.0.claimed.lock().contains_key(&(group, id));
-        let unsynced = || self.has_failed() && self.0.unsynced.lock().contains(&(group, id));
-        (claimed || unsynced()) && !PlantedBug::ClaimIgnored.is_planted()
     }
 
     /// Whether `group`'s own directory has a finished copy or fragment, intact or not.
@@ -246,18 +197,6 @@ impl BlobStore {
         let shared = self.0.clone();
         let page = self.0.reading.run(move || shared.page(group, after, limit)).await;
         page.map_err(|source| BlobError::Io { doing: "listing blobs", source })
-    }
-
-    /// Verifies every block of a copy or fragment; `None` if this node has neither.
-    pub async fn verify_stored(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
-        let Some(stored) = self.open_stored(group, id).await? else { return Ok(None) };
-        stored.verify().await?;
-        Ok(Some(stored.held()))
-    }
-
-    /// As [`verify_stored`](Self::verify_stored), returning only the blob's length.
-    pub async fn verify(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
-        Ok(self.verify_stored(group, id).await?.map(|held| held.len))
     }
 
     /// Blobs whose copy here was found bad and has been neither replaced nor removed since.
@@ -306,6 +245,7 @@ impl BlobStoreShared {
             serial: AtomicU64::new(0),
             failed: AtomicBool::new(false),
             directories: Mutex::default(),
+            parents: Mutex::default(),
             pins: BlobPins::default(),
             prepared: Mutex::default(),
             unsynced: Mutex::default(),
@@ -380,9 +320,14 @@ impl BlobStoreShared {
         self.file_in(group, id)
     }
 
-    /// The shards with a directory here that `group` may descend from, the youngest first.
+    /// The shards with a directory here that `group` may descend from, the youngest first. Its known ancestors come
+    /// before all others, which may keep the same blob with another code or seat.
     fn older_than(&self, group: GroupId) -> Vec<GroupId> {
-        self.directories.lock().range(..group).rev().copied().collect()
+        let mut older: Vec<GroupId> = self.directories.lock().range(..group).rev().copied().collect();
+        let parents = self.parents.lock();
+        let ancestors = || std::iter::successors(parents.get(&group), |shard| parents.get(*shard));
+        older.sort_by_key(|shard| ancestors().all(|ancestor| ancestor != shard));
+        older
     }
 
     /// Links blobs of older shards into `group`. The links are durable on return, and the older name must not be

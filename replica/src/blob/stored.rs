@@ -1,13 +1,17 @@
-//! The two forms in which a node stores a blob.
+//! The two forms in which a node stores a blob, and how the store finds out which one it has.
 
 use std::fmt;
 
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
+use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::planted::PlantedBug;
 use serde::{Deserialize, Serialize};
 
+use super::claim::BlobClaim;
 use super::error::BlobError;
 use super::fragment_reader::FragmentReader;
-use super::reader::BlobReader;
+use super::reader::{BlobReader, InheritedLookup};
+use super::store::BlobStore;
 
 /// What a blob's file holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,5 +76,72 @@ impl StoredBlob {
             Self::Copy(copy) => copy.verify().await,
             Self::Fragment(fragment) => fragment.verify().await,
         }
+    }
+}
+
+impl BlobStore {
+    /// Opens the copy or fragment of a blob for reading; `None` when neither is here.
+    ///
+    /// # Errors
+    /// [`BlobError::Corrupt`] when the footer is invalid or is another blob's; [`BlobError::Unreadable`].
+    pub async fn open_stored(&self, group: GroupId, id: BlobId) -> Result<Option<StoredBlob>, BlobError> {
+        StoredBlob::open(&self.0, group, id, InheritedLookup::InPlace).await
+    }
+
+    /// As [`open_stored`](Self::open_stored), but `None` for a fragment.
+    pub async fn open_blob(&self, group: GroupId, id: BlobId) -> Result<Option<BlobReader>, BlobError> {
+        Ok(self.open_stored(group, id).await?.and_then(StoredBlob::into_copy))
+    }
+
+    /// What is durably stored of a blob in `group`'s own directory; `None` while the blob is claimed. A file of an older
+    /// shard is linked first.
+    ///
+    /// # Errors
+    /// As [`open_stored`](Self::open_stored).
+    pub async fn durable(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
+        loop {
+            let was_claimed = self.is_claimed(group, id);
+            let stored = StoredBlob::open(&self.0, group, id, InheritedLookup::Link).await?;
+            // A file gets its final name shortly before that name is synced.
+            if self.is_claimed(group, id) {
+                return Ok(None);
+            }
+            // Otherwise the claim has just ended, and may have replaced the file that was opened.
+            if !was_claimed {
+                return Ok(stored.map(|stored| stored.held()));
+            }
+        }
+    }
+
+    /// The length of a [`durable`](Self::durable) copy; `None` for a fragment.
+    pub async fn durable_len(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
+        Ok(self.durable(group, id).await?.filter(|held| held.form == BlobForm::Copy).map(|held| held.len))
+    }
+
+    /// Takes the exclusive right to write or replace a blob's file.
+    ///
+    /// # Errors
+    /// [`BlobError::Exists`] if the blob is claimed or being written.
+    pub fn claim(&self, group: GroupId, id: BlobId) -> Result<BlobClaim, BlobError> {
+        BlobClaim::new(&self.0, group, id)
+    }
+
+    /// Whether a blob is claimed or being written, so that its file may be about to change.
+    pub fn is_claimed(&self, group: GroupId, id: BlobId) -> bool {
+        let claimed = self.0.claimed.lock().contains_key(&(group, id));
+        let unsynced = || self.has_failed() && self.0.unsynced.lock().contains(&(group, id));
+        (claimed || unsynced()) && !PlantedBug::ClaimIgnored.is_planted()
+    }
+
+    /// Verifies every block of a copy or fragment; `None` if this node has neither.
+    pub async fn verify_stored(&self, group: GroupId, id: BlobId) -> Result<Option<HeldBlob>, BlobError> {
+        let Some(stored) = self.open_stored(group, id).await? else { return Ok(None) };
+        stored.verify().await?;
+        Ok(Some(stored.held()))
+    }
+
+    /// As [`verify_stored`](Self::verify_stored), returning only the blob's length.
+    pub async fn verify(&self, group: GroupId, id: BlobId) -> Result<Option<u64>, BlobError> {
+        Ok(self.verify_stored(group, id).await?.map(|held| held.len))
     }
 }
