@@ -100,6 +100,8 @@ pub struct Config {
     pub weight: u32,
     /// Cooldown between two moves of a shard, in seconds.
     pub rebalance_rest: u64,
+    /// How long a node may be down before it is replaced; zero if never.
+    pub replace_after: Duration,
     /// A shard with more rows splits.
     pub split_rows: u64,
     /// The cluster's secret; empty if every address is loopback and none is set.
@@ -157,6 +159,8 @@ pub struct Config {
     pub scrub_hours: u64,
     /// Read rate of a scrub, in bytes per second.
     pub scrub_bytes: u64,
+    /// The age at which a blob is erasure coded.
+    pub erasure_delay: Duration,
     /// Whether the fault injection API is enabled.
     pub enable_faults: bool,
     /// Whether profiles are served.
@@ -293,6 +297,7 @@ impl Config {
             zone: from.text("zone"),
             weight: from.number("weight", 1, 1000)? as u32,
             rebalance_rest: from.number("rebalance-rest-seconds", 1, 86_400)?,
+            replace_after: from.duration("replace-after")?,
             split_rows: from.number("split-rows", 0, u64::MAX)?,
             cluster_secret: cluster_secret.unwrap_or_else(|| Secret::new("")),
             other_cluster_secret: from.shared_secret("other-cluster-secret", role)?,
@@ -321,6 +326,7 @@ impl Config {
             background: from.switch("background")?,
             scrub_hours: from.number("scrub-hours", 1, 24 * 365)?,
             scrub_bytes: from.number("scrub-bytes", 1 << 16, 1 << 40)?,
+            erasure_delay: Duration::from_secs(from.number("erasure-delay", 0, 3600)?),
             enable_faults: from.switch("enable-faults")?,
             profiles,
             tls: tls::config(&from, role)?,

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_gateway::access_log::AccessLog;
 use holdfast_gateway::ownership::Ownership;
@@ -17,6 +18,7 @@ use super::peers::ParsePeersError;
 use super::{
     CacheTier, ConfigError, ConfiguredPeer, RootCredentials, SECRET_MIN, Secret, cache, peers, required, text,
 };
+use crate::resource::timestamp::parse_duration;
 use crate::text::{self as texts, ReadFile, secret, size};
 
 pub(super) struct ConfigReader<'a> {
@@ -44,6 +46,14 @@ impl ConfigReader<'_> {
             Ok(number) if (min..=max).contains(&number) => Ok(number),
             _ => Err(ConfigError::Number { name, min, max, found: text.to_owned() }),
         }
+    }
+
+    /// A duration with its unit. Only zero needs none.
+    pub(super) fn duration(&self, key: &str) -> Result<Duration, ConfigError> {
+        let (name, found) = self.set(key).unwrap_or_else(|| (key.to_owned(), ""));
+        let expected = "a duration like 90s, 30m or 2h, or 0";
+        let ms = if found == "0" { Some(0) } else { parse_duration(found) };
+        ms.map(Duration::from_millis).ok_or_else(|| ConfigError::Choice { name, expected, found: found.to_owned() })
     }
 
     /// A size in bytes, which must not be zero.

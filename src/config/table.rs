@@ -219,6 +219,14 @@ pub const KEYS: &[ConfigKey] = &[
          change."
     ),
     key!(
+        "replace-after",
+        "DURATION",
+        "30m",
+        NAMED,
+        "How long a node may be down before its copies are rebuilt on other nodes, like `90s`, `30m` or `2h`. 0 turns \
+         automatic replacement off. Use the same value on every node."
+    ),
+    key!(
         "split-rows",
         "COUNT",
         "4000000",
@@ -387,6 +395,13 @@ pub const KEYS: &[ConfigKey] = &[
         "Interval between the end of one scrub (a node verifying all its blobs) and the start of the next."
     ),
     key!("scrub-bytes", "BYTES", "20971520", REPLICA, "Read rate limit of a scrub, in bytes per second."),
+    key!(
+        "erasure-delay",
+        "SECONDS",
+        "60",
+        REPLICA,
+        "How long a new object stays in whole copies before erasure coding reduces it to fragments (docs/erasure.md)."
+    ),
     key!(
         "enable-faults",
         "BOOL",

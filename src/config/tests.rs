@@ -62,6 +62,16 @@ fn the_space_for_changes_is_a_size_with_a_smaller_default_in_redis() {
 }
 
 #[test]
+fn the_delay_before_a_replacement_needs_a_unit_unless_it_is_zero() {
+    let after = |flags: &[(&str, &str)]| configure(CommandRole::Replica, flags, &[]).unwrap().replace_after.as_secs();
+    assert_eq!([after(&[]), after(&[("replace-after", "90s")]), after(&[("replace-after", "0")])], [1800, 90, 0]);
+    for invalid in ["30", "-1m", "never"] {
+        let refusal = refusal(CommandRole::Replica, &[("replace-after", invalid)], &[]);
+        assert!(refusal.contains("expected a duration like 90s"), "{refusal}");
+    }
+}
+
+#[test]
 fn background_work_is_on_unless_it_is_turned_off() {
     assert!(configure(CommandRole::Server, &[], &[]).unwrap().background);
     assert!(!configure(CommandRole::Server, &[("background", "false")], &[]).unwrap().background);

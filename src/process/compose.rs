@@ -120,6 +120,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         undelete: Duration::from_secs(config.undelete_minutes * 60),
         scrub_every: Duration::from_secs(config.scrub_hours * 3600),
         scrub_bytes_per_second: config.scrub_bytes,
+        erasure_delay: config.erasure_delay,
         log: LogOptions { cache_bytes: config.memory.log, ..LogOptions::default() },
         // A gateway gives up on its client within two timeouts.
         upload_silence: 2 * config.limits.upload_timeout + Duration::from_secs(10),
@@ -128,6 +129,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
         memory_limit: MemoryLimit::read(&host::read).lowest,
         rests: Cooldowns::after(config.rebalance_rest),
+        replace_after: config.replace_after,
         // A split temporarily stores both halves next to the shard, and Redis may not have the memory for that.
         split_rows: if config.index.is_some() { 0 } else { config.split_rows },
         changes_max: config.changes_max,

@@ -112,6 +112,43 @@ pub struct NodeUsage {
     pub used: [u32; 5],
 }
 
+/// The reason why a group cannot get a new copy now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PlacementObstacle {
+    /// `replace-after` is 0 on the root leader.
+    TurnedOff,
+    /// So many voters are down that a lost zone or a partition is the likely cause.
+    TooManyDown { down: u32, limit: u32 },
+    /// Rebalancing is paused.
+    Paused,
+    /// A live node runs a release without the custody rules.
+    OlderRelease,
+    /// The group has no leader, or no live majority.
+    NoQuorum,
+    /// The group is being split, its voters are changing, or one that it needs is not up to date.
+    Unsettled,
+    /// Every live node that is not draining has a copy already.
+    NoSpareNode,
+    /// Each spare node is in a zone that has too many of the group's voters.
+    Zones,
+    /// No eligible node has enough disk space.
+    NoRoom,
+}
+
+/// What happens to the copies of a node that is down.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    pub node: NodeId,
+    /// The number of groups in which it votes or is to vote.
+    pub copies: u32,
+    /// How many of those are being rebuilt on other nodes.
+    pub moving: u32,
+    /// How many of those cannot be rebuilt, and the reason for the first.
+    pub blocked: Option<(u32, PlacementObstacle)>,
+    /// The time until the others are rebuilt, in milliseconds.
+    pub due_in_ms: u64,
+}
+
 /// The root leader's view of rebalancing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balance {
@@ -127,4 +164,6 @@ pub struct Balance {
     pub split: Option<SplitProgress>,
     /// The next shard to be split automatically.
     pub next_split: Option<(GroupId, SplitReason)>,
+    /// One entry for each node that is down. Earlier releases do not replace nodes.
+    pub replacements: TrailingField<Vec<Replacement>>,
 }

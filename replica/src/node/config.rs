@@ -69,6 +69,8 @@ pub struct NodeConfig {
     pub scrub_every: Duration,
     /// The read rate limit of a scrub.
     pub scrub_bytes_per_second: u64,
+    /// The age at which a blob is coded while erasure coding is on.
+    pub erasure_delay: Duration,
     /// The node's failure domain; empty if it shares none with other nodes.
     pub zone: String,
     /// The node's share of the cluster, relative to the other nodes' weights.
@@ -79,6 +81,8 @@ pub struct NodeConfig {
     pub memory_limit: Option<u64>,
     /// The cooldowns between moves of groups.
     pub rests: Cooldowns,
+    /// How long a node may be down before its copies are rebuilt on other nodes. Zero turns that off.
+    pub replace_after: Duration,
     /// A shard with more objects and versions than this is split. 0 disables automatic splits.
     pub split_rows: u64,
     /// The space for change feeds in bytes, over all groups. `None` selects a default for the disk and the index engine.
@@ -113,11 +117,13 @@ impl Default for NodeConfig {
             upload_silence: crate::blob::BlobOptions::default().silence,
             scrub_every: Duration::from_secs(7 * 24 * 3600),
             scrub_bytes_per_second: 20 << 20,
+            erasure_delay: Duration::from_secs(60),
             zone: String::new(),
             weight: 100,
             cpu_millis: 0,
             memory_limit: None,
             rests: Cooldowns::default(),
+            replace_after: Duration::from_secs(30 * 60),
             split_rows: 4_000_000,
             changes_max: None,
             faults: None,

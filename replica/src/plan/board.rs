@@ -10,7 +10,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use super::{Cooldowns, GroupReport, NodeReport, RESOURCES};
 
 /// A node is avoided above this utilization of disk, memory or CPU. No replica move may fill a disk beyond it.
-const FULL: f64 = 0.8;
+pub(super) const FULL: f64 = 0.8;
 /// How steeply the score rises above [`FULL`].
 const OVERLOAD_SLOPE: f64 = 100.0;
 /// Moves start when the utilization of two nodes differs by this much.

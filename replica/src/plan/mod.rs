@@ -2,10 +2,16 @@
 //!
 //! [`board`] has the rules for a single move, and this file the order in which nodes choose. The least loaded node
 //! chooses first and pulls work from the busiest. [`demand`] turns measurements into reports.
+//!
+//! [`replace`] restores the copies of nodes that are down, and comes before all of that. [`silence`] has its timers,
+//! and [`targets`] chooses the nodes.
 
 mod board;
 pub mod demand;
+pub mod replace;
+pub mod silence;
 pub mod split;
+pub mod targets;
 
 use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage, Resource};
 use holdfast_wire::heartbeat::Layout;
@@ -45,6 +51,8 @@ pub struct NodeReport {
     pub has: Amounts,
     /// The node's usage that is not caused by its groups.
     pub other: Amounts,
+    /// The free bytes on its disk; 0 if the node considers the disk full.
+    pub free: f64,
     /// Whether the node would keep a leadership instead of handing it off.
     pub may_lead: bool,
 }

@@ -156,6 +156,7 @@ mod tests {
             weight: 100,
             has: cpu(1000.0),
             other: cpu(100.0),
+            free: 0.0,
             may_lead: true,
         }];
         let group = |id, leading| GroupReport {

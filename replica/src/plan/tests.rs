@@ -4,6 +4,7 @@ use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
 use super::*;
 
+mod replacing;
 mod thousand;
 
 const RESTS: Cooldowns = Cooldowns { replica_ms: 600_000, leader_ms: 60_000 };
@@ -49,6 +50,7 @@ impl World {
             weight: 100,
             has: Amounts { cpu: 2000.0, memory: 4.0 * GIB, disk: 100.0 * GIB },
             other: Amounts::default(),
+            free: 100.0 * GIB,
             may_lead: true,
         };
         Self {

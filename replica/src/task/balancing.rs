@@ -1,15 +1,16 @@
-//! The state of rebalancing that every node keeps: whether it is paused, and the planner's last result.
+//! The state of rebalancing that every node keeps: whether it is paused, the zones, and the planner's last result.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{Balance, FIGURES, NodeFigures, Pause};
+use holdfast_wire::balance::{BALANCE, Balance, FIGURES, NodeFigures, Pause};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout};
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::transport::{decode, encode};
 use parking_lot::Mutex;
 
@@ -32,6 +33,8 @@ pub struct Balancing {
     pause: Mutex<Pause>,
     /// The result of the planner's last round; `None` until this node leads the root group and has run one.
     pub(super) last: Mutex<Option<Balance>>,
+    /// The last known zone of each node. A node that is down can no longer report it.
+    pub(super) zones: Mutex<BTreeMap<NodeId, String>>,
 }
 
 impl Balancing {
@@ -40,7 +43,8 @@ impl Balancing {
         let (member, path) = (reporter.member.clone(), data.join(PAUSE_FILE));
         let stored = file::read(&*files, &path).ok().flatten();
         let pause = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
-        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last: Mutex::default() }
+        let (last, zones) = Default::default();
+        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last, zones }
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -84,6 +88,23 @@ impl Balancing {
         Ok(Balance { paused: self.is_paused(), split: self.splitting.progress(), ..last })
     }
 
+    /// Asks the root leader for the zones that this node does not know yet. It needs them if it becomes the leader,
+    /// which is likely to happen because the old one died.
+    pub(super) async fn learn_zones(&self) {
+        let (member, layout) = (&self.member, self.member.layout());
+        let is_unknown = |node: NodeId| {
+            !self.zones.lock().contains_key(&node) && !layout.draining.contains(&node) && member.peer(node).is_some()
+        };
+        if self.reporter.settings.zone.is_empty() || !layout.nodes.iter().any(|node| is_unknown(node.id)) {
+            return;
+        }
+        let Some(leader) = member.leading_peer(GroupId::ROOT) else { return };
+        match member.ask_peer::<_, Balance>(leader.node.id, BALANCE, &None::<bool>, TIMEOUT).await {
+            Ok(balance) => self.zones.lock().extend(balance.nodes.into_iter().map(|usage| (usage.node, usage.zone))),
+            Err(error) => tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry"),
+        }
+    }
+
     /// Returns the heartbeat and figures of every live node, and exchanges the pause setting with them.
     pub(super) async fn collect_figures(&self, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, NodeFigures)>, String> {
         let (member, pause) = (&self.member, *self.pause.lock());
@@ -105,7 +126,8 @@ impl Balancing {
             })
         });
         let all: Vec<_> = join_all(requests).await.into_iter().collect::<Result<_, _>>()?;
-        for (_, figures) in &all {
+        for (heartbeat, figures) in &all {
+            self.zones.lock().insert(heartbeat.node.id, figures.zone.clone());
             self.adopt_pause(figures.pause).map_err(|error| format!("failed to store the pause setting: {error}"))?;
         }
         Ok(all)

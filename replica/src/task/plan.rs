@@ -1,17 +1,17 @@
-//! Rebalancing gives every node its share of replicas and leaderships. The root leader collects the load of all nodes,
-//! and [`plan`](crate::plan) decides what to move. [`members`](super::members) and the groups' leaders carry out the
-//! moves.
+//! Rebalancing gives every node its share of replicas and leaderships, and replaces nodes that stay down. The root
+//! leader collects the load of all nodes, and [`plan`](crate::plan) decides what to move. [`members`](super::members)
+//! and the groups' leaders carry out the moves.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, NodeFigures};
+use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, NodeFigures, PlacementObstacle};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::request::Request;
+use holdfast_wire::request::{Request, TrailingField};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{SplitReason, SplitRefusal, SplitRequest};
 use tokio::time::Instant;
@@ -24,10 +24,13 @@ use super::split::Splitting;
 use crate::blob::BlobStore;
 use crate::coordinator::propose;
 use crate::custody::living_nodes_upgraded;
-use crate::index::command::RootCommand;
+use crate::index::command::{CommandOutcome, RootCommand};
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
+use crate::plan::replace::{replace, too_many_down};
+use crate::plan::silence::SilenceTimers;
 use crate::plan::split::{self, ShardSize};
+use crate::plan::targets::{PlanInput, VoterChanges};
 use crate::plan::{Amounts, BalancePlan, Cooldowns, GroupReport, NodeReport, is_stranded, plan};
 use crate::worker::{Activity, Next, Worker};
 
@@ -47,6 +50,8 @@ pub struct Planner {
     pub splitting: Arc<Splitting>,
     pub blobs: BlobStore,
     pub cooldowns: Cooldowns,
+    /// How long a node may be down before it is replaced. Zero turns that off.
+    pub replace_after: Duration,
     /// A shard with more rows than this is split. 0 disables automatic splits.
     pub split_rows: u64,
     /// `None` while this node does not lead the root group.
@@ -64,6 +69,9 @@ impl Worker for Planner {
         let history = self.history.take();
         if !self.member.group(GroupId::ROOT).is_ok_and(|root| root.leads()) {
             *self.balancing.last.lock() = None;
+            if self.member.group(GroupId::ROOT).is_ok() {
+                self.balancing.learn_zones().await;
+            }
             return Next::Interval;
         }
         let mut history = history.unwrap_or_else(PlannerHistory::new);
@@ -84,8 +92,9 @@ pub struct PlannerHistory {
     last: Instant,
     demand: ResourceDemand,
     groups: BTreeMap<GroupId, GroupSample>,
-    /// The groups that are moving to a node that is down, and since when.
-    stranded: BTreeMap<GroupId, Instant>,
+    silences: SilenceTimers,
+    /// The root group's term when `silences` was last updated, and the time.
+    watched: (u64, Instant),
     sizes: Vec<ShardSize>,
     /// When the last automatic split was requested.
     split: Option<Instant>,
@@ -120,7 +129,8 @@ impl PlannerHistory {
             last: now,
             demand: ResourceDemand::default(),
             groups: BTreeMap::new(),
-            stranded: BTreeMap::new(),
+            silences: SilenceTimers::default(),
+            watched: (0, now),
             sizes: Vec::new(),
             split: None,
             refused: BTreeMap::new(),
@@ -134,13 +144,23 @@ impl PlannerHistory {
         root.confirm(deadline).await.map_err(|error| error.to_string())?;
         let layout = root.index().layout();
         let nodes = planner.balancing.collect_figures(&layout).await?;
-        self.cancel_stranded(member, &layout, &nodes).await;
         let (reports, groups) = self.reports(&planner.blobs, &layout, &nodes);
+        let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
+        let upgrade = living_nodes_upgraded(member).err();
+        let paused = planner.balancing.is_paused().then_some(PlacementObstacle::Paused);
+        let hold = paused.or(upgrade.as_ref().map(|_| PlacementObstacle::OlderRelease));
+        let zones = planner.balancing.zones.lock().clone();
+        let input = PlanInput { layout: &layout, nodes: &reports, groups: &groups, zones: &zones, hold, splitting };
+        self.watch_silences(member, root.status().term, input);
+        self.cancel_stranded(member, input).await;
+        let replacing = replace(input, &self.silences, planner.replace_after);
+        set_voters(planner, &layout, &replacing.changes, "replacing a node that is down").await;
+
+        // From here on, the copies that have just been ordered count as moves in progress.
+        let layout = root.index().layout();
         let now_ms = self.began.elapsed().as_millis() as u64;
         let BalancePlan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
-        let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
         moves.retain(|step| Some(step.group) != splitting);
-        let upgrade = living_nodes_upgraded(member).err();
         moves.retain(|step| upgrade.is_none() || step.what != MoveKind::Replica);
         self.refused.retain(|_, at| at.elapsed() < SPLIT_RETRY_DELAY);
         self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
@@ -154,7 +174,21 @@ impl PlannerHistory {
             }
         }
         let waits = upgrade.map(|pending| pending.to_string());
-        Ok(Balance { nodes, moves, next_split, waits, ..Balance::default() })
+        let replacements = TrailingField(Some(replacing.nodes));
+        Ok(Balance { nodes, moves, next_split, waits, replacements, ..Balance::default() })
+    }
+
+    fn watch_silences(&mut self, member: &Member, term: u64, input: PlanInput<'_>) {
+        let (last_term, last) = std::mem::replace(&mut self.watched, (term, Instant::now()));
+        // Between two terms this node may have been the one that was cut off.
+        if term != last_term {
+            self.silences = SilenceTimers::default();
+        }
+        let (view, live) = (member.view(), input.live());
+        let age = |node: NodeId| view.node(node)?.heard.as_ref().map(|heard| heard.at.elapsed());
+        let down = input.layout.nodes.iter().filter(|node| !live.contains(&node.id));
+        let down: Vec<_> = down.map(|node| (node.id, age(node.id))).collect();
+        self.silences.observe(last.elapsed(), &down, !down.is_empty() && too_many_down(input).is_some());
     }
 
     async fn split(&mut self, splitting: &Splitting, (group, why): (GroupId, SplitReason)) {
@@ -172,19 +206,15 @@ impl PlannerHistory {
     }
 
     /// Cancels moves whose target node stays down, so that those groups can move elsewhere.
-    async fn cancel_stranded(&mut self, member: &Member, layout: &Layout, nodes: &[(Arc<Heartbeat>, NodeFigures)]) {
-        let alive = |node: NodeId| nodes.iter().any(|(heartbeat, _)| heartbeat.node.id == node);
-        for place in &layout.map.groups {
-            let stranded =
-                observe(place.group, nodes).filter(|seen| is_stranded(layout, place, &seen.led.voters, alive));
-            let Some(ObservedGroup { group, led, .. }) = stranded else {
-                self.stranded.remove(&place.group);
-                continue;
-            };
-            if self.stranded.entry(group).or_insert_with(Instant::now).elapsed() < SILENCE_TIMEOUT {
+    async fn cancel_stranded(&self, member: &Member, input: PlanInput<'_>) {
+        let may_return = |node: NodeId| self.silences.of(node).total < SILENCE_TIMEOUT;
+        for place in &input.layout.map.groups {
+            let Some(GroupReport { voters, .. }) = input.report(place.group) else { continue };
+            if !is_stranded(input.layout, place, voters, may_return) {
                 continue;
             }
-            let command = RootCommand::SetVoters { group, voters: led.voters.clone() };
+            let group = place.group;
+            let command = RootCommand::SetVoters { group, voters: voters.clone() };
             match propose(member, None, command, Instant::now() + TIMEOUT).await {
                 Ok(_) => tracing::info!(%group, "cancelled a move because its target node is down"),
                 Err(error) => tracing::info!(%group, %error, "failed to cancel a stranded move; will retry"),
@@ -255,6 +285,7 @@ impl PlannerHistory {
         let reports = nodes.iter().map(|(heartbeat, figures)| {
             let load = &heartbeat.load;
             let slow = u64::from(load.sync_us) >= SLOW_MEAN_US;
+            let full = heartbeat.full || is_full(blobs, load);
             NodeReport {
                 node: heartbeat.node.id,
                 zone: figures.zone.clone(),
@@ -265,7 +296,8 @@ impl PlannerHistory {
                     disk: load.disk_total as f64,
                 },
                 other: self.demand.other(heartbeat.node.id),
-                may_lead: heartbeat.not_ready.is_none() && !heartbeat.full && !slow && !is_full(blobs, load),
+                free: if full { 0.0 } else { load.disk_free as f64 },
+                may_lead: heartbeat.not_ready.is_none() && !full && !slow,
             }
         });
         (reports.collect(), groups.collect())
@@ -286,14 +318,33 @@ fn observe(group: GroupId, nodes: &[(Arc<Heartbeat>, NodeFigures)]) -> Option<Ob
     Some(ObservedGroup { group, led, leader, whole })
 }
 
+/// Whether the map still places a group as in `planned`. A join, removal or drain since then takes precedence.
+fn is_unchanged(member: &Member, planned: &Layout, group: GroupId) -> bool {
+    member.group(GroupId::ROOT).is_ok_and(|root| root.index().layout().map.group(group) == planned.map.group(group))
+}
+
+/// Writes the voters into the shard map, and logs `what` for each group.
+async fn set_voters(planner: &Planner, planned: &Layout, changes: &VoterChanges, what: &str) {
+    let member = &*planner.member;
+    let proposals = changes.iter().map(|(&group, voters)| async move {
+        if planner.balancing.is_paused() || !is_unchanged(member, planned, group) {
+            return;
+        }
+        let command = RootCommand::SetVoters { group, voters: voters.clone() };
+        match propose(member, None, command, Instant::now() + TIMEOUT).await {
+            Ok(CommandOutcome::Done) => tracing::info!(%group, ?voters, "{what}"),
+            Ok(outcome) => tracing::info!(%group, ?voters, %outcome, "{what} was refused; will plan again"),
+            Err(error) => tracing::info!(%group, ?voters, %error, "{what} failed; will retry"),
+        }
+    });
+    join_all(proposals).await;
+}
+
 async fn carry_out(member: &Member, layout: &Layout, step: &BalanceMove) {
     let BalanceMove { group, what, from, to, why } = *step;
     let done = match what {
         MoveKind::Replica => {
-            // A join, removal or drain since the start of the round takes precedence.
-            let root = member.group(GroupId::ROOT).ok();
-            let now = root.and_then(|root| root.index().layout().map.group(group).cloned());
-            let Some(place) = now.filter(|now| layout.map.group(group) == Some(now)) else { return };
+            let Some(place) = layout.map.group(group).filter(|_| is_unchanged(member, layout, group)) else { return };
             let mut voters: Vec<NodeId> = place.voters.iter().copied().filter(|voter| *voter != from).collect();
             voters.push(to);
             let command = RootCommand::SetVoters { group, voters };

@@ -5,7 +5,9 @@ use super::leaving::{DirectoryCleaner, GroupLeaver};
 use super::rollback_check::RollbackCheck;
 use crate::task::disk_full::DiskFullMonitor;
 use crate::task::divergence::DivergenceCheck;
+use crate::task::encode::EncodingWorker;
 use crate::task::engine::EngineMonitor;
+use crate::task::erasure_switch::ErasureSwitchReader;
 use crate::task::feed::{FeedDispatcher, FeedTrimmer};
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
@@ -42,13 +44,16 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), GroupLeaver(hosted.clone())));
         workers.spawn(DirectoryCleaner(hosted.clone()));
         workers.spawn(EngineMonitor::new(member(), health(), hosted.engine.clone()));
-        workers.spawn(PerGroup::new(groups(), MembershipWorker(custody())));
+        workers.spawn(PerGroup::new(groups(), MembershipWorker::new(custody(), config.erasure_delay)));
+        workers.spawn(ErasureSwitchReader(custody()));
+        workers.spawn(EncodingWorker::new(custody()));
         workers.spawn(Planner {
             member: member(),
             balancing: handler.balancing.clone(),
             splitting: handler.splitting.clone(),
             blobs: blobs(),
             cooldowns: config.rests,
+            replace_after: config.replace_after,
             split_rows: config.split_rows,
             history: None,
         });

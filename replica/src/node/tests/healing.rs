@@ -1,0 +1,98 @@
+//! Nodes that stay down are replaced without an operator.
+
+use holdfast_wire::balance::{Balance, PlacementObstacle, Replacement};
+use holdfast_wire::id::NodeId;
+
+use super::custody::{SHARD, Stand, body};
+use super::*;
+
+const AFTER: Duration = Duration::from_secs(10);
+/// This node begins as a voter of every group.
+const DEAD: usize = 2;
+const DEAD_ID: NodeId = NodeId(3);
+
+impl Cluster {
+    /// The root leader's last plan, after pausing or resuming rebalancing if `paused` is set.
+    async fn balance(&self, paused: Option<bool>) -> Balance {
+        self.host(self.leading(GroupId::ROOT).await).handler.balancing.handle(paused).await.unwrap()
+    }
+
+    /// Waits for a condition that takes several rounds of the planner.
+    async fn until_planned(&self, what: &str, condition: impl Fn(&Balance) -> bool) {
+        let deadline = Instant::now() + Duration::from_secs(90);
+        loop {
+            let balance = self.balance(None).await;
+            if condition(&balance) {
+                return;
+            }
+            assert!(Instant::now() < deadline, "waited in vain until {what}: {balance:?}");
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    async fn until_replacement(&self, what: &str, condition: impl Fn(&Replacement) -> bool) {
+        self.until_planned(what, |balance| balance.replacements.0.iter().flatten().any(&condition)).await;
+    }
+
+    /// The number of groups in which the map of the first node lists `node`.
+    fn assigned_to(&self, node: NodeId) -> usize {
+        self.host(0).member().layout().map.groups.iter().filter(|place| place.voters.contains(&node)).count()
+    }
+}
+
+async fn start() -> Stand {
+    let stand = Stand::start(4, NodeConfig { replace_after: AFTER, ..NodeConfig::default() }).await;
+    assert_eq!(stand.cluster.assigned_to(DEAD_ID), 3);
+    stand
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_node_is_replaced_unless_rebalancing_is_paused_and_can_then_be_removed() {
+    let mut stand = start().await;
+    stand.cluster.kill(DEAD);
+    let cluster = &stand.cluster;
+    cluster.until_replacement("the time is up", |state| state.due_in_ms == 0).await;
+    let blocked = Some((3, PlacementObstacle::Paused));
+    let expected = Replacement { node: DEAD_ID, copies: 3, moving: 0, blocked, due_in_ms: 0 };
+    assert_eq!(cluster.balance(None).await.replacements.0, Some(vec![expected]));
+    assert_eq!(cluster.assigned_to(DEAD_ID), 3);
+
+    cluster.balance(Some(false)).await;
+    cluster.until_replacement("it has no copies", |state| state.copies == 0).await;
+    stand.until_voters(&[0, 1, 3]).await;
+    assert!(stand.has(0, SHARD));
+    assert_eq!(cluster.host(0).member().layout().nodes.len(), 4, "it stays in the layout");
+
+    // These are the steps of `cluster remove`.
+    let drain = RootRequest::DrainNode { request: RequestId(1), node: DEAD_ID, drain: true };
+    assert_eq!(cluster.ask(Request::Root(drain)).await, Response::Done);
+    let pending = cluster.host(0).member().router().pending_handovers(DEAD_ID, false).await;
+    assert!(pending.is_empty(), "{pending:?}");
+    let remove = RootRequest::RemoveNode { request: RequestId(2), node: DEAD_ID };
+    assert_eq!(cluster.ask(Request::Root(remove)).await, Response::Done);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_returns_during_its_replacement_hands_over_and_is_used_again() {
+    let mut stand = start().await;
+    let blocked = stand.deprive(&[0], &[SHARD]).await;
+    stand.cluster.balance(Some(false)).await;
+    stand.cluster.kill(DEAD);
+    let died = Instant::now();
+    stand.cluster.until_planned("it is being replaced", |_| stand.cluster.assigned_to(DEAD_ID) == 0).await;
+    assert!(died.elapsed() >= AFTER);
+    stand.cluster.balance(Some(true)).await;
+
+    stand.cluster.start_node(DEAD).await;
+    stand.cluster.until("it runs the shard", || stand.cluster.group(DEAD).is_some()).await;
+    stand.cluster.until("it has left the root group", || stand.cluster.host(DEAD).group(GroupId::ROOT).is_err()).await;
+    assert!(stand.has(DEAD, SHARD), "its successor lacks the blob");
+    drop(blocked);
+    stand.until_voters(&[0, 1, 3]).await;
+    stand.cluster.until("it has dropped its copy", || !stand.has(DEAD, SHARD)).await;
+    assert_eq!(stand.cluster.read(0, stand.bucket.id, &stand.key).await, Some(body()));
+
+    stand.cluster.balance(Some(false)).await;
+    let votes = || stand.cluster.host(DEAD).groups().iter().any(|group| group.status().voters.contains(&DEAD_ID));
+    stand.cluster.until_planned("it votes again", |_| stand.cluster.assigned_to(DEAD_ID) > 0 && votes()).await;
+}
