@@ -118,17 +118,21 @@ impl Cluster {
         }
     }
 
-    /// Fetches the zones of the nodes from the root leader's rebalancing plan.
+    /// Fetches the zones of the nodes, and the replacements of those that are down, from the root leader's plan.
     async fn watch_zones(&self) {
         loop {
             let leader = self.router.membership().view().leader(GroupId::ROOT);
             let Some(leader) = leader else {
+                self.since.lock().adopt_plan(Balance::default());
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 continue;
             };
             match self.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await {
-                Ok(balance) => self.since.lock().locate(balance.nodes.into_iter().map(|it| (it.node.0, it.zone))),
-                Err(error) => tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry"),
+                Ok(balance) => self.since.lock().adopt_plan(balance),
+                Err(error) => {
+                    tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry");
+                    self.since.lock().adopt_plan(Balance::default());
+                }
             }
             tokio::time::sleep(ZONES_INTERVAL).await;
         }

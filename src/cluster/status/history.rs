@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_wire::balance::{Balance, Replacement};
+
 use super::ClusterStatus;
 
 /// A blob that has been missing for this long is not merely in transit.
@@ -20,6 +22,8 @@ pub struct StatusHistory {
     unreachable: BTreeMap<u64, String>,
     /// The last known zone of each node. Heartbeats do not carry it.
     zones: BTreeMap<u64, String>,
+    /// The root leader's last plan for the nodes that are down.
+    pub(super) replacements: Vec<Replacement>,
 }
 
 impl StatusHistory {
@@ -28,9 +32,11 @@ impl StatusHistory {
         self.unreachable = unreachable;
     }
 
-    /// Stores the zones of these nodes. The others, which are down or draining, keep their last known zones.
-    pub fn locate(&mut self, zones: impl IntoIterator<Item = (u64, String)>) {
-        self.zones.extend(zones);
+    /// Stores the root leader's plan. Nodes that it omits, because they are down or draining, keep their last known
+    /// zones.
+    pub fn adopt_plan(&mut self, balance: Balance) {
+        self.zones.extend(balance.nodes.into_iter().map(|usage| (usage.node.0, usage.zone)));
+        self.replacements = balance.replacements.0.unwrap_or_default();
     }
 
     /// Counts each group's copies: the voters that serve it and are missing only recent blobs.

@@ -8,6 +8,7 @@ pub mod feeds;
 pub mod history;
 mod identity;
 pub mod load;
+pub mod placement;
 pub mod replication;
 mod zones;
 
@@ -203,6 +204,7 @@ impl ClusterStatus {
         };
         since.update(&mut status, now_ms);
         status.diagnose();
+        status.diagnose_replacements(&since.replacements);
         status.diagnose_identities(view);
         status
     }

@@ -15,6 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::cluster::status::placement::{PlacementNote, replacement_notes};
 use crate::cluster::{Cluster, OperationError, WRITE_TIMEOUT};
 use crate::command::table::table;
 
@@ -96,6 +97,9 @@ pub struct ClusterPlan {
     /// The next automatic split.
     #[serde(default)]
     pub next_split: Option<PlannedSplit>,
+    /// What happens to the copies of the nodes that are down, one sentence each.
+    #[serde(default)]
+    pub replacements: Vec<String>,
 }
 
 impl ClusterPlan {
@@ -115,6 +119,8 @@ impl ClusterPlan {
             };
             PlannedMove { group: step.group.0, what: what.to_owned(), why: why(step.why, &from, &to), from, to }
         };
+        let down = balance.replacements.0.iter().flatten();
+        let replacements = down.flat_map(|state| replacement_notes(&name(state.node), state));
         Self {
             paused: balance.paused,
             waits_for: balance.waits.clone(),
@@ -122,6 +128,7 @@ impl ClusterPlan {
             moves: balance.moves.iter().map(planned).collect(),
             split: balance.split.as_ref().map(|split| ShardSplit::of(split, view)),
             next_split: balance.next_split.map(PlannedSplit::of),
+            replacements: replacements.map(PlacementNote::into_text).collect(),
         }
     }
 }
@@ -137,8 +144,10 @@ impl fmt::Display for ClusterPlan {
         if let Some(PlannedSplit { shard, why }) = &self.next_split {
             writeln!(f, "shard {shard} will be split next  ({why})")?;
         }
+        self.replacements.iter().try_for_each(|line| writeln!(f, "{line}"))?;
         match (&self.waits_for, &self.moves[..]) {
             (Some(reason), _) => writeln!(f, "nothing is planned: {reason}")?,
+            (None, []) if !self.replacements.is_empty() => writeln!(f, "no other moves are planned")?,
             (None, []) => writeln!(f, "no moves are needed")?,
             (None, moves) => {
                 for PlannedMove { group, what, from, to, why } in moves {
@@ -268,6 +277,9 @@ fn why(why: MoveReason, from: &str, to: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::balance::{PlacementObstacle, Replacement};
+    use holdfast_wire::request::TrailingField;
+
     use super::*;
     use crate::cluster::status::tests::healthy;
 
@@ -291,10 +303,18 @@ mod tests {
                 rows: 70,
                 waits_for: vec![NodeId(3)],
             }),
+            replacements: TrailingField(Some(vec![Replacement {
+                node: NodeId(2),
+                copies: 2,
+                moving: 0,
+                blocked: Some((2, PlacementObstacle::Paused)),
+                due_in_ms: 0,
+            }])),
         };
         let text = ClusterPlan::of(&balance, &healthy()).to_string();
         for line in [
             "rebalancing is paused: ",
+            "2 of the 2 copies of n2 cannot be rebuilt automatically: rebalancing is paused",
             "shard 1 will be split next  (at 12 GiB, it is too large to move at once)",
             "shard 2 is being split, and half of it moves to shard 5: 70 rows are ready (waiting for n3)",
             "replica of shard 1: n1 -> n3  (disk: n1 71 %, n3 3 %)",
