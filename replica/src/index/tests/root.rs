@@ -27,7 +27,7 @@ fn place(group: u32, voters: &[u64]) -> GroupPlacement {
     }
 }
 
-pub struct Cluster {
+pub(super) struct Cluster {
     pub index: Index,
     log: Log,
 }
@@ -206,6 +206,26 @@ fn a_new_node_gets_an_id_and_fills_groups_that_are_short() {
     assert_eq!(cluster.epochs(), [3, 3, 3]);
     let layout = cluster.index.layout();
     assert_eq!((layout.version, layout.map.epoch, layout.nodes.len()), (4, Epoch(4), 4));
+}
+
+#[test]
+fn a_join_leaves_groups_that_wait_for_further_voters_to_the_planner() {
+    let join = |cluster: &mut Cluster, name: &str| cluster.apply(RootCommand::Join { node: node(0, name) });
+    let mut cluster = Cluster::new(5, &[1, 2, 3]);
+    assert_eq!(cluster.apply(RootCommand::SetReplicas { replicas: 5 }), CommandOutcome::Done);
+    for name in ["n5", "n6"] {
+        join(&mut cluster, name);
+        assert_eq!(cluster.voters(), [[1, 2, 3]; 3], "{name}");
+    }
+    for removed in [7, 6, 4] {
+        assert_eq!(cluster.apply(RootCommand::RemoveNode { node: NodeId(removed) }), CommandOutcome::Done);
+    }
+    join(&mut cluster, "n4");
+    assert_eq!(cluster.voters(), [[1, 2, 3, 8]; 3], "the groups were short of nodes");
+
+    let mut older = Cluster::new(4, &[1, 2]);
+    join(&mut older, "n5");
+    assert_eq!(older.voters(), [[1, 2, 5]; 3], "the log of an older release gives the same result as it did there");
 }
 
 #[test]

@@ -94,7 +94,7 @@ impl Cluster {
         cluster
     }
 
-    async fn restore(&self, at: usize, kept: &Kept) -> Result<u64, RestoreError> {
+    async fn begin_restore(&self, at: usize) -> Result<Restore, RestoreError> {
         let config = NodeConfig {
             name: name(at),
             data: "/data".into(),
@@ -103,8 +103,11 @@ impl Cluster {
         };
         let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
         let files = Arc::new(self.disks[at].process());
-        let mut restore = Restore::begin(config, &seams, files, self.engines[at].clone()).await?;
-        restore.check_room(0, kept.blobs.len() as u64, kept.blobs.values().map(|bytes| bytes.len() as u64).sum())?;
+        Restore::begin(config, &seams, files, self.engines[at].clone()).await
+    }
+
+    async fn restore(&self, at: usize, kept: &Kept) -> Result<u64, RestoreError> {
+        let mut restore = self.begin_restore(at).await?;
         for (group, chunks) in &kept.groups {
             restore.begin_group(*group)?;
             chunks.iter().try_for_each(|chunk| restore.push(chunk.clone()))?;
@@ -140,10 +143,6 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
     old.put(bucket.id, "later/k", b"behind the cut").await;
 
     let mut new = Cluster::empty(3, 3);
-    let small = Cluster::empty(1, 1);
-    small.disks[0].set_capacity(20 * large.len() as u64);
-    let refused = small.restore(0, &kept).await.unwrap_err();
-    assert!(matches!(refused, RestoreError::Room(_)), "{refused}");
     assert_eq!(new.restore(0, &kept).await.expect("the backup is whole"), 20);
     let again = new.restore(0, &kept).await.unwrap_err();
     assert!(matches!(again, RestoreError::Taken(_)), "{again}");
@@ -175,6 +174,16 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
     }
     let other = new.create_bucket("others").await;
     assert!(other.id > bucket.id, "bucket ids go on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_needs_room_for_whole_copies_beside_the_reserve() {
+    let cluster = Cluster::empty(1, 1);
+    let restore = cluster.begin_restore(0).await.unwrap();
+    cluster.disks[0].set_capacity(cluster.disks[0].used() + (1 << 30));
+    restore.check_room(1 << 20, 100, 800 << 20).unwrap();
+    let refused = restore.check_room(1 << 20, 100, 1000 << 20).unwrap_err().to_string();
+    assert!(refused.contains("needs 1002 MiB"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
