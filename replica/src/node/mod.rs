@@ -12,6 +12,7 @@ mod identity;
 mod log_start;
 mod restore;
 mod rollback;
+mod room;
 mod salvage;
 mod stamp;
 pub mod usage;
@@ -57,7 +58,8 @@ pub use config::{Bootstrap, NodeConfig};
 pub use host::NodeMetrics;
 pub use identity::{IdentityError, InitialLayout, NodeIdentity};
 pub use restore::{Restore, RestoreError};
-pub use salvage::{LostObject, Salvage, SalvageError, SurvivingData, SurvivingGroup};
+pub use room::{DiskRoom, NoDiskRoom};
+pub use salvage::{LostObject, RebuildPreview, Salvage, SalvageError, SurvivingData, SurvivingGroup};
 pub use stamp::Hello;
 
 use bootstrap::{BEGIN, BOOTSTRAP_PATH, HELLO};

@@ -78,7 +78,11 @@ impl SitesOperator {
         let volume = self.context.with_site(side, |site| site.cluster.machines[0].copy_volume()).await;
         let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
         let site = self.context.site(side);
-        let salvaged = async { Salvage::open(config, &site.seams, files, engine).await?.found().await };
+        let salvaged = async {
+            let salvage = Salvage::open(config, &site.seams, files, engine).await?;
+            let preview = salvage.look().await?;
+            salvage.found(&preview, true).await
+        };
         let lost = salvaged.await.map_err(|error| format!("liveness: the salvage has failed: {error}"))?;
         self.context.note(format!("operator: the salvage loses {} objects", lost.len()));
         Ok(volume)
