@@ -23,7 +23,7 @@
 # make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
-# make bench             benchmark a local cluster; ARGS=peers, scale, cache, events or replication (docs/performance.md)
+# make bench             benchmark a local cluster; ARGS=peers, scale, cache, erasure, events or replication (docs/performance.md)
 # make console-pictures  take the screenshots for docs/console.md
 # make growth            scale from three nodes to six under load; draws docs/growth.svg
 
@@ -203,6 +203,7 @@ check-tests: build-tests
 test-long: toolchain tools build-tests
 	.ci/count cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- --ignored --exact --nocapture --test-threads 1 \
 	  console::first_rows_of_100_000_keys_come_at_once \
+	  erasure::nodes::a_node_is_drained_and_three_voters_become_six_under_load \
 	  migrate::endings::an_incomplete_write_changes_nothing \
 	  migrate::load::ten_thousand_objects_move_under_load
 

@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{events, meter, peers, replication, scale, used};
+use holdfast_tests::bench::{erasure, events, meter, peers, replication, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -29,10 +29,11 @@ struct Arguments {
     #[arg(long, default_value = "docs/cache.svg")]
     plot: PathBuf,
     /// Seconds per case.
-    #[arg(long, default_value_t = 5.0, default_value_if("figure", "events", "2"))]
+    #[arg(long, default_value_t = 5.0, default_value_ifs = [("figure", "events", "2"), ("figure", "erasure", "1")])]
     seconds: f64,
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`, `backlog`;
-    /// for `replication`: `lag`, `distant`, `large`, `switch`).
+    /// for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`, `latency`,
+    /// `refill`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -81,6 +82,8 @@ struct Arguments {
 enum Figure {
     /// Plot the read latency of each cache tier.
     Cache,
+    /// Compare fragments with copies. With `PLOT=FILE`, plot disk use and latency while a cluster is coded.
+    Erasure,
     /// Measure the CPU time and latency of bucket notifications, and how fast a backlog drains.
     Events,
     /// Compare CPU time with Garage and Ceph, if installed, and with the floor.
@@ -201,6 +204,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let chosen = match arguments.figure {
         None => choose(cases(span)),
         Some(Figure::Cache) => return cache::draw(&arguments.plot).await,
+        Some(Figure::Erasure) => {
+            let plot = std::env::var_os("PLOT").map(PathBuf::from);
+            return erasure::table(&options, span, plot.as_deref(), asked).await;
+        }
         Some(Figure::Events) => {
             if asked("cpu") {
                 events::cpu(&options, arguments.against.clone(), span, arguments.turns).await?;

@@ -8,6 +8,8 @@ use http::Method;
 
 use super::raw::{Call, Raw};
 use super::sign::Keys;
+use crate::history::gap::percentile;
+use crate::plot::{Line, Panel};
 
 /// The client timeout, which is longer than a gateway's own deadline.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -31,6 +33,22 @@ impl RequestTimings {
     /// The durations of the PUTs, each of which is followed by a GET.
     pub fn puts(&self) -> Vec<Duration> {
         self.took.iter().step_by(2).copied().collect()
+    }
+
+    /// The median and p99 latency of each second since `began`.
+    pub fn panel(&self, began: Instant) -> Panel {
+        let mut seconds: Vec<Vec<Duration>> = Vec::new();
+        for (at, took) in self.began.iter().zip(&self.took) {
+            let second = at.duration_since(began).as_secs() as usize;
+            seconds.resize_with(seconds.len().max(second + 1), Vec::new);
+            seconds[second].push(*took);
+        }
+        let line = |name: &str, part| {
+            let points = seconds.iter().enumerate().filter(|(_, took)| !took.is_empty());
+            let points = points.map(|(at, took)| (at as f64, percentile(took, part).as_secs_f64() * 1000.0));
+            Line { name: name.to_owned(), points: points.collect() }
+        };
+        Panel { title: "Small requests, ms".to_owned(), lines: vec![line("median", 50), line("p99", 99)] }
     }
 
     /// Adds the requests of another client.

@@ -20,6 +20,7 @@ pub mod blocklog;
 pub mod cgroup;
 pub mod clock;
 pub mod disk;
+pub mod erasure;
 pub mod netns;
 pub mod node;
 pub mod options;

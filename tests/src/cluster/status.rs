@@ -8,6 +8,9 @@ pub struct Status {
     pub cluster: String,
     /// The problems, one sentence each.
     pub problems: Vec<String>,
+    /// What the cluster does about them automatically.
+    #[serde(default)]
+    pub doing: Vec<String>,
     /// Nodes that are not removed.
     pub nodes: Vec<NodeStatus>,
     /// Groups, root first.

@@ -112,7 +112,7 @@ async fn three_nodes_become_four_and_six_and_each_takes_its_share() {
         let replicas = cluster.verified(true).await?;
         assert!(agreement(&replicas).passed() && sound(&replicas).passed(), "{replicas:?}");
         if let Some(path) = std::env::var_os("PLOT") {
-            std::fs::write(path, draw(&seen.into_inner().expect("nobody panics"), began, &[before, after]))?;
+            std::fs::write(path, draw(&seen.into_inner().expect("nobody panics"), began, [before, after]))?;
         }
         Ok(())
     })
@@ -165,23 +165,10 @@ impl GrowthSamples {
 }
 
 /// Plots disk usage, and the p99 and median request latency of each second.
-fn draw(seen: &GrowthSamples, began: Instant, asked: &[RequestTimings]) -> String {
-    let mut seconds: Vec<Vec<Duration>> = Vec::new();
-    for (at, took) in asked.iter().flat_map(|asked| asked.began.iter().zip(&asked.took)) {
-        let second = at.duration_since(began).as_secs() as usize;
-        seconds.resize_with(seconds.len().max(second + 1), Vec::new);
-        seconds[second].push(*took);
-    }
-    let line = |name: &str, part| {
-        let points = seconds.iter().enumerate().filter(|(_, took)| !took.is_empty());
-        let points = points.map(|(at, took)| (at as f64, percentile(took, part).as_secs_f64() * 1000.0));
-        Line { name: name.to_owned(), points: points.collect() }
-    };
-    let panels = [
-        Panel { title: "Disk in use, %".to_owned(), lines: seen.disks.clone() },
-        Panel { title: "Small requests, ms".to_owned(), lines: vec![line("median", 50), line("p99", 99)] },
-    ];
-    plot::svg(&panels, &seen.joined)
+fn draw(seen: &GrowthSamples, began: Instant, [mut asked, after]: [RequestTimings; 2]) -> String {
+    asked.extend(after);
+    let disks = Panel { title: "Disk in use, %".to_owned(), lines: seen.disks.clone() };
+    plot::svg(&[disks, asked.panel(began)], &seen.joined)
 }
 
 /// Waits until the replica and leader counts of `nodes` nodes are balanced to within one. Returns the number of

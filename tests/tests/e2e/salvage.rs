@@ -75,7 +75,7 @@ async fn a_node_that_a_majority_needs_cannot_be_removed() {
     .await;
 }
 
-async fn salvage(cluster: &mut Cluster, at: usize, more: &[&str]) -> Result<(Option<i32>, String), Failure> {
+pub async fn salvage(cluster: &mut Cluster, at: usize, more: &[&str]) -> Result<(Option<i32>, String), Failure> {
     let node = cluster.node(at);
     let peers = node.args.iter().position(|arg| arg == "--peers").map(|at| node.args[at + 1].clone());
     let peers = peers.ok_or_else(|| Failure::new("no list of peers"))?;
