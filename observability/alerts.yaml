@@ -44,6 +44,13 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} has been under-replicated for 10 minutes, with {{ $value }} copies.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastfewcopies
+      - alert: HoldfastNoSpareFragment
+        expr: min by (group) (holdfast_group_spare_fragments) < 1
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Shard {{ $labels.group }} has had no spare fragment for 10 minutes. One more lost disk loses objects.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnosparefragment
       - alert: HoldfastNodeDown
         expr: min by (node) (holdfast_node_alive) == 0
         for: 5m

@@ -91,8 +91,25 @@ def targets():
         must("signing-secret in secretKeys" in render({"provision": {"targets": [unsigned]}}), "keep generated secrets out of the Job's log")
 
 
+def erasure():
+    def applied(values):
+        return tomllib.loads(render(values)["ConfigMap", "shop-provision"]["data"]["provision.toml"])
+
+    on, buckets = {"cluster": {"erasureCoding": True}}, {"buckets": [{"name": "photos"}]}
+    must(("Job", "shop-provision") in render(on) and applied(on) == {"erasure": True}, "turn erasure coding on in the Job")
+    must(applied(on | {"provision": buckets}) == {"erasure": True} | buckets, "put the switch before the first table")
+    must(applied({"provision": buckets}) == buckets, "never turn erasure coding off")
+    for value, wanted in (("", None), ("2h", "2h"), ("0", "0"), (0, "0")):
+        pod = render({"cluster": {"replaceAfter": value}})["StatefulSet", "shop"]["spec"]["template"]["spec"]
+        variables = {variable["name"]: variable.get("value") for variable in pod["containers"][0]["env"]}
+        must(variables.get("HOLDFAST_REPLACE_AFTER") == wanted, f"pass on replaceAfter {value!r}")
+    for wrong in (30, "30", "soon"):
+        must(isinstance(render({"cluster": {"replaceAfter": wrong}}), str), f"refuse replaceAfter {wrong!r}")
+
+
 def check():
     if shutil.which("helm"):
         file()
         credentials()
         targets()
+        erasure()

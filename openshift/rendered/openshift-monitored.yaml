@@ -1783,6 +1783,15 @@ spec:
       for: 10m
       labels:
         severity: warning
+    - alert: HoldfastNoSpareFragment
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnosparefragment
+        summary: Shard {{ $labels.group }} has had no spare fragment for 10 minutes.
+          One more lost disk loses objects.
+      expr: min by (group) (holdfast_group_spare_fragments) < 1
+      for: 10m
+      labels:
+        severity: critical
     - alert: HoldfastNodeDown
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodedown

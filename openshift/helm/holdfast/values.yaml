@@ -42,6 +42,12 @@ cluster:
   # Initial number of shards, and the replication factor. Both apply when the cluster is bootstrapped.
   shards: 4
   copies: 3
+  # `true` turns erasure coding on, in the provisioning Job. Read docs/erasure.md first. `false` leaves it as it is: only
+  # `holdfast cluster erasure off` turns it off.
+  erasureCoding: false
+  # How long a replica may be down before its data is rebuilt on the others, such as `2h`. "0" turns that off. Default:
+  # 30m.
+  replaceAfter: ""
   # Whether pods with empty volumes may bootstrap a new cluster. Empty means `auto` on install and `never` on upgrade.
   # If you deploy with `helm template` or Argo CD, set `never` once the cluster is running. Set `auto` to upgrade a
   # release that has never been ready, or one whose image predates this setting.

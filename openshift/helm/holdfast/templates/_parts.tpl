@@ -67,6 +67,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 - {name: HOLDFAST_SHARDS, value: {{ .Values.cluster.shards | quote }}}
 - {name: HOLDFAST_REPLICAS, value: {{ .Values.cluster.copies | quote }}}
+{{- /* The number 0 is a value too. After `--reuse-values`, the key may be missing. */}}
+{{- with dig "replaceAfter" "" .Values.cluster | toString }}
+- {name: HOLDFAST_REPLACE_AFTER, value: {{ quote . }}}
+{{- end }}
 {{- if eq .Values.form "servers" }}
 {{ include "holdfast.s3env" . }}
 {{- end }}

@@ -38,15 +38,22 @@
 
 {{/* The file for `holdfast provision`. Secrets are files beside it: keys/SECRET and targets/TARGET/KEY. */}}
 {{- define "holdfast.provisionFile" -}}
-{{- $tables := pick .Values.provision "policies" "buckets" }}
+{{- $provision := .Values.provision | default dict }}
+{{- if .Values.cluster.erasureCoding }}
+{{- if lt (int .Values.replicas.count) 3 }}
+{{- fail "cluster.erasureCoding needs at least three replicas." }}
+{{- end }}
+erasure = true
+{{ end }}
+{{- $tables := pick $provision "policies" "buckets" }}
 {{- /* Without a list, `provision` would keep the policies and members that were removed from the values. */}}
 {{- $groups := list }}
-{{- range .Values.provision.groups }}
+{{- range $provision.groups }}
 {{- $groups = append $groups (dict "name" .name "members" (.members | default list) "policies" (.policies | default list)) }}
 {{- end }}
 {{- $_ := set $tables "groups" $groups }}
 {{- $remotes := list }}
-{{- range $target := .Values.provision.targets }}
+{{- range $target := $provision.targets }}
 {{- /* `provision` would generate a secret and print it into the Job's log. */}}
 {{- if and $target.webhook (not (has "signing-secret" ($target.secretKeys | default list))) }}
 {{- fail (printf "provision.targets: the webhook %q needs secretName, and signing-secret in secretKeys. Create it with: kubectl create secret generic NAME --from-literal=signing-secret=whsec_$(openssl rand -base64 32)" $target.name) }}
@@ -64,7 +71,7 @@
 {{- end }}
 {{- $_ = set $tables "remotes" $remotes }}
 {{- $users := list }}
-{{- range .Values.provision.users }}
+{{- range $provision.users }}
 {{- $users = append $users (set (pick . "name" "enabled") "policies" (.policies | default list)) }}
 {{- end }}
 {{- $keys := list }}

@@ -1,7 +1,7 @@
 {{- include "holdfast.resolve" . }}
 {{- /* Applies `provision` in a hook, so that Helm waits for the result and fails with it. */}}
 {{- $provision := .Values.provision | default dict }}
-{{- if or $provision.policies $provision.users $provision.groups $provision.targets $provision.buckets }}
+{{- if or $provision.policies $provision.users $provision.groups $provision.targets $provision.buckets .Values.cluster.erasureCoding }}
 {{- $parts := dict "root" . "s3" true "component" "provision" }}
 apiVersion: v1
 kind: ConfigMap
