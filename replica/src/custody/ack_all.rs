@@ -3,6 +3,8 @@
 //! A voter proves this in one of two ways: it holds each of the write's blobs, or it reports that it lacks no blob up
 //! to the write's entry. The first is not delayed by other missing blobs. The second also works if the object has since
 //! been replaced, and needs only one request for an object with thousands of parts.
+//!
+//! A write that reuses a coded blob waits for every voter's share of it.
 
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use super::Custody;
 use super::fetch::BlobQuery;
 use super::holders::held_by;
 use super::report;
+use super::share::{self, HOLDS_SHARE};
 use crate::group::RaftGroup;
 use crate::index::{IndexError, IndexReader};
 
@@ -127,6 +130,19 @@ enum Evidence {
     Report,
 }
 
+async fn has_share(custody: &Custody, group: &RaftGroup, voter: NodeId, blob: BlobId) -> bool {
+    let (ask, coding) = (BlobQuery { group: group.id(), blob }, group.index().coding());
+    let is_coded = || group.index().reader().blob_row(blob).is_ok_and(|row| row.is_some_and(|row| row.k.is_coded()));
+    if coding.coded.is_empty() || !is_coded() {
+        return held_by(custody, voter, ask, TIMEOUT).await.is_some();
+    }
+    let held = match voter == custody.member.id() {
+        true => share::holds(custody, ask).await,
+        false => custody.member.ask_peer(voter, HOLDS_SHARE, &ask, TIMEOUT).await,
+    };
+    held.unwrap_or(false)
+}
+
 async fn until_proven(
     custody: &Custody,
     group: &RaftGroup,
@@ -138,9 +154,8 @@ async fn until_proven(
         let mut advanced = false;
         if let Some(left) = blobs {
             let (next, rest) = left.split_at(left.len().min(CONCURRENCY));
-            let asked =
-                next.iter().map(|&blob| held_by(custody, voter, BlobQuery { group: group.id(), blob }, TIMEOUT));
-            advanced = join_all(asked).await.iter().all(Option::is_some);
+            let asked = next.iter().map(|&blob| has_share(custody, group, voter, blob));
+            advanced = !join_all(asked).await.contains(&false);
             if advanced && rest.is_empty() {
                 return Evidence::Blobs;
             }

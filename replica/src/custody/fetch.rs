@@ -1,4 +1,4 @@
-//! Fetches one blob from any node that has it.
+//! Fetches one blob from any node that has it, and finds out whether a blob is lost.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,13 +10,18 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Custody;
+use super::refill::{RefillError, refill};
+use super::share::{self, ShareState};
 use super::wanted::{RepairItem, RepairOutcome};
 use crate::blob::peer::{self as blob_peer, FetchError};
-use crate::blob::{BlobError, rebuild};
+use crate::blob::{BlobError, BlobForm, rebuild};
+use crate::group::RaftGroup;
 use crate::worker::Throttle;
 
 /// The path for checking whether a node has an intact copy. It takes a [`BlobQuery`] and returns a `bool`.
 pub const INTACT_PATH: &str = "/blob/sound";
+/// As [`INTACT_PATH`] for shards that use erasure coding. It returns the form of an intact file, as `Option<BlobForm>`.
+pub const INTACT_FORM_PATH: &str = "/blob/intact-form";
 
 /// The node may have to read the whole blob.
 const INTACT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,55 +33,96 @@ pub struct BlobQuery {
     pub blob: BlobId,
 }
 
-/// Ensures that this node has an intact copy of a blob, unless nothing references it any more. Only one fetch with a
+/// Ensures that this node has its intact share of a blob, unless nothing references it any more. Only one fetch with a
 /// `throttle` runs at a time.
 pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>) -> RepairOutcome {
-    let RepairItem { group, blob, corrupt, until } = want;
-    match custody.member.group(group).map_or(Ok(0), |member| member.index().references(blob)) {
+    let RepairItem { group, blob, corrupt, until, .. } = want;
+    let found = match custody.member.group(group) {
+        Ok(member) => share::look_up(custody, &member, blob).await.map(|found| found.map(|found| (member, found))),
+        Err(_) => Ok(None),
+    };
+    let (group, (row, state)) = match found {
         // Deleting is left to garbage collection: a younger shard may own the file, and a read error may be transient.
-        Ok(0) => {
+        Ok(None) => {
             custody.blobs.clear_damage_mark(group, blob);
             return RepairOutcome::Settled;
         }
-        Ok(_) => {}
+        Ok(Some(found)) => found,
         Err(_) => return RepairOutcome::Failed,
-    }
-    if !corrupt && matches!(custody.blobs.durable_len(group, blob).await, Ok(Some(_))) {
+    };
+    if !corrupt && state == ShareState::Held {
         return RepairOutcome::Settled;
     }
-    if Instant::now() < until {
+    if Instant::now() < until || share::called_for(row.k, custody.seat_in(&group)).is_none() {
         return RepairOutcome::Expected;
     }
-    let Some(throttle) = throttle else { return transfer(custody, BlobQuery { group, blob }, corrupt).await };
+    let coded = row.k.is_coded() || state == ShareState::OtherFragment;
+    let Some(throttle) = throttle else { return transfer(custody, &group, blob, corrupt, coded).await };
     let _alone = custody.repair.throttled.lock().await;
     let began = Instant::now();
-    let outcome = transfer(custody, BlobQuery { group, blob }, corrupt).await;
+    let outcome = transfer(custody, &group, blob, corrupt, coded).await;
     throttle.pause_after(began, 0).await;
     outcome
 }
 
-async fn transfer(custody: &Custody, ask: BlobQuery, corrupt: bool) -> RepairOutcome {
-    let BlobQuery { group, blob } = ask;
-    let sources = sources(custody, group);
-    if !corrupt {
-        match fetch_from_any(custody, ask, &sources).await {
-            Ok(()) => return RepairOutcome::Settled,
-            Err(FetchError::Store(_)) => return RepairOutcome::Failed,
-            // The intact blocks of damaged copies may still add up to the whole blob.
-            Err(FetchError::Holder(_) | FetchError::NoGoodBlock(_)) => {}
+/// `coded` tells that a fragment is called for, or is in the way of a copy.
+async fn transfer(custody: &Custody, group: &RaftGroup, blob: BlobId, corrupt: bool, coded: bool) -> RepairOutcome {
+    let (ask, sources) = (BlobQuery { group: group.id(), blob }, sources(custody, group.id()));
+    let has_seats = || !group.index().coding().seats.is_empty();
+    if !coded {
+        match fetch_copy(custody, ask, corrupt, &sources).await {
+            Ok(true) if !has_seats() => return RepairOutcome::Settled,
+            Ok(_) => return check(custody, group, blob).await,
+            Err(RefillError::Store(_)) => return RepairOutcome::Failed,
+            // The other members may still have fragments, or have them already.
+            Err(_) if has_seats() => {}
+            Err(error) => {
+                if corrupt {
+                    tracing::warn!(group = %ask.group, %blob, %error, "failed to replace a corrupt blob; will retry");
+                }
+                return if is_lost(custody, ask, false).await { RepairOutcome::Lost } else { RepairOutcome::Failed };
+            }
         }
     }
-    match rebuild::repair(&custody.blobs, custody.member.client(), &sources, group, blob).await {
-        Ok(replaced) => {
-            tracing::info!(%group, %blob, replaced, "finished repairing a corrupt blob");
-            RepairOutcome::Settled
+    let Err(error) = Box::pin(refill(custody, group, blob, &sources)).await else {
+        return check(custody, group, blob).await;
+    };
+    tracing::debug!(group = %ask.group, %blob, %error, "failed to rebuild this node's share of a blob; will retry");
+    match error {
+        RefillError::Claimed | RefillError::NoSeat => RepairOutcome::Expected,
+        RefillError::Unavailable(_) if is_lost(custody, ask, true).await => RepairOutcome::Lost,
+        _ => RepairOutcome::Failed,
+    }
+}
+
+/// Copies a blob from nodes that have copies. That needs no read index, because a copy always serves. Returns `false`
+/// if the file that was there has turned out to be intact.
+async fn fetch_copy(
+    custody: &Custody,
+    ask: BlobQuery,
+    corrupt: bool,
+    sources: &[PeerTarget],
+) -> Result<bool, RefillError> {
+    let BlobQuery { group, blob } = ask;
+    if !corrupt {
+        match fetch_from_any(custody, ask, sources).await {
+            Ok(()) => return Ok(true),
+            Err(FetchError::Store(error)) => return Err(RefillError::Store(error)),
+            // The intact blocks of damaged copies may still add up to the whole blob.
+            Err(_) => {}
         }
-        Err(error) => {
-            if corrupt {
-                tracing::warn!(%group, %blob, %error, "failed to replace a corrupt blob; will retry");
-            }
-            if is_lost(custody, ask).await { RepairOutcome::Lost } else { RepairOutcome::Failed }
-        }
+    }
+    let repaired = rebuild::repair(&custody.blobs, custody.member.client(), sources, group, blob).await;
+    let replaced = repaired.map_err(RefillError::Unavailable)?;
+    tracing::info!(%group, %blob, replaced, "finished repairing a corrupt blob");
+    Ok(replaced)
+}
+
+/// Looks at a file again after a repair, since the blob's code may have changed meanwhile.
+async fn check(custody: &Custody, group: &RaftGroup, blob: BlobId) -> RepairOutcome {
+    match share::look_up(custody, group, blob).await {
+        Ok(None | Some((_, ShareState::Held))) => RepairOutcome::Settled,
+        Ok(Some(_)) | Err(_) => RepairOutcome::Failed,
     }
 }
 
@@ -130,8 +176,9 @@ fn sources(custody: &Custody, group: GroupId) -> Vec<PeerTarget> {
     sources
 }
 
-/// Whether every node of the cluster reports that it has no intact copy, and no removed voter reports that it has one.
-async fn is_lost(custody: &Custody, ask: BlobQuery) -> bool {
+/// Whether every node of the cluster has responded, and their intact files and those of removed voters do not rebuild
+/// the blob. Fragments are asked for only if the shard is `coded`, because older releases do not know the request.
+async fn is_lost(custody: &Custody, ask: BlobQuery, coded: bool) -> bool {
     let listed: Vec<NodeId> = custody.member.layout().nodes.iter().map(|node| node.id).collect();
     if listed.is_empty()
         || listed.iter().any(|node| *node != custody.member.id() && custody.member.peer(*node).is_none())
@@ -140,24 +187,45 @@ async fn is_lost(custody: &Custody, ask: BlobQuery) -> bool {
     }
     let voters = custody.member.group(ask.group).map(|group| group.status().voters).unwrap_or_default();
     let removed = voters.iter().filter(|voter| !listed.contains(voter));
-    for node in listed.iter().chain(removed).filter(|node| **node != custody.member.id()) {
-        match custody.member.ask_peer(*node, INTACT_PATH, &ask, INTACT_TIMEOUT).await {
-            Ok(false) => {}
-            Err(_) if !listed.contains(node) => {}
-            Ok(true) | Err(_) => return false,
+    let mut forms = Vec::new();
+    for &node in listed.iter().chain(removed) {
+        let found = match (node == custody.member.id(), coded) {
+            (true, true) => intact_form(custody, ask).await,
+            (true, false) => Ok(None),
+            (false, true) => custody.member.ask_peer(node, INTACT_FORM_PATH, &ask, INTACT_TIMEOUT).await,
+            (false, false) => {
+                let intact = custody.member.ask_peer(node, INTACT_PATH, &ask, INTACT_TIMEOUT).await;
+                intact.map(|intact: bool| intact.then_some(BlobForm::Copy))
+            }
+        };
+        match found {
+            Ok(form) => forms.extend(form),
+            Err(_) if !listed.contains(&node) => {}
+            Err(_) => return false,
+        }
+        if share::rebuilds(&forms) {
+            return false;
         }
     }
     true
 }
 
-/// Handles [`INTACT_PATH`].
-pub async fn has_intact_copy(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<bool, CallError> {
+/// Handles [`INTACT_PATH`]. A fragment counts too: a node that asks this way lags, and must not take the blob for lost.
+pub async fn has_intact_copy(custody: &Custody, ask: BlobQuery) -> Result<bool, CallError> {
+    Ok(intact_form(custody, ask).await?.is_some())
+}
+
+/// Handles [`INTACT_FORM_PATH`].
+pub async fn intact_form(
+    custody: &Custody,
+    BlobQuery { group, blob }: BlobQuery,
+) -> Result<Option<BlobForm>, CallError> {
     if custody.blobs.is_damaged(group, blob) {
-        return Ok(false);
+        return Ok(None);
     }
-    match custody.blobs.verify(group, blob).await {
-        Ok(len) => Ok(len.is_some()),
-        Err(error) if error.is_bad_copy() => Ok(false),
+    match custody.blobs.verify_stored(group, blob).await {
+        Ok(held) => Ok(held.map(|held| held.form)),
+        Err(error) if error.is_bad_copy() => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

@@ -1,6 +1,8 @@
 //! The handover test, which a group's leader runs. It passes if the node is not a member, and a majority of the voters
 //! has every blob that was referenced while the node was one.
 //!
+//! In a shard with seats it takes all voters, since any majority of them must be able to rebuild a coded blob.
+//!
 //! The test does not rely on the barrier. A leader of an older release may have promoted voters that lacked blobs.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,10 +59,20 @@ pub async fn test(custody: &Custody, request: HandoverRequest, deadline: Instant
         true => committed,
         false => custody.handovers.get_or_set(id, (leadership, membership.id), committed),
     };
+    let coding = group.index().coding();
+    let index = index.max(coding.changed);
     let mut sets = membership.sets.clone();
     sets.iter_mut().for_each(|voters| voters.retain(|voter| *voter != node.0));
     let others: BTreeSet<NodeId> = membership.nodes.iter().copied().filter(|other| *other != node).collect();
-    let whole = |reports: &CustodyReports| is_quorum(&sets, &reports.nodes_with(|report| report.whole_to >= index));
+    let whole = |reports: &CustodyReports| {
+        let whole = reports.nodes_with(|report| report.whole_to >= index);
+        match (coding.seats.is_empty(), while_member) {
+            (true, _) => is_quorum(&sets, &whole),
+            // Nothing is deleted yet, and these are enough fragments to rebuild the node's share on its successor.
+            (false, true) => is_quorum(&membership.sets, &whole),
+            (false, false) => sets.iter().flatten().all(|voter| whole.contains(&NodeId(*voter))),
+        }
+    };
     let blocked = member && !while_member;
     let until = Instant::now() + if blocked { Duration::ZERO } else { WAIT };
     let reports = report::gather(custody, id, &others, until, whole).await;

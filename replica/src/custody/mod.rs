@@ -12,16 +12,29 @@
 //!
 //! [`wanted`] tracks the blobs that this node lacks, and [`fetch`] gets them from other nodes.
 //!
+//! With erasure coding the promise is that any majority of the voters can rebuild the blob, so every voter needs its
+//! [`share`]. A blob is coded only when all voters [`confirm`] their copies, and a file is then [`replace`]d only in one
+//! order, by the encoder or by [`refill`]. [`coding`] has the queues: a leader's [`backlog`], and the copies that are
+//! still [`unreduced`].
+//!
 //! A missing response is never evidence, and a report counts only for the log index and hash range that it covers.
 
 pub(crate) mod ack_all;
+pub(crate) mod backlog;
+pub(crate) mod coding;
+pub(crate) mod confirm;
 mod descendants;
 pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
 pub(crate) mod missing;
 mod proof;
+pub(crate) mod read;
+mod refill;
+pub(crate) mod replace;
 pub(crate) mod report;
+pub(crate) mod share;
+pub(crate) mod unreduced;
 pub(crate) mod wanted;
 
 use std::sync::Arc;
@@ -40,6 +53,7 @@ pub(crate) struct Custody {
     pub member: Arc<Member>,
     pub blobs: BlobStore,
     pub repair: Arc<wanted::Repair>,
+    pub coding: Arc<coding::CodingState>,
     /// Runs long scans of the index.
     lane: Lane,
     uploads: holders::Uploads,
@@ -54,6 +68,7 @@ impl Custody {
             member,
             blobs,
             repair: Arc::default(),
+            coding: Arc::default(),
             lane,
             uploads: Default::default(),
             handovers: Default::default(),

@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_wire::erasure::Seat;
 use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -20,6 +21,8 @@ const SETTLE: Duration = Duration::from_millis(300);
 const LOST_RETRY_DELAY: Duration = Duration::from_secs(3);
 /// The maximum number of blobs per group in a batch.
 const BATCH: usize = 500;
+/// While another coded shard is being refilled, a shard's old blobs get one turn in this many.
+const WAITING_STRIDE: usize = 16;
 /// The maximum number of failing blobs in a report.
 const REPORTED: usize = 10;
 
@@ -41,13 +44,17 @@ struct RepairState {
     cursors: BTreeMap<GroupId, BlobId>,
     /// The groups that have to be compared with the disk, and how often that was requested since the last comparison.
     rescan: BTreeMap<GroupId, u64>,
+    /// This node's seat in each shard in which it has one.
+    seats: BTreeMap<GroupId, Seat>,
 }
 
 /// A blob that is missing or corrupt.
 #[derive(Clone, Copy)]
 struct WantedBlob {
-    /// The index of the entry that references it; 0 if that is unknown.
+    /// The index of the entry from which on it is missing; 0 if that is unknown.
     at: u64,
+    /// The index of the last entry that decoded it, or 0. An attempt that began before that settles nothing.
+    decoded: u64,
     /// It is not fetched before this.
     until: Instant,
     /// The file exists but fails verification.
@@ -58,7 +65,11 @@ struct WantedBlob {
 
 impl WantedBlob {
     fn old() -> Self {
-        Self { at: 0, until: Instant::now(), corrupt: false, last: RepairOutcome::Expected }
+        Self { at: 0, decoded: 0, until: Instant::now(), corrupt: false, last: RepairOutcome::Expected }
+    }
+
+    fn is_urgent(&self) -> bool {
+        (self.at > 0 || self.corrupt) && self.last < RepairOutcome::Failed
     }
 }
 
@@ -70,18 +81,19 @@ pub struct RepairItem {
     pub corrupt: bool,
     /// It is not fetched before this.
     pub until: Instant,
+    decoded: u64,
 }
 
 /// The outcome of an attempt to get a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RepairOutcome {
-    /// This node has an intact copy, or nothing references the blob any more.
+    /// This node has its intact share, or nothing references the blob any more.
     Settled,
-    /// It was not fetched, because its upload may still arrive.
+    /// It was not fetched, because its upload may still arrive, its file is being written, or a seat is still to come.
     Expected,
     /// It could not be fetched.
     Failed,
-    /// Every node of the cluster has reported that it has no intact copy.
+    /// Every node of the cluster has responded, and there is neither an intact copy nor enough fragments.
     Lost,
 }
 
@@ -149,6 +161,15 @@ impl Repair {
                 wanted.remove(blob);
             }
         }
+        if !effects.uncoded.is_empty() {
+            // A comparison that is under way may yet find that the fragment was missing before.
+            let at = if state.rescan.contains_key(&group) { 0 } else { index };
+            let wanted = state.wanted.entry(group).or_default();
+            for blob in effects.uncoded {
+                wanted.entry(blob).or_insert(WantedBlob { at, ..WantedBlob::old() }).decoded = index;
+            }
+            self.work.notify_one();
+        }
         if !effects.referenced.is_empty() {
             let named = WantedBlob { at: index, until: Instant::now() + SETTLE, ..WantedBlob::old() };
             let named = effects.referenced.into_iter().map(|blob| (blob, named));
@@ -164,6 +185,16 @@ impl Repair {
         self.work.notify_one();
     }
 
+    /// Records this node's seat in a group. Returns whether it has changed.
+    pub fn seated(&self, group: GroupId, seat: Option<Seat>) -> bool {
+        let seats = &mut self.state.lock().seats;
+        let before = match seat {
+            Some(seat) => seats.insert(group, seat),
+            None => seats.remove(&group),
+        };
+        before != seat
+    }
+
     /// Queues a blob that was found missing.
     pub fn want(&self, group: GroupId, blob: BlobId) {
         self.state.lock().wanted.entry(group).or_default().entry(blob).or_insert_with(WantedBlob::old);
@@ -176,12 +207,12 @@ impl Repair {
     }
 
     /// Records an attempt.
-    pub fn tried(&self, RepairItem { group, blob, .. }: RepairItem, outcome: RepairOutcome) {
+    pub fn tried(&self, RepairItem { group, blob, decoded, .. }: RepairItem, outcome: RepairOutcome) {
         let mut state = self.state.lock();
         state.cursors.insert(group, blob);
         let Some(wanted) = state.wanted.get_mut(&group) else { return };
-        match (outcome, wanted.get_mut(&blob)) {
-            (RepairOutcome::Settled, _) => drop(wanted.remove(&blob)),
+        match (outcome, wanted.get_mut(&blob).filter(|named| named.decoded == decoded)) {
+            (RepairOutcome::Settled, Some(_)) => drop(wanted.remove(&blob)),
             (RepairOutcome::Failed, Some(named)) => named.last = outcome,
             (RepairOutcome::Lost, Some(named)) => {
                 if named.last != RepairOutcome::Lost {
@@ -194,19 +225,34 @@ impl Repair {
     }
 
     /// The next blobs to try. Groups take turns, so that the backlog of one does not hold up another.
+    ///
+    /// A coded shard has no spare fragment until it is whole. So its new and damaged blobs come first, and the first
+    /// shard that can be refilled gets most of the turns for the others.
     pub fn batch(&self) -> VecDeque<RepairItem> {
         let state = self.state.lock();
-        let mut batch = Vec::new();
+        let (mut batch, mut stride) = (Vec::new(), 1);
         for (&group, wanted) in &state.wanted {
             let cursor = state.cursors.get(&group).copied().unwrap_or_default();
-            let rotated = wanted.range((Bound::Excluded(cursor), Bound::Unbounded)).chain(wanted.range(..=cursor));
+            let rotated = || wanted.range((Bound::Excluded(cursor), Bound::Unbounded)).chain(wanted.range(..=cursor));
             let want = |(&blob, named): (&BlobId, &WantedBlob)| RepairItem {
                 group,
                 blob,
                 corrupt: named.corrupt,
                 until: named.until,
+                decoded: named.decoded,
             };
-            batch.extend(rotated.take(BATCH).map(want).enumerate());
+            if !state.seats.contains_key(&group) {
+                batch.extend(rotated().take(BATCH).map(want).enumerate());
+                continue;
+            }
+            let urgent: Vec<_> = rotated().filter(|(_, named)| named.is_urgent()).take(BATCH / 2).collect();
+            let rest: Vec<_> = rotated().filter(|(_, named)| !named.is_urgent()).take(BATCH / stride).collect();
+            let (first, advances) = (urgent.len(), rest.iter().any(|(_, named)| named.last < RepairOutcome::Failed));
+            batch.extend(urgent.into_iter().map(want).enumerate());
+            batch.extend(rest.into_iter().enumerate().map(|(turn, found)| (first + turn * stride, want(found))));
+            if advances {
+                stride = WAITING_STRIDE;
+            }
         }
         batch.sort_by_key(|(turn, _)| *turn);
         batch.into_iter().map(|(_, want)| want).collect()
@@ -272,6 +318,35 @@ mod tests {
         try_first(&repair, RepairOutcome::Failed);
         let first: Vec<_> = repair.batch().iter().take(2).map(|want| (want.group.0, want.blob.0)).collect();
         assert_eq!(first, [(1, 2), (2, 7)]);
+    }
+
+    #[tokio::test]
+    async fn a_decoded_blob_is_missing_from_its_entry_whatever_an_earlier_attempt_has_found() {
+        let (repair, decoded) = (Repair::default(), || Effects { uncoded: vec![BlobId(1)], ..Effects::default() });
+        repair.applied(GROUP, 10, decoded());
+        let earlier = repair.batch()[0];
+        repair.applied(GROUP, 12, decoded());
+        repair.tried(earlier, RepairOutcome::Settled);
+        assert_eq!(repair.report(GROUP, 12).whole_to, 9);
+        try_first(&repair, RepairOutcome::Settled);
+        assert_eq!(repair.report(GROUP, 12).whole_to, 12);
+    }
+
+    #[tokio::test]
+    async fn coded_shards_are_refilled_one_by_one_with_urgent_blobs_first_and_none_starves() {
+        let (repair, second) = (Repair::default(), GroupId(2));
+        for group in [GROUP, second] {
+            repair.seated(group, Some(Seat(0)));
+            (1..=100).for_each(|blob| repair.want(group, BlobId(blob)));
+        }
+        repair.corrupted(second, BlobId(77));
+        let of_second = || -> Vec<u128> {
+            repair.batch().iter().take(30).filter(|want| want.group == second).map(|want| want.blob.0).collect()
+        };
+        assert_eq!(of_second(), [77, 1, 2]);
+        let of_first = repair.batch().into_iter().filter(|want| want.group == GROUP);
+        of_first.for_each(|want| repair.tried(want, RepairOutcome::Failed));
+        assert_eq!(of_second().len(), 15, "a shard that is stuck loses its precedence");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::custody::coding::CodingState;
 use crate::custody::wanted::Repair;
 use crate::file::Files;
 use crate::group::RaftGroup;
@@ -41,6 +42,7 @@ pub struct Reporter {
     pub health: Arc<NodeHealth>,
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
+    pub coding: Arc<CodingState>,
     pub log: Log,
     pub engine: Arc<dyn Engine>,
     pub files: Arc<dyn Files>,
@@ -165,6 +167,7 @@ impl Reporter {
             memory: self.settings.memory_limit.or_else(|| load::machine_memory(&*self.files)).unwrap_or(0),
             groups: held.collect(),
             index_bytes: TrailingField(Some(self.engine.stats().disk_bytes)),
+            storage: TrailingField(Some(groups.iter().filter_map(|group| self.coding.storage(group)).collect())),
         }
     }
 

@@ -1,20 +1,33 @@
 //! Moves each group that this node leads towards the voters that the map lists. New members first receive entries and
 //! blobs as learners. Once they have passed a barrier (`group/barrier.rs`), they become voters in the same step that
 //! removes the old ones.
+//!
+//! The same task gives the members their [`seats`] and [`code`]s the shard's blobs, so that each of these steps knows all
+//! earlier ones ([`lead`]).
 
-use std::collections::BTreeSet;
+mod batch;
+mod code;
+mod lead;
+mod seats;
+mod standing;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::heartbeat::GroupStatus;
-use holdfast_wire::id::{Epoch, NodeId};
+use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
+use self::lead::GroupLead;
+use self::seats::VoteCondition;
 use crate::custody::Custody;
 use crate::custody::report::{self, CustodyReport, CustodyReports};
 use crate::group::{MemberFacts, RaftGroup};
+use crate::index::command::Command;
 use crate::worker::{Activity, GroupWorker};
 
 /// The timeout of one step. The next round resumes it.
@@ -25,22 +38,81 @@ const REPORT_WAIT: Duration = Duration::from_millis(100);
 /// change. It never excuses a missing blob.
 const CAUGHT_UP_LAG: u64 = 200;
 
-/// Changes the members of the groups that this node leads.
-pub struct MembershipWorker(pub Arc<Custody>);
+/// Changes the members, seats and codes of the groups that this node leads.
+pub struct MembershipWorker {
+    custody: Arc<Custody>,
+    /// The age at which a blob is coded.
+    erasure_delay: Duration,
+    /// A group's entry is taken out while it is worked on.
+    leads: Mutex<BTreeMap<GroupId, GroupLead>>,
+}
 
 impl GroupWorker for MembershipWorker {
     const NAME: &'static str = "membership";
     const INTERVAL: Duration = Duration::from_millis(200);
 
     fn is_due(&self, group: &RaftGroup) -> bool {
-        let differs = |place: &GroupPlacement| !group.has_only(&place.voters) || group.sealed_barrier().is_some();
-        self.0.member.layout().map.group(group.id()).is_some_and(differs) && group.member_facts().is_some()
+        if self.differs(group) && group.member_facts().is_some() {
+            return true;
+        }
+        // A group with an entry is visited until the entry is dropped, together with the shard's backlog.
+        match self.leads.lock().get(&group.id()) {
+            Some(lead) => lead.next_step <= Instant::now(),
+            None => self.uses_coding(group) && group.leads(),
+        }
     }
 
     async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
-        activity.progress(format!("group {}: changing voters", group.id()));
-        match timeout(STEP_TIMEOUT, step(&self.0, group)).await {
-            Ok(Ok(())) => {}
+        let (id, leadership) = (group.id(), group.leadership().ok());
+        let known = self.leads.lock().remove(&id).filter(|lead| Some(lead.leadership) == leadership);
+        if known.is_none() {
+            self.forget(id);
+        }
+        let Some(mut lead) = known.or(leadership.map(GroupLead::new)) else { return };
+        if self.differs(group) || !group.index().coding().seats.is_empty() {
+            self.change_members(group, &mut lead, activity).await;
+        }
+        if id != GroupId::ROOT && lead.next_step <= Instant::now() {
+            Box::pin(code::step(&self.custody, group, &mut lead, self.erasure_delay, activity)).await;
+        }
+        match self.uses_coding(group) || self.differs(group) || lead.is_in_doubt() || self.has_backlog(id) {
+            true => drop(self.leads.lock().insert(id, lead)),
+            false => self.forget(id),
+        }
+    }
+}
+
+impl MembershipWorker {
+    pub fn new(custody: Arc<Custody>, erasure_delay: Duration) -> Self {
+        Self { custody, erasure_delay, leads: Mutex::default() }
+    }
+
+    /// Whether the group's members are not those of the map yet.
+    fn differs(&self, group: &RaftGroup) -> bool {
+        let differs = |place: &GroupPlacement| !group.has_only(&place.voters) || group.sealed_barrier().is_some();
+        self.custody.member.layout().map.group(group.id()).is_some_and(differs)
+    }
+
+    fn uses_coding(&self, group: &RaftGroup) -> bool {
+        let enabled = self.custody.coding.switch() == Some(true);
+        group.id() != GroupId::ROOT && (enabled || !group.index().coding().seats.is_empty())
+    }
+
+    fn has_backlog(&self, group: GroupId) -> bool {
+        self.custody.coding.with_backlog(group, |_| ()).is_some()
+    }
+
+    fn forget(&self, group: GroupId) {
+        self.custody.coding.stop_backlog(group);
+        self.custody.coding.set_wait(group, None);
+    }
+
+    async fn change_members(&self, group: &RaftGroup, lead: &mut GroupLead, activity: &Activity) {
+        if self.differs(group) {
+            activity.progress(format!("group {}: changing voters", group.id()));
+        }
+        match timeout(STEP_TIMEOUT, step(&self.custody, group, lead)).await {
+            Ok(Ok(())) => return,
             Ok(Err(error)) => {
                 tracing::debug!(group = %group.id(), error, "failed to change the group's members; will retry");
                 activity.failed_in(group.id(), error);
@@ -50,6 +122,7 @@ impl GroupWorker for MembershipWorker {
                 activity.failed_in(group.id(), "a membership change was not committed in time");
             }
         }
+        lead.doubt();
     }
 }
 
@@ -67,8 +140,7 @@ pub fn keeps_up(status: &GroupStatus, last: u64) -> bool {
         && (status.whole_to > 0 || status.missing_blobs <= CAUGHT_UP_LAG)
 }
 
-async fn step(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
-    let Some(facts) = group.member_facts() else { return Ok(()) };
+async fn step(custody: &Custody, group: &RaftGroup, lead: &mut GroupLead) -> Result<(), String> {
     let Some(place) = custody.member.layout().map.group(group.id()).cloned() else { return Ok(()) };
     // Finish a change that was interrupted, possibly by a change of leader. Nothing else would.
     if let Some(sealed) = group.sealed_barrier() {
@@ -78,10 +150,26 @@ async fn step(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
     if membership.sets.len() > 1 {
         return group.finish_voter_change(membership).await;
     }
-    let wanted: BTreeSet<NodeId> = place.voters.into_iter().collect();
-    match decide(custody.member.id(), &wanted, &facts, |node| {
+    if group.id() != GroupId::ROOT {
+        lead.settle(group, false).await.map_err(|error| error.to_string())?;
+    }
+    let Some(facts) = group.member_facts() else { return Ok(()) };
+    let (coding, mut wanted) = (group.index().coding(), place.voters.into_iter().collect());
+    if seats::refusal(&coding, &facts.voters, &wanted).is_some() {
+        wanted = facts.voters.clone();
+    }
+    let next = decide(custody.member.id(), &wanted, &facts, |node| {
         node == custody.member.id() || custody.member.peer(node).is_some()
-    }) {
+    });
+    // A learner that is not wanted leaves before it loses its seat. Any other change waits for the seats.
+    if !coding.seats.is_empty() && !matches!(next, MembershipStep::RemoveLearners(_)) {
+        let seats = seats::assign(&coding.seats, &facts.voters, &wanted);
+        if seats != coding.seats {
+            tracing::info!(group = %group.id(), ?seats, "changing the shard's seats");
+            return lead.propose(group, Command::Seat(seats)).await.map_err(|error| error.to_string());
+        }
+    }
+    match next {
         MembershipStep::Nothing => Ok(()),
         MembershipStep::AddLearners(nodes) => {
             tracing::info!(group = %group.id(), ?nodes, "adding learners to the group");
@@ -89,7 +177,7 @@ async fn step(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
         }
         MembershipStep::RemoveLearners(nodes) => group.remove_learners(&nodes).await,
         MembershipStep::ChangeVoters { successor } => {
-            change_voters(custody, group, &wanted, place.epoch, successor).await
+            change_voters(custody, group, lead, (&facts.voters, &wanted), place.epoch, successor).await
         }
     }
 }
@@ -97,21 +185,38 @@ async fn step(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
 async fn change_voters(
     custody: &Custody,
     group: &RaftGroup,
-    wanted: &BTreeSet<NodeId>,
+    lead: &GroupLead,
+    (voters, wanted): (&BTreeSet<NodeId>, &BTreeSet<NodeId>),
     epoch: Epoch,
     successor: Option<NodeId>,
 ) -> Result<(), String> {
-    let raised = group.raise_barrier(wanted, epoch, Instant::now() + STEP_TIMEOUT).await;
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    let raised = group.raise_barrier(wanted, epoch, deadline).await;
     let Some(barrier) = raised.map_err(|error| error.to_string())? else { return Ok(()) };
-    // A blob that no node has must not keep all others from being replicated. It still fails the handover test.
-    let reached = |report: &CustodyReport| report.obtainable_to >= barrier.index;
+    // Another leader may have changed the seats in between.
+    if group.leadership().ok() != Some(lead.leadership) {
+        return Ok(());
+    }
+    let (coding, layout) = (group.index().coding(), custody.member.layout());
+    let listed = |node: NodeId| layout.nodes.iter().any(|listed| listed.id == node);
+    let condition = VoteCondition::new(&coding, (voters, wanted), barrier.index, listed);
     let planted = |report: &CustodyReport| {
         PlantedBug::VoteEarly.is_planted() || PlantedBug::OldHeartbeat.is_planted() && report.whole_to > 0
     };
-    let passed =
-        |reports: &CustodyReports| barrier.is_met_by(&reports.nodes_with(|report| reached(report) || planted(report)));
+    let passed = |reports: &CustodyReports| {
+        let ready = reports.0.iter().filter(|(node, report)| condition.is_met_by(**node, report) || planted(report));
+        barrier.is_met_by(&ready.map(|(node, _)| *node).collect::<Vec<_>>())
+    };
     if !passed(&report::gather(custody, group.id(), wanted, Instant::now() + REPORT_WAIT, passed).await) {
         return Ok(());
+    }
+    // A split that is being prepared may have linked a file that the newcomer has replaced since, and the reports say
+    // nothing about those links.
+    if !coding.seats.is_empty() && !PlantedBug::VoteEarly.is_planted() {
+        group.confirm(deadline).await.map_err(|error| error.to_string())?;
+        if group.index().planned().is_some() {
+            return Ok(());
+        }
     }
     match successor {
         // Only now, so that a slow successor does not lead during the whole copy. It raises its own barrier.

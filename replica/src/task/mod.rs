@@ -4,15 +4,17 @@
 //! |---|---|
 //! | `disk_full` | A node whose disk is full leads no group. |
 //! | `divergence` | A replica does not follow a leader that lacks committed entries. |
+//! | `encode` | This node keeps only its fragment of each coded blob. |
 //! | `engine` | A node that cannot read its index leads no group. |
+//! | `erasure_switch` | A node that leads a shard knows whether erasure coding is on. |
 //! | `feed` | Change feeds stay within their bound, and every reader with a backlog has a sender. |
 //! | `gc` | Unreferenced blobs are deleted after a grace period. |
 //! | `invite` | A node that has lost its disk or its peers finds the cluster. |
 //! | `lifecycle` | Objects expire according to lifecycle rules. |
-//! | `members` | Each group has the voters that the map lists. |
+//! | `members` | Each group has the voters that the map lists, and each shard the code that the switch calls for. |
 //! | `peers` | The layout, addresses, durable marks and Raft timers follow the peers' heartbeats. |
 //! | `plan` | Every node has its share of replicas and leaderships. |
-//! | `repair` | This node has an intact copy of every blob that its indexes reference. |
+//! | `repair` | This node has an intact copy or fragment of every blob that its indexes reference. |
 //! | `requests` | An idle group remembers no expired request IDs. |
 //! | `root` | Interrupted bucket operations complete, and the layout has the nodes' addresses. |
 //! | `scrub` | All stored data is verified periodically. |
@@ -26,7 +28,9 @@
 pub(crate) mod balancing;
 pub(crate) mod disk_full;
 pub(crate) mod divergence;
+pub(crate) mod encode;
 pub(crate) mod engine;
+pub(crate) mod erasure_switch;
 pub(crate) mod feed;
 pub(crate) mod gc;
 pub(crate) mod hold;

@@ -12,6 +12,7 @@ use futures::stream::FuturesUnordered;
 use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::custody::share::{self, ShareState};
 use crate::custody::wanted::{RepairItem, RepairOutcome};
 use crate::custody::{Custody, fetch};
 use crate::group::RaftGroup;
@@ -84,18 +85,19 @@ impl Worker for RepairWorker {
     }
 }
 
-/// Queues every blob that the group's index references and the disk lacks.
+/// Queues every blob that the group's index references and of which the disk lacks this node's share.
 async fn compare(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
     let mut after = None;
     loop {
-        let page = group.index().blobs(after, PAGE).map_err(|error| error.to_string())?;
+        let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
         let Some((last, _)) = page.last() else { return Ok(()) };
         after = Some(*last);
-        for (blob, len) in page {
-            match custody.blobs.durable_len(group.id(), blob).await {
-                Ok(Some(held)) if held == len => {}
-                Ok(None) => custody.repair.want(group.id(), blob),
-                Ok(Some(_)) | Err(_) => custody.repair.corrupted(group.id(), blob),
+        let seat = custody.seat_in(group);
+        for (blob, row) in page {
+            match share::inspect(custody, group.id(), blob, row, seat).await {
+                ShareState::Held => {}
+                ShareState::Absent | ShareState::OtherFragment => custody.repair.want(group.id(), blob),
+                ShareState::Damaged => custody.repair.corrupted(group.id(), blob),
             }
         }
     }
@@ -140,5 +142,7 @@ fn is_spare(custody: &Custody, group: GroupId) -> bool {
     let Ok(group) = custody.member.group(group) else { return false };
     let (voters, layout) = (group.status().voters, custody.member.layout());
     let stays = |voter: &&NodeId| custody.member.peer(**voter).is_some() && !layout.draining.contains(voter);
-    !voters.contains(&custody.member.id()) && voters.iter().filter(stays).count() >= usize::from(layout.copies)
+    // A shard that has not yet grown to the replication factor lacks no copy.
+    let wanted = layout.map.group(group.id()).map_or(usize::from(layout.copies), |place| place.voters.len());
+    !voters.contains(&custody.member.id()) && voters.iter().filter(stays).count() >= wanted
 }

@@ -156,7 +156,7 @@ impl GroupStarter {
         .await?;
         // The group must not be reported as complete before it has been compared with the disk. That includes a shard
         // that was just split off, which lacks the blobs that its parent lacked on this node.
-        member.running().insert(group.clone(), || hosted.custody.repair.rescan(id));
+        member.running().insert(group.clone(), || hosted.custody.adopt(&group));
         if id == GroupId::ROOT {
             member.adopt_layout(&group.index().layout());
         }

@@ -101,6 +101,6 @@ impl HostedGroups {
         for blob in effects.referenced.iter().chain(&effects.released) {
             self.custody.blobs.unpin(group, *blob);
         }
-        self.custody.repair.applied(group, index, effects);
+        self.custody.applied(group, index, effects);
     }
 }

@@ -98,6 +98,7 @@ impl Host {
             divergence: Arc::default(),
             periodic: Default::default(),
             repair: custody.repair.clone(),
+            coding: custody.coding.clone(),
             log: log.clone(),
             engine: engine.clone(),
             files: files.clone(),

@@ -45,6 +45,7 @@ impl GroupWorker for SplitPreparer {
 
 impl SplitPreparer {
     async fn prepare(&self, group: &RaftGroup, split: Split, activity: &Activity) -> Result<(), String> {
+        self.custody.blobs.note_parent(split.child, split.parent);
         let (mut blobs, mut flushed) = (Vec::new(), false);
         while group.index().planned() == Some(split) {
             self.custody.blobs.check_space().map_err(|error| error.to_string())?;

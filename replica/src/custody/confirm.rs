@@ -1,0 +1,95 @@
+//! The question that comes before coding: a leader asks every voter to read its copies of some blobs to their ends. Once
+//! a blob is coded, one bad copy would leave a majority that cannot rebuild it.
+
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::Custody;
+use super::share::{self, ShareState};
+use crate::group::RaftGroup;
+use crate::index::IndexError;
+
+/// The RPC path that takes a [`CopyQuery`] and returns a [`CopyConfirmation`].
+pub const CONFIRM_COPIES: &str = "/blob/confirm";
+
+/// How long a voter waits for its log and for the previous batch before it responds that it is busy.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The timeout of a query is this, plus the time to read its blobs at [`READ_RATE_MIN`].
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// In bytes per second.
+const READ_RATE_MIN: u64 = 4 << 20;
+
+/// A batch of blobs that a leader wants to code.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CopyQuery {
+    pub group: GroupId,
+    /// The leader's applied log index, which covers these blobs and the previous batch.
+    pub applied: u64,
+    pub blobs: Vec<BlobId>,
+}
+
+/// A voter's response to a [`CopyQuery`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CopyConfirmation {
+    /// The voter is still encoding the previous batch.
+    Busy,
+    /// The blobs of which the voter has an intact, durable copy that nothing is about to replace.
+    Intact(Vec<BlobId>),
+}
+
+/// Asks one voter, which may be this node. The blobs have `bytes` together.
+pub async fn ask(
+    custody: &Custody,
+    voter: NodeId,
+    query: &CopyQuery,
+    bytes: u64,
+) -> Result<CopyConfirmation, CallError> {
+    match voter == custody.member.id() {
+        true => respond(custody, query).await,
+        false => {
+            let timeout = TIMEOUT + Duration::from_secs(bytes / READ_RATE_MIN);
+            custody.member.ask_peer(voter, CONFIRM_COPIES, query, timeout).await
+        }
+    }
+}
+
+/// Handles [`CONFIRM_COPIES`].
+pub async fn respond(custody: &Custody, query: &CopyQuery) -> Result<CopyConfirmation, CallError> {
+    let (group, deadline) = (custody.member.group(query.group)?, Instant::now() + BUSY_TIMEOUT);
+    if group.applied() < query.applied {
+        group.catch_up(query.applied, deadline).await?;
+    }
+    while custody.coding.unreduced.has_untried(group.id()) {
+        if Instant::now() >= deadline {
+            return Ok(CopyConfirmation::Busy);
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    let mut intact = Vec::new();
+    for &blob in &query.blobs {
+        if has_intact_copy(custody, &group, blob).await.map_err(CallError::unavailable)? {
+            intact.push(blob);
+        }
+    }
+    Ok(CopyConfirmation::Intact(intact))
+}
+
+async fn has_intact_copy(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<bool, IndexError> {
+    // For a blob that is not coded, only a copy is held.
+    match share::look_up(custody, group, blob).await? {
+        Some((row, ShareState::Held)) if !row.k.is_coded() => {}
+        Some((_, ShareState::Absent)) => {
+            custody.repair.want(group.id(), blob);
+            return Ok(false);
+        }
+        Some(_) | None => return Ok(false),
+    }
+    // The blob store reports a bad copy to repair.
+    let intact = matches!(custody.blobs.verify(group.id(), blob).await, Ok(Some(_)));
+    Ok(intact && !custody.blobs.is_damaged(group.id(), blob))
+}
