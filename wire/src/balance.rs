@@ -149,6 +149,26 @@ pub struct Replacement {
     pub due_in_ms: u64,
 }
 
+/// The progress of groups towards the replication factor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Growth {
+    /// The number of groups that have not begun.
+    pub waiting: u32,
+    /// The group whose turn it is.
+    pub group: GroupId,
+    pub step: GrowthStep,
+}
+
+/// What the group whose turn it is to grow is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GrowthStep {
+    /// Its further voters are receiving their copies.
+    Adding,
+    /// It has its voters, and its blobs are being coded for them.
+    Recoding,
+    Blocked(PlacementObstacle),
+}
+
 /// The root leader's view of rebalancing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balance {
@@ -166,4 +186,6 @@ pub struct Balance {
     pub next_split: Option<(GroupId, SplitReason)>,
     /// One entry for each node that is down. Earlier releases do not replace nodes.
     pub replacements: TrailingField<Vec<Replacement>>,
+    /// Present while groups wait for further voters. Earlier releases do not report it.
+    pub growth: TrailingField<Growth>,
 }

@@ -4,10 +4,11 @@
 //! chooses first and pulls work from the busiest. [`demand`] turns measurements into reports.
 //!
 //! [`replace`] restores the copies of nodes that are down, and comes before all of that. [`silence`] has its timers,
-//! and [`targets`] chooses the nodes.
+//! and [`targets`] chooses the nodes. [`grow`] adds voters to the groups that are below the replication factor.
 
 mod board;
 pub mod demand;
+pub mod grow;
 pub mod replace;
 pub mod silence;
 pub mod split;

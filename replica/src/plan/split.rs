@@ -29,7 +29,7 @@ pub struct ShardSize {
     pub group: GroupId,
     /// The number of objects and versions.
     pub rows: u64,
-    /// Their total size in bytes.
+    /// The bytes that they take on one voter's disk.
     pub bytes: u64,
     /// The size in bytes of the largest index among its voters, including their other groups. It is [`u64::MAX`] if a
     /// voter does not report its size.

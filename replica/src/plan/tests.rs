@@ -4,6 +4,7 @@ use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
 use super::*;
 
+mod growing;
 mod replacing;
 mod thousand;
 

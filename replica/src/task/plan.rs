@@ -2,12 +2,13 @@
 //! leader collects the load of all nodes, and [`plan`](crate::plan) decides what to move. [`members`](super::members)
 //! and the groups' leaders carry out the moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, NodeFigures, PlacementObstacle};
+use holdfast_wire::erasure::ShardStorage;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
@@ -27,6 +28,7 @@ use crate::custody::living_nodes_upgraded;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
+use crate::plan::grow::{grow, is_recoding};
 use crate::plan::replace::{replace, too_many_down};
 use crate::plan::silence::SilenceTimers;
 use crate::plan::split::{self, ShardSize};
@@ -155,6 +157,10 @@ impl PlannerHistory {
         self.cancel_stranded(member, input).await;
         let replacing = replace(input, &self.silences, planner.replace_after);
         set_voters(planner, &layout, &replacing.changes, "replacing a node that is down").await;
+        let recoding = if root.index().erasure().enabled { recoding_shards(&groups, &nodes) } else { BTreeSet::new() };
+        let layout = root.index().layout();
+        let (grown, growth) = grow(PlanInput { layout: &layout, ..input }, &recoding);
+        set_voters(planner, &layout, &grown, "adding voters to a group").await;
 
         // From here on, the copies that have just been ordered count as moves in progress.
         let layout = root.index().layout();
@@ -174,8 +180,8 @@ impl PlannerHistory {
             }
         }
         let waits = upgrade.map(|pending| pending.to_string());
-        let replacements = TrailingField(Some(replacing.nodes));
-        Ok(Balance { nodes, moves, next_split, waits, replacements, ..Balance::default() })
+        let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));
+        Ok(Balance { nodes, moves, next_split, waits, replacements, growth, ..Balance::default() })
     }
 
     fn watch_silences(&mut self, member: &Member, term: u64, input: PlanInput<'_>) {
@@ -236,7 +242,8 @@ impl PlannerHistory {
         for seen in layout.map.groups.iter().filter_map(|place| observe(place.group, nodes)) {
             let held =
                 || nodes.iter().flat_map(|(_, figures)| figures.groups.iter().filter(|held| held.group == seen.group));
-            let (rows, bytes) = held().map(|held| (held.rows, held.bytes)).max().unwrap_or_default();
+            let stored = nodes.iter().filter_map(|(_, figures)| stored_size(figures, seen.group));
+            let (rows, bytes) = stored.max().unwrap_or_default();
             let read = held().map(|held| held.reads).sum();
             let disks = nodes.iter().filter(|(heartbeat, _)| seen.led.voters.contains(&heartbeat.node.id));
             let least = |bytes: fn(&Load) -> u64| disks.clone().map(|(heartbeat, _)| bytes(&heartbeat.load)).min();
@@ -302,6 +309,26 @@ impl PlannerHistory {
         });
         (reports.collect(), groups.collect())
     }
+}
+
+fn storage_of(figures: &NodeFigures, group: GroupId) -> Option<&ShardStorage> {
+    figures.storage.0.iter().flatten().find(|storage| storage.group == group)
+}
+
+/// The rows of a group on one node, and the bytes that it takes there after erasure coding.
+fn stored_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
+    let held = figures.groups.iter().find(|held| held.group == group)?;
+    Some((held.rows, storage_of(figures, group).map_or(held.bytes, |storage| storage.stored_bytes(held.bytes))))
+}
+
+/// The shards whose leaders are changing the code of their blobs.
+fn recoding_shards(groups: &[GroupReport], nodes: &[(Arc<Heartbeat>, NodeFigures)]) -> BTreeSet<GroupId> {
+    let recodes = |report: &&GroupReport| {
+        let leader = nodes.iter().find(|(heartbeat, _)| Some(heartbeat.node.id) == report.leader);
+        let storage = leader.and_then(|(_, figures)| storage_of(figures, report.group));
+        storage.is_some_and(|storage| is_recoding(storage, report.voters.len()))
+    };
+    groups.iter().filter(recodes).map(|report| report.group).collect()
 }
 
 /// A group as its leader reports it; `None` while it has no leader.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document, Versioning};
+use holdfast_wire::erasure::FORMAT as ERASURE_FORMAT;
 use holdfast_wire::feed::FeedChange;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
@@ -270,9 +271,13 @@ fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> CommandOutcome {
     let replaced = nodes.iter().find(|known| known.name == node.name).map(|known| known.id);
     nodes.retain(|known| Some(known.id) != replaced);
     root.layout.draining.retain(|draining| Some(*draining) != replaced);
-    let nodes = &mut root.layout.nodes;
+    let Layout { nodes, draining, .. } = &mut root.layout;
+    let others = nodes.iter().filter(|known| !draining.contains(&known.id)).count();
     nodes.push(node);
     let replicas = usize::from(root.replicas);
+    // The replication factor can be raised from this format on. A join then fills only the groups that were short of
+    // nodes, and the planner grows the others one by one. Earlier entries must give what older releases computed.
+    let planner_grows = draft.form() >= ERASURE_FORMAT;
     change_layout(draft, root, |group| {
         let before = group.voters.len();
         if let Some(replaced) = replaced
@@ -282,10 +287,11 @@ fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> CommandOutcome {
             group.voters.push(id);
             return true;
         }
-        if before < replicas {
+        let fills = before < replicas && (!planner_grows || replaced.is_none() && before >= others);
+        if fills {
             group.voters.push(id);
         }
-        before < replicas
+        fills
     });
     CommandOutcome::Joined { node: id }
 }

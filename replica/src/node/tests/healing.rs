@@ -1,4 +1,4 @@
-//! Nodes that stay down are replaced without an operator.
+//! The planner replaces nodes that stay down, and grows groups to the replication factor.
 
 use holdfast_wire::balance::{Balance, PlacementObstacle, Replacement};
 use holdfast_wire::id::NodeId;
@@ -95,4 +95,19 @@ async fn a_node_that_returns_during_its_replacement_hands_over_and_is_used_again
     stand.cluster.balance(Some(false)).await;
     let votes = || stand.cluster.host(DEAD).groups().iter().any(|group| group.status().voters.contains(&DEAD_ID));
     stand.cluster.until_planned("it votes again", |_| stand.cluster.assigned_to(DEAD_ID) > 0 && votes()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_grow_one_by_one_to_a_raised_replication_factor() {
+    let stand = start().await;
+    let cluster = &stand.cluster;
+    let raise = RootRequest::SetReplicas { request: RequestId(1), replicas: 4 };
+    assert_eq!(cluster.ask(Request::Root(raise)).await, Response::Done);
+    cluster.balance(Some(false)).await;
+    let sizes = || Vec::from_iter(cluster.host(0).member().layout().map.groups.iter().map(|place| place.voters.len()));
+    for expected in [[4, 3, 3], [4, 4, 3], [4, 4, 4]] {
+        cluster.until_planned("the next group grows", |_| sizes() == expected).await;
+    }
+    cluster.whole_again(4).await;
+    assert!(stand.has(0, SHARD));
 }
