@@ -1,5 +1,6 @@
 //! Builds the nodes and groups of the status from heartbeats.
 
+use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, RaftRole};
 use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
@@ -67,11 +68,17 @@ pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
 }
 
 /// The replication factor, or fewer if the cluster has had fewer nodes since its bootstrap. A split also raises a shard's
-/// epoch, so the root group's epoch counts too.
+/// epoch, so the root group's epoch counts too. A group that tolerates a failure, and only waits for its turn to grow,
+/// lacks no copy.
 fn copies_wanted(view: &ClusterView, place: &GroupPlacement) -> usize {
+    let (copies, staying) =
+        (usize::from(view.layout.copies), view.layout.nodes.len().saturating_sub(view.layout.draining.len()));
+    if staying >= copies && (VOTERS_MIN..copies).contains(&place.voters.len()) {
+        return place.voters.len();
+    }
     let mut places = [place].into_iter().chain(view.layout.map.group(GroupId::ROOT));
     let unchanged = places.find(|place| place.epoch == Epoch(1));
-    unchanged.map_or(usize::MAX, |place| place.voters.len()).min(usize::from(view.layout.copies))
+    unchanged.map_or(usize::MAX, |place| place.voters.len()).min(copies)
 }
 
 /// The status of one group of the shard map.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::balance::{Balance, Replacement};
+use holdfast_wire::balance::{Balance, Growth, Replacement};
 
 use super::ClusterStatus;
 
@@ -24,6 +24,8 @@ pub struct StatusHistory {
     zones: BTreeMap<u64, String>,
     /// The root leader's last plan for the nodes that are down.
     pub(super) replacements: Vec<Replacement>,
+    /// Its last report on the groups that wait for further voters.
+    pub(super) growth: Option<Growth>,
 }
 
 impl StatusHistory {
@@ -37,6 +39,7 @@ impl StatusHistory {
     pub fn adopt_plan(&mut self, balance: Balance) {
         self.zones.extend(balance.nodes.into_iter().map(|usage| (usage.node.0, usage.zone)));
         self.replacements = balance.replacements.0.unwrap_or_default();
+        self.growth = balance.growth.0;
     }
 
     /// Counts each group's copies: the voters that serve it and are missing only recent blobs.

@@ -10,6 +10,7 @@ mod identity;
 pub mod load;
 pub mod placement;
 pub mod replication;
+pub mod storage;
 mod zones;
 
 use holdfast_cluster::membership::REPORT_AFTER;
@@ -22,6 +23,7 @@ use feeds::FeedView;
 use history::StatusHistory;
 use load::ClusterLoad;
 use replication::ReplicationStatus;
+use storage::StorageStatus;
 
 /// Whether a node with a heartbeat of this age counts as alive.
 pub fn is_alive(age_ms: u64) -> bool {
@@ -68,6 +70,9 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeView>,
     /// The Raft groups, starting with the root group.
     pub groups: Vec<RaftGroupView>,
+    /// Erasure coding and disk usage. Absent until the root group has reported whether erasure coding is on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<StorageStatus>,
     /// The load of this cluster and its remotes, if requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterLoad>,
@@ -198,13 +203,14 @@ impl ClusterStatus {
             todo: Vec::new(),
             nodes: facts::nodes(view),
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
+            storage: None,
             clusters: Vec::new(),
             feeds: Vec::new(),
             replication: Vec::new(),
         };
         since.update(&mut status, now_ms);
         status.diagnose();
-        status.diagnose_replacements(&since.replacements);
+        status.diagnose_placement(&since.replacements, since.growth);
         status.diagnose_identities(view);
         status
     }

@@ -1,6 +1,7 @@
-//! Describes what the root leader does about the copies of nodes that are down.
+//! Describes what the root leader does about the copies of nodes that are down, and about a raised replication factor.
 
-use holdfast_wire::balance::{PlacementObstacle, Replacement};
+use holdfast_wire::balance::{Growth, GrowthStep, PlacementObstacle, Replacement};
+use holdfast_wire::id::GroupId;
 
 use super::ClusterStatus;
 
@@ -51,6 +52,19 @@ pub fn replacement_notes(name: &str, state: &Replacement) -> Vec<PlacementNote> 
     notes
 }
 
+/// How far the groups are on their way to `copies` voters.
+pub fn growth_note(copies: u8, Growth { waiting, group, step }: Growth) -> PlacementNote {
+    let title = if group == GroupId::ROOT { "the root group".to_owned() } else { format!("shard {group}") };
+    let step = match step {
+        GrowthStep::Adding => "is getting its further voters",
+        GrowthStep::Recoding => "is being coded for its new voters",
+        GrowthStep::Blocked(obstacle) => {
+            return blocked_note(&format!("growth to {copies} copies cannot continue with {title}"), obstacle);
+        }
+    };
+    PlacementNote::Doing(format!("growing to {copies} copies: {title} {step}; groups still waiting: {waiting}"))
+}
+
 fn blocked_note(what: &str, obstacle: PlacementObstacle) -> PlacementNote {
     let reason = match obstacle {
         PlacementObstacle::Unsettled => {
@@ -76,8 +90,11 @@ fn blocked_note(what: &str, obstacle: PlacementObstacle) -> PlacementNote {
 }
 
 impl ClusterStatus {
-    /// Adds the root leader's plan for the nodes that are down. The plan can be some seconds older than the status.
-    pub(super) fn diagnose_replacements(&mut self, replacements: &[Replacement]) {
+    /// Adds the root leader's plan for new copies. It can be some seconds older than the status.
+    pub(super) fn diagnose_placement(&mut self, replacements: &[Replacement], growth: Option<Growth>) {
+        if let Some(growth) = growth {
+            self.note(growth_note(self.copies, growth));
+        }
         for state in replacements {
             let Some(node) = self.nodes.iter().find(|node| node.id == state.node.0 && !node.alive) else { continue };
             // The progress of its drain says what to do with a drained node.
@@ -97,11 +114,28 @@ impl ClusterStatus {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::id::NodeId;
+    use holdfast_wire::id::{Epoch, NodeId};
 
     use super::*;
+    use crate::cluster::status::Health;
     use crate::cluster::status::history::StatusHistory;
     use crate::cluster::status::tests::healthy;
+
+    #[test]
+    fn a_shard_that_waits_for_its_turn_to_grow_is_not_under_replicated() {
+        let (mut view, mut history) = (healthy(), StatusHistory::default());
+        view.layout.copies = 4;
+        view.layout.map.groups.iter_mut().for_each(|place| place.epoch = Epoch(2));
+        assert_eq!(ClusterStatus::of(&view).health, Health::Degraded, "there is no fourth node");
+        let mut fourth = view.heartbeats[0].0.clone();
+        (fourth.node.id, fourth.node.name, fourth.groups) = (NodeId(4), "n4".to_owned(), Vec::new());
+        view.layout.nodes.push(fourth.node.clone());
+        view.heartbeats.push((fourth, 100));
+        history.growth = Some(Growth { waiting: 1, group: GroupId::ROOT, step: GrowthStep::Adding });
+        let status = ClusterStatus::seen(&view, &mut history, 0);
+        assert_eq!(status.health, Health::Ok, "{:?}", status.problems);
+        assert!(status.doing[0].starts_with("growing to 4 copies: the root group is getting"), "{:?}", status.doing);
+    }
 
     #[test]
     fn the_status_says_when_a_node_is_replaced_or_why_not() {

@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{ClusterStatus, Health, NodeView, RaftGroupView};
 
 impl ClusterStatus {
-    /// Copies that could be spread better degrade the cluster. If they cannot, and one of several zones holds a
-    /// majority, the cluster is as healthy as its nodes allow, and the operator gets advice.
+    /// Copies that could be spread better degrade the cluster. If they cannot, and one of several zones holds more
+    /// voters than may fail, the cluster is as healthy as its nodes allow, and the operator gets advice.
     pub(super) fn diagnose_zones(&mut self) {
         let nodes: BTreeMap<u64, &NodeView> = self.nodes.iter().map(|node| (node.id, node)).collect();
         let staying = || self.nodes.iter().filter(|node| !node.draining && node.zone.is_some());
         let several_zones = staying().map(|node| &node.zone).collect::<BTreeSet<_>>().len() > 1;
         let mut misplaced: BTreeMap<(String, usize, usize), Vec<String>> = BTreeMap::new();
-        let mut dominated: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut dominated: BTreeMap<(String, &str), Vec<String>> = BTreeMap::new();
         for group in &self.groups {
             let copies = copies_by_zone(group, &nodes);
             let crowded = copies.iter().filter(|(_, count)| **count > 1).max_by_key(|(_, count)| **count);
@@ -23,8 +23,9 @@ impl ClusterStatus {
             };
             if staying().any(spreads) {
                 misplaced.entry((zone.to_owned(), count, group.voters.len())).or_default().push(group.title());
-            } else if several_zones && 2 * count > group.voters.len() {
-                dominated.entry(zone.to_owned()).or_default().push(group.title());
+            } else if several_zones && 2 * count >= group.voters.len() {
+                let part = if 2 * count > group.voters.len() { "a majority" } else { "half" };
+                dominated.entry((zone.to_owned(), part)).or_default().push(group.title());
             }
         }
         for ((zone, count, of), groups) in misplaced {
@@ -35,10 +36,10 @@ impl ClusterStatus {
                  whether it is paused or blocked",
             );
         }
-        for (zone, groups) in dominated {
+        for ((zone, part), groups) in dominated {
             let groups = self.listed(&groups);
             self.todo(format!(
-                "add or restart a node in another zone: zone {zone} holds a majority of the copies of {groups}, which \
+                "add or restart a node in another zone: zone {zone} holds {part} of the copies of {groups}, which \
                  would lose quorum with that zone"
             ));
         }
@@ -63,7 +64,12 @@ mod tests {
     /// The status of a cluster whose groups are on its first three nodes. Each letter is the zone of a node; `-` is a
     /// node without a zone, `?` one whose zone is unknown, and a capital letter one that is down.
     fn in_zones(zones: &str) -> ClusterStatus {
+        with_voters(3, zones)
+    }
+
+    fn with_voters(voters: u64, zones: &str) -> ClusterStatus {
         let mut status = ClusterStatus::of(&healthy());
+        status.groups.iter_mut().for_each(|group| group.voters = (1..=voters).collect());
         let model = status.nodes[0].clone();
         let node = |(id, letter): (u64, char)| {
             let zone = (letter != '?').then(|| letter.to_ascii_lowercase().to_string().replace('-', ""));
@@ -89,6 +95,15 @@ mod tests {
             let status = in_zones(zones);
             assert_eq!((status.health, status.todo.len()), (Health::Ok, 1), "{zones}");
             assert!(status.todo[0].contains("zone a holds a majority of the copies of all groups"), "{zones}");
+        }
+    }
+
+    #[test]
+    fn of_six_voters_a_zone_may_hold_two() {
+        assert_eq!(with_voters(6, "aabbcc").todo, Vec::<String>::new());
+        for (zones, part) in [("aaabbc", "half"), ("aaaabc", "a majority")] {
+            let todo = with_voters(6, zones).todo;
+            assert!(todo[0].contains(&format!("zone a holds {part} of the copies")), "{todo:?}");
         }
     }
 

@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::cluster::status::placement::{PlacementNote, replacement_notes};
+use crate::cluster::status::placement::{PlacementNote, growth_note, replacement_notes};
 use crate::cluster::{Cluster, OperationError, WRITE_TIMEOUT};
 use crate::command::table::table;
 
@@ -100,6 +100,9 @@ pub struct ClusterPlan {
     /// What happens to the copies of the nodes that are down, one sentence each.
     #[serde(default)]
     pub replacements: Vec<String>,
+    /// The progress towards a raised replication factor, as a sentence, while groups wait for further voters.
+    #[serde(default)]
+    pub growth: Option<String>,
 }
 
 impl ClusterPlan {
@@ -129,6 +132,7 @@ impl ClusterPlan {
             split: balance.split.as_ref().map(|split| ShardSplit::of(split, view)),
             next_split: balance.next_split.map(PlannedSplit::of),
             replacements: replacements.map(PlacementNote::into_text).collect(),
+            growth: balance.growth.0.map(|growth| growth_note(view.layout.copies, growth).into_text()),
         }
     }
 }
@@ -144,10 +148,11 @@ impl fmt::Display for ClusterPlan {
         if let Some(PlannedSplit { shard, why }) = &self.next_split {
             writeln!(f, "shard {shard} will be split next  ({why})")?;
         }
-        self.replacements.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+        let notes = || self.replacements.iter().chain(&self.growth);
+        notes().try_for_each(|line| writeln!(f, "{line}"))?;
         match (&self.waits_for, &self.moves[..]) {
             (Some(reason), _) => writeln!(f, "nothing is planned: {reason}")?,
-            (None, []) if !self.replacements.is_empty() => writeln!(f, "no other moves are planned")?,
+            (None, []) if notes().next().is_some() => writeln!(f, "no other moves are planned")?,
             (None, []) => writeln!(f, "no moves are needed")?,
             (None, moves) => {
                 for PlannedMove { group, what, from, to, why } in moves {
@@ -310,6 +315,7 @@ mod tests {
                 blocked: Some((2, PlacementObstacle::Paused)),
                 due_in_ms: 0,
             }])),
+            ..Balance::default()
         };
         let text = ClusterPlan::of(&balance, &healthy()).to_string();
         for line in [
