@@ -197,7 +197,9 @@ async fn a_name_that_failed_to_sync_stays_and_counts_only_after_a_start_has_sync
     assert!(rig.store.has_failed());
     assert_eq!((rig.form(GROUP).await, rig.store.durable(GROUP, ID).await.unwrap()), (Some(fragment(2, 2)), None));
 
-    let counted = open(&rig.disk).await.durable(GROUP, ID).await.unwrap();
+    let restarted = open(&rig.disk).await;
+    restarted.sync_earlier_names().await.unwrap();
+    let counted = restarted.durable(GROUP, ID).await.unwrap();
     assert_eq!(counted.map(|held| held.form), Some(fragment(2, 2)));
     rig.disk.power_cut(PowerCut::Clean);
     assert_eq!(open(&rig.disk).await.verify_stored(GROUP, ID).await.unwrap(), counted);

@@ -185,7 +185,7 @@ fn unwritten(error: io::Error) -> BlobError {
 }
 
 /// A failed sync is never retried, because the kernel may have discarded the unwritten pages or marked them clean.
-fn synced(shared: &BlobStoreShared, result: io::Result<()>) -> Result<(), BlobError> {
+pub(super) fn synced(shared: &BlobStoreShared, result: io::Result<()>) -> Result<(), BlobError> {
     result.map_err(|error| {
         if is_full(error.kind()) {
             return BlobError::NoSpace;

@@ -18,14 +18,14 @@ use std::time::Duration;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OnceCell};
 
 use super::buffer::Buffers;
 use super::error::{BlobError, Damage};
 use super::lanes::Lanes;
 use super::pins::BlobPins;
 use super::reader::InheritedLookup;
-use super::staged::StagingPurpose;
+use super::staged::{self, StagingPurpose};
 use super::stats::{BlobStats, Counters, count};
 use super::writer::BlobWriter;
 use crate::file::{File, Files, OpenMode};
@@ -95,6 +95,8 @@ pub(super) struct BlobStoreShared {
     /// Blobs whose local copy was found corrupt and has not been replaced since.
     pub damaged: Mutex<BTreeSet<(GroupId, BlobId)>>,
     pub damage: Notify,
+    /// Set when the names that earlier processes have left are durable.
+    earlier_names: OnceCell<()>,
 }
 
 impl BlobStore {
@@ -150,6 +152,14 @@ impl BlobStore {
     /// Records that `child` was split off `parent`, whose files it then prefers to those of other shards.
     pub fn note_parent(&self, child: GroupId, parent: GroupId) {
         self.0.parents.lock().extend((parent < child).then_some((child, parent)));
+    }
+
+    /// Syncs the file system, once. A process that died between a rename and its sync has left a name that a power
+    /// failure could still take back, and a coded blob has no file to spare. It can be slow, so only coded shards ask.
+    pub async fn sync_earlier_names(&self) -> Result<(), BlobError> {
+        let shared = self.0.clone();
+        let sync = || self.0.syncing.run(move || staged::synced(&shared, shared.files.sync_tree(&shared.dir)));
+        self.0.earlier_names.get_or_try_init(sync).await.copied()
     }
 
     /// The groups that have a directory here.
@@ -252,6 +262,7 @@ impl BlobStoreShared {
             claimed: Mutex::default(),
             damaged: Mutex::default(),
             damage: Notify::new(),
+            earlier_names: OnceCell::new(),
         })
     }
 
@@ -282,10 +293,6 @@ impl BlobStoreShared {
         }
         let groups = self.files.read_dir(&self.dir)?.into_iter().filter_map(|entry| entry.name.parse().ok());
         self.directories.lock().extend(groups.map(GroupId));
-        // A process that died between a rename and its sync has left a name that a power failure could still take back.
-        if !self.directories.lock().is_empty() {
-            self.files.sync_tree(&self.dir)?;
-        }
         Ok(())
     }
 
