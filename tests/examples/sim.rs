@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use holdfast_tests::sim::coding::is_coded_seed;
 use holdfast_tests::sim::custody::CopyRequirement;
 use holdfast_tests::sim::run::{Options, run};
 use holdfast_tests::sim::scenario::Scenario;
@@ -63,6 +64,9 @@ struct Arguments {
     /// Plant `vote-early`, which leaders of older releases have, and demand only that the last copy of each blob stays
     #[arg(long)]
     old_leaders: bool,
+    /// Use erasure coding where there are three voters or more; by default in the seeds 20 to 39, 60 to 79, and so on
+    #[arg(long, value_name = "true|false", conflicts_with = "old_leaders")]
+    erasure: Option<bool>,
     /// File to write the trace to
     #[arg(long)]
     trace: Option<std::path::PathBuf>,
@@ -103,6 +107,8 @@ fn main() -> ExitCode {
         nodes: arguments.nodes,
         shards: 2,
         demand: if arguments.old_leaders { CopyRequirement::LastCopy } else { CopyRequirement::Majority },
+        // Older releases have no erasure coding.
+        erasure: arguments.erasure.unwrap_or(is_coded_seed(arguments.seed) && !arguments.old_leaders),
     };
     let run = run(&options);
     if let Some(path) = &arguments.trace
@@ -136,6 +142,7 @@ fn many(arguments: &Arguments, scenarios: &[Scenario]) -> ExitCode {
                 .args(["--planted", &arguments.planted])
                 .args(["--safety", &arguments.safety.to_string(), "--nodes", &arguments.nodes.to_string()])
                 .args(arguments.old_leaders.then_some("--old-leaders"))
+                .args(arguments.erasure.map(|erasure| format!("--erasure={erasure}")))
                 .status();
             runs += 1;
             if !status.as_ref().is_ok_and(ExitStatus::success) {

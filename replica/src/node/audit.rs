@@ -1,12 +1,14 @@
 //! Introspection of a running node, for tests, simulations and audits.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
 
 use super::Node;
-use crate::index::{ActiveSplit, IndexError};
+use crate::index::{ActiveSplit, BlobRow, IndexError};
 use crate::raft::types::MemberSets;
 
 /// The number of rows read per batch.
@@ -95,15 +97,20 @@ impl Node {
         groups.iter().filter_map(|group| group.digest().map(|(place, digest)| (group.id(), place, digest))).collect()
     }
 
-    /// The blobs that a group's index references, and their lengths. Empty if this node does not host the group.
+    /// The seats and codes in this node's copy of a group.
+    pub fn coding_of(&self, group: GroupId) -> Option<Arc<ShardCoding>> {
+        Some(self.inner.host().ok()?.group(group).ok()?.index().coding())
+    }
+
+    /// The blobs that a group's index references, and their rows. Empty if this node does not host the group.
     ///
     /// # Errors
     /// Fails if the index cannot be read.
-    pub fn named_blobs(&self, group: GroupId) -> Result<Vec<(BlobId, u64)>, IndexError> {
+    pub fn named_blobs(&self, group: GroupId) -> Result<Vec<(BlobId, BlobRow)>, IndexError> {
         let Some(group) = self.inner.host().ok().and_then(|host| host.group(group).ok()) else { return Ok(Vec::new()) };
-        let mut named: Vec<(BlobId, u64)> = Vec::new();
+        let mut named: Vec<(BlobId, BlobRow)> = Vec::new();
         loop {
-            let page = group.index().blobs(named.last().map(|(blob, _)| *blob), PAGE)?;
+            let page = group.index().reader().blob_rows(named.last().map(|(blob, _)| *blob), PAGE)?;
             if page.is_empty() {
                 return Ok(named);
             }

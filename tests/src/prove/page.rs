@@ -1,6 +1,6 @@
 //! Renders results into a Markdown page, between two markers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -48,7 +48,10 @@ pub fn seeds(sums: &BTreeMap<String, Sum>, safety: u64) -> String {
 
 /// The planted bugs, with what detected each and how many seeds that took.
 pub fn teeth(bites: &[PlantedBugResult]) -> String {
-    let found = bites.iter().filter(|bite| bite.found.is_some()).count();
+    // A bug with several finders counts once, and only if all of them have caught it.
+    let bugs: BTreeSet<&str> = bites.iter().map(|bite| bite.fault).collect();
+    let missed: BTreeSet<&str> = bites.iter().filter(|bite| bite.found.is_none()).map(|bite| bite.fault).collect();
+    let found = bugs.len() - missed.len();
     let mut times: Vec<f64> = bites.iter().filter(|bite| bite.found.is_some()).map(|bite| bite.cpu).collect();
     times.sort_by(f64::total_cmp);
     let median = times.get(times.len() / 2).copied().unwrap_or(0.0);
@@ -61,7 +64,7 @@ pub fn teeth(bites: &[PlantedBugResult]) -> String {
         format!("`{}` ({by})", bite.fault)
     });
     let each = each.collect::<Vec<_>>().join(", ");
-    format!("Planted bugs caught: {found} of {}, after a median of {median:.1} s of CPU: {each}.\n", bites.len())
+    format!("Planted bugs caught: {found} of {}, after a median of {median:.1} s of CPU: {each}.\n", bugs.len())
 }
 
 /// The table of tests with real processes. The evidence for each fault and other details are only printed during the

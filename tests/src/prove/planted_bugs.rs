@@ -34,6 +34,8 @@ pub struct PlantedBugResult {
 const SEEDS: u64 = 40;
 /// Length of the safety phase.
 const SAFETY: u64 = 8;
+/// Bugs that break erasure coding in a way of their own, so that [`Scenario::Recode`] has to find them too.
+const ALSO_WHEN_CODED: [PlantedBug; 2] = [PlantedBug::VoteEarly, PlantedBug::OrphanEarly];
 
 pub fn finder(fault: PlantedBug) -> Finder {
     match fault {
@@ -111,6 +113,17 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::EraUnchecked
         | PlantedBug::CompletedEarly
         | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
+        PlantedBug::CodedOnMajority
+        | PlantedBug::FragmentCounts
+        | PlantedBug::OldWord
+        | PlantedBug::EncodedStale
+        | PlantedBug::ClaimIgnored
+        | PlantedBug::SeatDoubled
+        | PlantedBug::FewerVoters
+        | PlantedBug::FragmentUnsynced
+        | PlantedBug::PaddingDirty
+        | PlantedBug::ParityZero
+        | PlantedBug::KLostInSplit => Finder::Seeds(Scenario::Recode),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }
@@ -124,12 +137,14 @@ pub fn bite(
     mut shown: impl FnMut(&[PlantedBugResult]) -> Result<(), HarnessError>,
 ) -> Result<Vec<PlantedBugResult>, HarnessError> {
     let mut bites = Vec::new();
-    for (name, fault) in PlantedBug::ALL {
+    let first = PlantedBug::ALL.into_iter().map(|(name, fault)| (name, finder(fault), format!("teeth/{name}")));
+    let coded = PlantedBug::ALL.into_iter().filter(|(_, fault)| ALSO_WHEN_CODED.contains(fault));
+    let again = coded.map(|(name, _)| (name, Finder::Seeds(Scenario::Recode), format!("teeth/{name}/coded")));
+    for (name, finder, what) in first.chain(again) {
         if !wanted.is_empty() && !wanted.iter().any(|wanted| wanted == name) {
             continue;
         }
-        let (finder, began) = (finder(fault), cpu_seconds());
-        let what = format!("teeth/{name}");
+        let began = cpu_seconds();
         let (found, cpu) = match ledger.result(&what) {
             Some(known) => known,
             None => {

@@ -1,6 +1,6 @@
 //! Clients that upload blobs steadily, never overwrite them, and read them all at the end. Some request `ack=all`, and
 //! some stall between the upload and its commit. The blobs are tiny and bypass the S3 layer to save CPU time; the
-//! simulated disks make them slow.
+//! simulated disks make them slow. With erasure coding, about two blobs a second are large enough to be coded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +22,15 @@ use super::setup::Setup;
 use crate::body;
 use crate::rng::Rng;
 
-/// The size of each blob, in bytes.
+/// The size of most blobs, in bytes.
 const LEN: usize = 200;
+/// The sizes of the others: one byte more than a block, a full stripe of two blocks, and several stripes that end in
+/// different blocks.
+const LARGE_LENS: [usize; 5] = [65_537, 131_072, 140_000, 200_001, 300_000];
+/// So many blobs of the backlog are large.
+const LARGE_FIRST: u64 = 4;
+/// Divided by the pause between uploads, this gives the number of blobs for each large one.
+const LARGE_PACE_MS: u64 = 800;
 /// The concurrency of uploads before the faults, and of reads after them.
 const PARALLEL: usize = 8;
 /// Uploads with `ack=all` are less frequent by this factor.
@@ -36,11 +43,14 @@ const READ_WITHIN: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The record of written objects. Clones share their state.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Archive(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
+    /// One blob in so many is large, if any is.
+    large_every: Option<u64>,
+    paused: bool,
     next: u64,
     acknowledged: Vec<u64>,
     acked_by_all: Vec<BlobId>,
@@ -50,6 +60,17 @@ struct State {
 }
 
 impl Archive {
+    /// An empty archive, which has large blobs only with `erasure`.
+    pub fn new(setup: Setup, erasure: bool) -> Self {
+        let large_every = erasure.then(|| LARGE_PACE_MS / setup.upload_every.as_millis() as u64);
+        Self(Arc::new(Mutex::new(State { large_every, ..State::default() })))
+    }
+
+    /// Suspends or resumes the uploads.
+    pub fn pause(&self, paused: bool) {
+        self.0.lock().paused = paused;
+    }
+
     /// Whether the backlog is written.
     pub fn is_filled(&self) -> bool {
         self.0.lock().filled
@@ -83,16 +104,25 @@ impl Archive {
             let (archive, router, bucket, mut rng) = (&self, &router, &bucket, Rng::new(setup.seed ^ number << 32));
             async move {
                 while !archive.0.lock().finishing {
-                    archive.put(router, bucket, ack, Duration::from_millis(rng.below(stall_max_ms + 1))).await;
+                    if !archive.0.lock().paused {
+                        archive.put(router, bucket, ack, Duration::from_millis(rng.below(stall_max_ms + 1))).await;
+                    }
                     sleep(pause).await;
                 }
             }
         });
         join_all(writers).await;
         let numbers = self.0.lock().acknowledged.clone();
-        let reads: Vec<_> = numbers.iter().map(|number| read(&router, &bucket, *number)).collect();
+        let reads: Vec<_> =
+            numbers.iter().map(|number| read(&router, &bucket, *number, self.len_of(*number))).collect();
         let read = stream::iter(reads).buffer_unordered(PARALLEL).try_collect::<()>().await;
         self.0.lock().verdict = Some(read.map(|()| numbers.len() as u64));
+    }
+
+    fn len_of(&self, number: u64) -> usize {
+        let large =
+            self.0.lock().large_every.is_some_and(|every| number <= LARGE_FIRST || number.is_multiple_of(every));
+        if large { *Rng::new(number).pick(&LARGE_LENS) } else { LEN }
     }
 
     /// A failed write guarantees nothing, and its key is not reused.
@@ -102,7 +132,8 @@ impl Archive {
             state.next += 1;
             state.next
         };
-        let (key, body) = (key(number), stream::iter([Ok(body::make(number, LEN))]).boxed());
+        let len = self.len_of(number);
+        let (key, body) = (key(number), stream::iter([Ok(body::make(number, len))]).boxed());
         let Ok(uploaded) = router.upload(bucket, &key, body).await else { return };
         let stalled_until = Instant::now() + stall;
         while Instant::now() < stalled_until && !self.0.lock().finishing {
@@ -116,7 +147,7 @@ impl Archive {
             attributes: Attributes::default(),
             etag: format!("{number:032x}"),
             checksum: None,
-            body: NewBody::Blob { id: uploaded.id, len: LEN as u64 },
+            body: NewBody::Blob { id: uploaded.id, len: len as u64 },
         };
         let modes = RequestModes { ack: Some(ack), ..RequestModes::default() };
         if let Ok(written) = router.write_by(uploaded.name_by + stall, bucket, &key, modes, Write::Put(put)).await {
@@ -168,11 +199,11 @@ fn key(number: u64) -> ObjectKey {
     number.to_string().try_into().expect("a key")
 }
 
-async fn read(router: &Router, bucket: &Bucket, number: u64) -> Result<(), String> {
+async fn read(router: &Router, bucket: &Bucket, number: u64, len: usize) -> Result<(), String> {
     let deadline = Instant::now() + READ_WITHIN;
     let why = loop {
         match get(router, bucket, &key(number)).await {
-            Ok(Some(bytes)) if bytes == body::make(number, LEN) => return Ok(()),
+            Ok(Some(bytes)) if bytes == body::make(number, len) => return Ok(()),
             Ok(Some(_)) => break "has different bytes".to_owned(),
             Ok(None) => break "does not exist".to_owned(),
             Err(error) if Instant::now() > deadline => break format!("cannot be read: {error}"),

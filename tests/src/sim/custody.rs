@@ -1,18 +1,27 @@
 //! Checks the invariant *durable copies*: every blob that a committed entry references is on the disks of a majority of
 //! its shard's voters (of both sets during joint consensus), and after `ack=all` on all remaining voters.
 //!
-//! It is checked in each tick in which a blob is first referenced, the voters change, a blob file is deleted or
-//! `ack=all` is acknowledged. A file counts if it would survive a power cut and its node would serve it for that shard.
-//! A disk that the simulator removed counts with the files that it had; one that a command declared safe to remove does
-//! not.
+//! With erasure coding a fragment counts as a voter's file, and *majority rebuilds* must hold too: any majority of each
+//! set of voters has a copy, or `k` fragments of different seats.
+//!
+//! Both are checked in each tick in which a blob is first referenced, the voters change, a blob file is deleted, a
+//! fragment is written or `ack=all` is acknowledged. A file counts if it would survive a power cut and its node would
+//! serve it for that shard. A disk that the simulator removed counts with the files that it had; one that a command
+//! declared safe to remove does not.
+
+mod shares;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::sync::Arc;
 
-use holdfast_replica::file::SimulatedFiles;
+use holdfast_replica::index::BlobRow;
+use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 
 use super::cluster::{Cluster, name};
+use super::coding::contents::UploadedBlobs;
+use super::coding::file::SimBlobFile;
+use super::coding::rules::{self, FormerShares};
 
 /// How many copies of each blob there must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,14 +41,24 @@ pub struct Shard {
     pub voters: Vec<BTreeSet<NodeId>>,
     /// The parent shard, and the entry that split it.
     pub born: Option<(GroupId, u64)>,
-    /// The referenced blobs and their lengths.
-    blobs: BTreeMap<BlobId, u64>,
+    /// The referenced blobs.
+    pub blobs: BTreeMap<BlobId, BlobRow>,
+    pub coding: Arc<ShardCoding>,
+}
+
+impl Shard {
+    /// Whether a node is in any set of voters.
+    pub fn is_voter(&self, node: NodeId) -> bool {
+        self.voters.iter().any(|voters| voters.contains(&node))
+    }
 }
 
 /// Tracks the committed blobs and the nodes that must store them.
 pub struct Custody {
     /// Every group that has applied an entry.
     pub groups: BTreeMap<GroupId, Shard>,
+    pub(super) uploads: UploadedBlobs,
+    former: FormerShares,
     acked_by_all: BTreeSet<BlobId>,
     demand: CopyRequirement,
 }
@@ -47,7 +66,8 @@ pub struct Custody {
 impl Custody {
     /// Creates a checker with no committed state.
     pub fn new(demand: CopyRequirement) -> Self {
-        Self { groups: BTreeMap::new(), acked_by_all: BTreeSet::new(), demand }
+        let (groups, uploads, former, acked_by_all) = Default::default();
+        Self { groups, uploads, former, acked_by_all, demand }
     }
 
     /// The voter sets of all groups.
@@ -71,6 +91,9 @@ impl Custody {
             }
             let shard = read(cluster, at, group, applied)?;
             let before = self.groups.insert(group, shard).unwrap_or_default();
+            if cluster.erasure {
+                events.extend(self.check_coding(cluster, group, &before)?);
+            }
             let shard = &self.groups[&group];
             let moved = shard.voters != before.voters;
             if moved {
@@ -84,6 +107,10 @@ impl Custody {
             for blob in shard.blobs.keys().filter(|blob| moved || !before.blobs.contains_key(blob)) {
                 self.check_blob(cluster, group, *blob, when)?;
             }
+        }
+        for fragment in self.uploads.check(cluster)? {
+            self.check_fragment(cluster, &fragment)?;
+            self.check_blobs(cluster, &[fragment.blob], &format!("when {} wrote a fragment", name(fragment.at)))?;
         }
         self.acked_by_all.extend(&acked_by_all);
         self.check_blobs(cluster, &acked_by_all, "when ack=all was acknowledged")?;
@@ -114,57 +141,36 @@ impl Custody {
 
     fn check_blob(&self, cluster: &Cluster, group: GroupId, blob: BlobId, when: &str) -> Result<(), String> {
         let shard = &self.groups[&group];
-        let copy = BlobCopy { group, blob, len: shard.blobs[&blob] };
+        let form = |node: NodeId| {
+            let file = SimBlobFile::on(cluster, node, group, blob);
+            file.filter(|file| file.len == shard.blobs[&blob].len).map(|file| file.form)
+        };
         let nodes = || cluster.machines.iter().filter_map(|machine| machine.id).chain(cluster.lost.keys().copied());
         let by_all = self.acked_by_all.contains(&blob);
         let is_enough = |voters: &BTreeSet<NodeId>| {
             // A committed joint change can only end in its new set, and the leader may have appended that already.
             let needed =
                 if by_all && Some(voters) == shard.voters.last() { voters.len() } else { voters.len() / 2 + 1 };
-            voters.iter().filter(|voter| copy.is_on(cluster, **voter)).take(needed).count() == needed
+            voters.iter().filter_map(|voter| form(*voter)).take(needed).count() == needed
         };
-        let (holds, invariant) = match self.demand {
-            CopyRequirement::Majority => (shard.voters.iter().all(is_enough), "durable copies"),
-            CopyRequirement::LastCopy => (nodes().any(|node| copy.is_on(cluster, node)), "last copy"),
+        let rebuilds = |voters: &BTreeSet<NodeId>| {
+            rules::every_majority_rebuilds(&voters.iter().map(|voter| form(*voter)).collect::<Vec<_>>())
         };
-        if holds {
-            return Ok(());
-        }
-        let holders: BTreeSet<NodeId> = nodes().filter(|node| copy.is_on(cluster, *node)).collect();
+        let invariant = match self.demand {
+            CopyRequirement::Majority if !shard.voters.iter().all(is_enough) => "durable copies",
+            CopyRequirement::Majority if self.uploads.is_coded(blob) && !shard.voters.iter().all(rebuilds) => {
+                "majority rebuilds"
+            }
+            CopyRequirement::LastCopy if nodes().all(|node| form(node).is_none()) => "last copy",
+            CopyRequirement::Majority | CopyRequirement::LastCopy => return Ok(()),
+        };
+        let files: Vec<_> = nodes().filter_map(|node| Some(format!("node {node} had {}", form(node)?))).collect();
         Err(format!(
-            "{invariant}: {when}, blob {blob}{} of group {group} at entry {} was on the nodes {}, and the voters were {}",
+            "{invariant}: {when}, blob {blob}{} of group {group} at entry {} had the voters {}, and {files:?}",
             if by_all { " (ack=all)" } else { "" },
             shard.applied,
-            text(&[holders]),
             text(&shard.voters)
         ))
-    }
-}
-
-/// Identifies a blob file to look for.
-struct BlobCopy {
-    group: GroupId,
-    blob: BlobId,
-    len: u64,
-}
-
-impl BlobCopy {
-    fn is_on(&self, cluster: &Cluster, node: NodeId) -> bool {
-        // After a split, the file may still be in the parent shard's directory.
-        let mut dirs = (1..=self.group.0).rev().map(GroupId);
-        let Some(machine) = cluster.machines.iter().find(|machine| machine.id == Some(node)) else {
-            return cluster.lost.get(&node).is_some_and(|disk| dirs.any(|under| self.is_under(disk, under)));
-        };
-        // A node that is not running the shard is checked once it does.
-        let finds = |under| machine.node.lock().as_ref().and_then(|node| node.finds_under(self.group, under));
-        dirs.any(|under| self.is_under(&machine.disk, under) && finds(under) != Some(false))
-    }
-
-    /// Deletions are not synced, and new files may not be, so the file must exist both now and after a power cut.
-    fn is_under(&self, disk: &SimulatedFiles, under: GroupId) -> bool {
-        let name = self.blob.to_string();
-        let path = PathBuf::from(format!("/data/blobs/{under}/{}/{name}", &name[..2]));
-        disk.len_of(&path) >= Some(self.len) && disk.durable_len_of(&path) >= Some(self.len)
     }
 }
 
@@ -175,7 +181,8 @@ fn read(cluster: &Cluster, at: usize, group: GroupId, applied: u64) -> Result<Sh
     let node = node.as_ref().ok_or_else(|| unreadable("the node is not running"))?;
     let blobs = node.named_blobs(group).map_err(|error| unreadable(&error.to_string()))?;
     let voters = node.applied_voters(group).ok_or_else(|| unreadable("it has no membership"))?;
-    Ok(Shard { applied, voters, born: node.born_of(group), blobs: blobs.into_iter().collect() })
+    let coding = node.coding_of(group).unwrap_or_default();
+    Ok(Shard { applied, voters, born: node.born_of(group), blobs: blobs.into_iter().collect(), coding })
 }
 
 fn text(sets: &[BTreeSet<NodeId>]) -> String {

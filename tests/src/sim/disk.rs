@@ -1,12 +1,22 @@
-//! A layer between a node and its simulated disk that delays blob syncs and records blob file deletions.
+//! A layer between a node and its simulated disk that delays blob syncs and records which blob files come and go.
 
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, mpsc};
 
 use holdfast_replica::file::{DirEntry, DiskSpace, File, Files, Lane, LaneJob, OpenMode, SimulatedFiles};
-use holdfast_wire::id::BlobId;
+use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
+
+/// A blob file at the moment at which it got its name.
+pub struct NamedFile {
+    /// The shard whose directory has it.
+    pub group: GroupId,
+    pub blob: BlobId,
+    pub bytes: Arc<Vec<u8>>,
+    /// Whether its bytes were durable by then.
+    pub synced: bool,
+}
 
 /// A machine's storage device. It syncs one blob at a time.
 pub struct Device {
@@ -16,24 +26,34 @@ pub struct Device {
     queue: mpsc::Receiver<LaneJob>,
     /// The current sync, and its remaining time in milliseconds.
     syncing: Option<(LaneJob, u64)>,
+    /// While this is set, one sync hangs and later ones overtake it, as they can with concurrent lanes.
+    pub hangs: bool,
+    hanging: Option<LaneJob>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
+    named: Arc<Mutex<Vec<NamedFile>>>,
 }
 
 impl Device {
     /// A device that takes `blob_ms` milliseconds for a blob.
     pub fn new(blob_ms: u64) -> Self {
-        Self { blob_ms, queue: mpsc::channel().1, syncing: None, deleted: Arc::default() }
+        let (queue, deleted, named) = (mpsc::channel().1, Arc::default(), Arc::default());
+        Self { blob_ms, queue, syncing: None, hangs: false, hanging: None, deleted, named }
     }
 
     /// Returns the file system for a new process. Pending syncs of the previous process are discarded.
     pub fn attach(&mut self, disk: SimulatedFiles) -> Arc<dyn Files> {
         let (syncs, queue) = mpsc::channel();
-        (self.queue, self.syncing) = (queue, None);
-        Arc::new(Attached { disk, syncs, deleted: self.deleted.clone() })
+        (self.queue, self.syncing, self.hangs, self.hanging) = (queue, None, false, None);
+        Arc::new(Attached { disk, syncs, deleted: self.deleted.clone(), named: self.named.clone() })
     }
 
     /// Advances by one millisecond.
     pub fn step(&mut self) {
+        match self.hanging.take() {
+            Some(job) if !self.hangs => job(),
+            None if self.hangs => self.hanging = self.queue.try_recv().ok(),
+            hanging => self.hanging = hanging,
+        }
         while let Some((job, left)) = self.syncing.take().or_else(|| Some((self.queue.try_recv().ok()?, self.blob_ms)))
         {
             if left > 0 {
@@ -48,12 +68,26 @@ impl Device {
     pub fn take_deleted(&self) -> Vec<BlobId> {
         std::mem::take(&mut self.deleted.lock())
     }
+
+    /// The blob files that have got their names since the last call.
+    pub fn take_named(&self) -> Vec<NamedFile> {
+        std::mem::take(&mut self.named.lock())
+    }
 }
 
 struct Attached {
     disk: SimulatedFiles,
     syncs: mpsc::Sender<LaneJob>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
+    named: Arc<Mutex<Vec<NamedFile>>>,
+}
+
+impl Attached {
+    fn blob_file(&self, path: &Path) -> Option<NamedFile> {
+        let mut names = path.strip_prefix("/data/blobs").ok()?.iter().filter_map(|name| name.to_str());
+        let (group, blob) = (GroupId(names.next()?.parse().ok()?), names.nth(1)?.parse().ok()?);
+        Some(NamedFile { group, blob, bytes: self.disk.bytes_of(path)?, synced: self.disk.is_synced(path) })
+    }
 }
 
 impl Files for Attached {
@@ -70,7 +104,9 @@ impl Files for Attached {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.disk.rename(from, to)
+        self.disk.rename(from, to)?;
+        self.named.lock().extend(self.blob_file(to));
+        Ok(())
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -6,11 +6,12 @@
 //! no disks, and it would add I/O features to tokio in every build of the workspace.
 //!
 //! The layers, from the bottom up: [`net`], [`host`] (a process that can be killed, paused and restarted), [`cluster`]
-//! (the topology), [`faults`] and [`operator`] (actions drawn from the seed), [`invariants`] and [`custody`] (checked
-//! after every tick), and [`run`] (safety phase, liveness phase, result).
+//! (the topology), [`faults`] and [`operator`] (actions drawn from the seed), [`invariants`], [`custody`] and
+//! [`coding`] (checked after every tick), and [`run`] (safety phase, liveness phase, result).
 
 mod archive;
 pub mod cluster;
+pub mod coding;
 pub mod custody;
 pub mod disk;
 pub mod durable;

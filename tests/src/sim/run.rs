@@ -1,20 +1,21 @@
 //! One simulation run: the workload under faults with invariant checks after every tick (safety), then without faults
 //! until the cluster has recovered (liveness), then the final checkers.
 
-use std::path::Path;
+mod end;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_replica::verify::{ReplicaDigest, verify};
 use holdfast_wire::heartbeat::GroupStatus;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
 use super::cluster::{Cluster, admin_with_remotes, keys, name};
+use super::coding;
 use super::custody::{CopyRequirement, Custody};
 use super::durable::Durable;
-use super::faults::{Adversary, GROWN};
+use super::faults::Adversary;
 use super::feed::{FeedLimit, FeedLog, FeedOperator, Phase, WEBHOOK};
 use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
@@ -25,8 +26,7 @@ use super::sites;
 use super::source::SOURCE;
 use super::stats::RunStats;
 use super::undelete::{self, UndeleteState};
-use crate::check::replicas::{self, Replica};
-use crate::check::{CheckResult, Report};
+use crate::check::Report;
 use crate::client::raw::{Raw, Wire};
 use crate::history::workload::{Finished, Plan, Workload};
 use crate::rng::Rng;
@@ -45,6 +45,8 @@ pub struct Options {
     pub shards: u32,
     /// How many copies of each blob there must be.
     pub demand: CopyRequirement,
+    /// Whether erasure coding is turned on, if the cluster has enough voters. [`Scenario::Recode`] always uses it.
+    pub erasure: bool,
 }
 
 /// The interval between durability checks, in milliseconds.
@@ -55,6 +57,10 @@ const FORMED_WITHIN: u64 = 20_000;
 const WHOLE_WITHIN: u64 = 40_000;
 /// After the last fault the operator's commands, and the moves that they began, must end within this long.
 const MOVED_WITHIN: u64 = 60_000;
+/// The script of [`Scenario::Recode`] must end within this long after the last random fault.
+const RECODED_WITHIN: u64 = 150_000;
+/// Faults wait at most this long for the first fragments.
+const CODED_WITHIN: u64 = 6000;
 /// After the last fault the migrations must be finished within this long. It allows for one that has to start again.
 const MIGRATED_WITHIN: u64 = 90_000;
 /// After the last fault the feed's backlog must be delivered within this long. Probes of a target that was down are
@@ -89,10 +95,12 @@ pub fn run(options: &Options) -> Run {
         return sites::run(options);
     }
     let setup = Setup::draw(options);
+    let erasure = options.erasure || options.scenario == Scenario::Recode;
+    let cluster = Cluster::new(options.seed, setup, options.scenario, erasure);
     let mut simulation = Simulation {
-        cluster: Cluster::new(options.seed, setup, options.scenario),
+        archive: Archive::new(setup, cluster.erasure),
+        cluster,
         custody: Custody::new(options.demand),
-        archive: Archive::default(),
         operator: None,
         migration: Arc::default(),
         watch: InvariantChecker::default(),
@@ -111,6 +119,7 @@ pub fn run(options: &Options) -> Run {
     figures.faults = simulation.adversary.installed;
     figures.checks = simulation.watch.checks;
     figures.purged = simulation.durable.purged.len() as u64;
+    figures.coding = simulation.cluster.erasure.then(|| simulation.custody.uploads.stats());
     Run { trace: simulation.trace, violation, figures }
 }
 
@@ -258,6 +267,9 @@ impl Simulation {
             simulation.archive.is_filled()
         })?;
         self.cluster.slow_down();
+        if self.cluster.erasure && options.scenario != Scenario::Recode {
+            self.begin_coding(admin.clone(), options.seed)?;
+        }
         if migrates {
             let admin = admin_with_remotes(admin.clone(), seams.clone());
             self.begin_migration(MigrationOperator::new(admin, plan.clone()), options.seed)?;
@@ -285,7 +297,7 @@ impl Simulation {
             self.cluster.clients.spawn(undelete::run_client(router, rng, undelete_state.clone()));
         }
         let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * options.scenario.length();
-        self.operator = operated.then(|| Operator::start(options, &self.cluster, admin, end));
+        self.operator = operated.then(|| Operator::start(options, &self.cluster, admin, self.archive.clone(), end));
         while self.cluster.now_ms() < end
             || self.adversary.owes_a_disk(&self.cluster)
             || self.adversary.awaits_a_return()
@@ -301,7 +313,8 @@ impl Simulation {
         self.adversary.clear_faults(&mut self.cluster);
         self.note("all faults end".to_owned());
         if operated {
-            self.until_seen("commands and moves have ended under steady uploads", MOVED_WITHIN, |simulation| {
+            let within = if options.scenario == Scenario::Recode { RECODED_WITHIN } else { MOVED_WITHIN };
+            self.until_seen("commands and moves have ended under steady uploads", within, |simulation| {
                 simulation.operator.as_ref().is_some_and(Operator::is_done)
             })?;
         }
@@ -336,6 +349,19 @@ impl Simulation {
             figures.acknowledged += told.back;
         }
         self.check_results(workload, figures)
+    }
+
+    /// Turns erasure coding on. Nothing is coded while a voter is away, so most seeds let the backlog be coded before
+    /// the faults begin. In the others the switch meets the first faults.
+    fn begin_coding(&mut self, admin: holdfast::cluster::Cluster, seed: u64) -> Result<(), String> {
+        let mut rng = Rng::new(seed ^ 0x636f_6469_6e67_0000);
+        let late = rng.percent(20).then(|| Duration::from_millis(rng.below(1000)));
+        self.cluster.clients.spawn(coding::turn_on(admin, late.unwrap_or_default()));
+        let end = self.cluster.now_ms() + if late.is_some() { 0 } else { CODED_WITHIN };
+        while self.cluster.now_ms() < end && self.custody.uploads.stats().fragments == 0 {
+            self.tick()?;
+        }
+        Ok(())
     }
 
     fn begin_migration(&mut self, operator: MigrationOperator, seed: u64) -> Result<(), String> {
@@ -403,70 +429,5 @@ impl Simulation {
         self.one_owner()?;
         figures.shards = self.cluster.shards().len() as u64;
         self.sound()
-    }
-
-    /// The ranges of the shards tile the hash space.
-    fn one_owner(&self) -> Result<(), String> {
-        let mut ranges: Vec<_> = self.cluster.shards().into_values().map(|(range, _)| range).collect();
-        ranges.sort_by_key(|range| range.first);
-        let end = ranges
-            .iter()
-            .try_fold(0, |next, range| (next == u128::from(range.first)).then(|| u128::from(range.last) + 1));
-        (end == Some(1 << 64)).then_some(()).ok_or_else(|| format!("one owner: the shards hold {ranges:x?}"))
-    }
-
-    /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. Blobs with injected bit rot
-    /// are excused if nothing, not even a scrub, has read them since.
-    fn sound(&mut self) -> Result<(), String> {
-        for at in self.cluster.enabled_machines().collect::<Vec<_>>() {
-            self.cluster.kill(at);
-            let machine = &self.cluster.machines[at];
-            let (files, engine) = (Arc::new(machine.disk.clone()), Arc::new(machine.engine.clone()));
-            let clock = Arc::new(machine.clock.clone());
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-            let runtime = runtime.expect("a runtime without I/O needs nothing that could be missing");
-            let report = runtime.block_on(verify(files, Path::new("/data"), engine, clock));
-            let mut replica = Replica::new(&name(at), report);
-            let rots = self.scenario.rots();
-            replica.problems.retain(|problem| {
-                let bad = problem.contains(" is corrupt: ") || problem.ends_with(" cannot be read");
-                !(rots && problem.starts_with("blob ") && bad)
-            });
-            if let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::sound(&[replica]) {
-                return Err(format!("sound: {}", found.join("; ")));
-            }
-        }
-        self.note("every data directory is intact".to_owned());
-        Ok(())
-    }
-
-    /// Checks that replicas at the same applied index have the same state, and that no blob is missing.
-    fn agreement(&mut self) -> Result<(), String> {
-        let scenario = self.scenario;
-        let whole = |cluster: &Cluster| {
-            let nodes: Vec<_> = cluster.machines.iter().map(|machine| machine.node.lock()).collect();
-            let statuses: Vec<_> = nodes.iter().flat_map(|node| node.iter().flat_map(|node| node.statuses())).collect();
-            nodes.iter().all(|node| node.iter().all(|node| node.split_step().is_none()))
-                && statuses.iter().all(|status| {
-                    let grown = scenario != Scenario::Grow || nodes.len() < GROWN || status.voters.len() == GROWN;
-                    let same = statuses.iter().filter(|other| other.group == status.group);
-                    grown && status.missing_blobs == 0 && same.clone().all(|other| other.applied == status.applied)
-                })
-        };
-        self.until("all replicas have applied everything and hold every blob", WHOLE_WITHIN, whole)?;
-        let held = self.cluster.enabled_machines().map(|at| {
-            let node = self.cluster.machines[at].node.lock();
-            let digests = node.iter().flat_map(|node| node.digests());
-            let states = digests.map(|(group, applied, hash)| ReplicaDigest { group, applied, hash }).collect();
-            Replica { node: name(at), problems: Vec::new(), states }
-        });
-        let held: Vec<Replica> = held.collect();
-        // With one replica of each group there is nothing to compare.
-        if self.custody.voter_sets().any(|voters| voters.len() > 1)
-            && let CheckResult::Violated(found) | CheckResult::Undecided(found) = replicas::agreement(&held)
-        {
-            return Err(format!("agreement: {}", found.join("; ")));
-        }
-        Ok(())
     }
 }

@@ -70,6 +70,8 @@ pub enum Scenario {
     Feed,
     /// A bucket is replicated to a second cluster over a faulty link, and the sites switch roles, also by force.
     Sites,
+    /// Erasure coding is turned on, off and on again while syncs hang, and shards then grow, heal, move or split.
+    Recode,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -87,7 +89,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -119,6 +121,7 @@ impl Scenario {
         Self::Migrate,
         Self::Feed,
         Self::Sites,
+        Self::Recode,
     ];
 
     /// Parses a scenario's name.
@@ -164,6 +167,7 @@ impl Scenario {
                 Self::Members,
             ],
             Self::Sites => vec![Self::Sites, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            Self::Recode => vec![Self::Recode, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             one => vec![one],
         }
     }
@@ -202,7 +206,7 @@ impl Scenario {
 
     /// Whether an operator runs commands; the cluster's size and settings are then drawn from the seed.
     pub fn has_operator(self) -> bool {
-        matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence)
+        matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence | Self::Recode)
     }
 
     /// Whether blob copies are corrupted.
@@ -226,9 +230,9 @@ impl Scenario {
         }
     }
 
-    /// The length of a tick in milliseconds. Two sites mostly wait for timers, and idle ticks would dominate their cost.
+    /// The length of a tick in milliseconds. Idle ticks would dominate the cost of scenarios that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
-        if self == Self::Sites { 4 } else { 1 }
+        if matches!(self, Self::Sites | Self::Recode) { 4 } else { 1 }
     }
 
     /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.

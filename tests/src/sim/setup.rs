@@ -59,6 +59,10 @@ impl Setup {
             slowest_ms: *rng.pick(&[1, 10, 40]),
             seed,
         };
+        if scenario == Scenario::Recode {
+            // Its script adds the nodes and shards that it needs.
+            return Self { nodes: 3, peers: 3, gateways: 1, shards: 1, backlog: 6, slowest_ms: 5, ..fixed };
+        }
         if !scenario.has_operator() {
             return fixed;
         }

@@ -18,21 +18,36 @@ pub struct RunStats {
     pub purged: u64,
     /// Shards at the end.
     pub shards: u64,
+    /// Set in a run with erasure coding.
+    pub coding: Option<SimCodingStats>,
     /// Set in a run of two sites.
     pub sites: Option<SitesStats>,
 }
 
 impl fmt::Display for RunStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards, sites } = self;
+        let Self { simulated_ms, faults, operations, acknowledged, checks, purged, shards, coding, sites } = self;
         let seconds = *simulated_ms as f64 / 1000.0;
         write!(f, "{seconds:.1} s simulated, {faults} faults, {operations} operations, ")?;
         write!(f, "{acknowledged} acknowledged writes, ")?;
         match sites {
-            Some(sites) => sites.fmt(f),
-            None => write!(f, "{checks} group checks, {purged} logs purged, {shards} shards"),
+            Some(sites) => sites.fmt(f)?,
+            None => write!(f, "{checks} group checks, {purged} logs purged, {shards} shards")?,
+        }
+        match coding {
+            Some(coding) => write!(f, ", {} blobs coded, {} fragments written", coding.blobs, coding.fragments),
+            None => write!(f, ", no erasure coding"),
         }
     }
+}
+
+/// The further counters of a run with erasure coding.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SimCodingStats {
+    /// The blobs of which at least one fragment was written.
+    pub blobs: u64,
+    /// The fragment files that were written, on all machines.
+    pub fragments: u64,
 }
 
 /// The further counters of a run of two sites.

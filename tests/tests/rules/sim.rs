@@ -83,16 +83,31 @@ fn a_standby_follows_through_switches_and_the_same_seed_repeats_them() {
     assert_eq!(run("1"), forced);
 }
 
+/// This seed turns coding on, off and on again, moves the shard, and turns coding off for good.
+#[test]
+fn blobs_are_coded_moved_and_decoded_again() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    let (sound, text) = sim(&["recode", "--seed", "6", "--safety", "1", "--trace", &path.display().to_string()]);
+    assert!(sound, "{text}");
+    assert!(text.contains(" blobs coded") && !text.contains(" 0 blobs coded"), "{text}");
+    let trace = std::fs::read_to_string(path).expect("a trace was written");
+    assert_eq!(trace.matches("has no seats").count(), 2, "the shard gives up its seats after each `off`");
+    assert!(trace.contains("FewerVoters"), "no removal was refused");
+}
+
 #[test]
 fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);
     // Side by side: a simulation has one thread.
     let half = u64::max(budget / 2, 1).to_string();
-    let run = |(scenarios, first)| {
-        sim(&[scenarios, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half])
+    let run = |(scenarios, first, erasure)| {
+        sim(&[scenarios, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half, erasure])
     };
     std::thread::scope(|scope| {
-        let sides = [("all", "100"), ("turnover,volumes,operator,absence", "200100")];
+        // The budget ends within the first seeds, so each side takes one half.
+        let operated = "turnover,volumes,operator,absence";
+        let sides = [("all", "100", "--erasure=true"), (operated, "200100", "--erasure=false")];
         for side in sides.map(|side| scope.spawn(move || run(side))) {
             let (sound, text) = side.join().expect("the run does not panic");
             println!("{text}");

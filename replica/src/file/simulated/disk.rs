@@ -34,6 +34,8 @@ pub(super) struct Inode {
     pub(super) current: Arc<Vec<u8>>,
     pub(super) durable: Arc<Vec<u8>>,
     pub(super) pending: Vec<Change>,
+    /// The bytes from before an injected corruption, until the file is written again.
+    pub(super) uncorrupted: Option<Arc<Vec<u8>>>,
     pub(super) modified: u64,
     /// Handles that are open.
     pub(super) open: u32,

@@ -144,12 +144,26 @@ impl SimulatedFiles {
         Some(disk.inodes[&id].current.len() as u64)
     }
 
-    /// How long a file would be after a clean power cut, if it would be there.
-    pub fn durable_len_of(&self, path: &Path) -> Option<u64> {
+    /// A file's bytes as they were written, without injected corruption.
+    pub fn bytes_of(&self, path: &Path) -> Option<Arc<Vec<u8>>> {
+        self.inspect(path, |dir| &dir.current, |inode| inode.uncorrupted.as_ref().unwrap_or(&inode.current).clone())
+    }
+
+    /// As [`bytes_of`](Self::bytes_of), after a clean power cut.
+    pub fn durable_bytes_of(&self, path: &Path) -> Option<Arc<Vec<u8>>> {
+        self.inspect(path, |dir| &dir.durable, |inode| inode.uncorrupted.as_ref().unwrap_or(&inode.durable).clone())
+    }
+
+    /// Whether a file exists and all its bytes are durable. Its name need not be.
+    pub fn is_synced(&self, path: &Path) -> bool {
+        self.inspect(path, |dir| &dir.current, |inode| inode.pending.is_empty()) == Some(true)
+    }
+
+    fn inspect<T>(&self, path: &Path, names: fn(&Dir) -> &BTreeMap<String, u64>, read: fn(&Inode) -> T) -> Option<T> {
         let (dir, name) = split(path).ok()?;
         let disk = self.disk.lock();
-        let id = *disk.dirs.get(&dir)?.durable.get(&name)?;
-        Some(disk.inodes[&id].durable.len() as u64)
+        let id = *names(disk.dirs.get(&dir)?).get(&name)?;
+        Some(read(&disk.inodes[&id]))
     }
 
     /// Silently corrupts a file's durable bytes.
@@ -158,6 +172,7 @@ impl SimulatedFiles {
         let mut disk = self.disk.lock();
         let id = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
         let inode = disk.inodes.get_mut(&id).expect("names lead to inodes");
+        inode.uncorrupted.get_or_insert_with(|| inode.current.clone());
         change(Arc::make_mut(&mut inode.current));
         inode.durable.clone_from(&inode.current);
         inode.pending.clear();
@@ -352,7 +367,7 @@ impl SimulatedFile {
             disk.grow(self.inode, end(&disk.inodes[&self.inode]))?;
             let modified = disk.clock.as_ref().map_or(disk.operations, |clock| clock.unix_millis());
             let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
-            inode.modified = modified;
+            (inode.modified, inode.uncorrupted) = (modified, None);
             match &change {
                 Change::Write(offset, bytes) => write_at(Arc::make_mut(&mut inode.current), *offset, bytes),
                 Change::Len(len) => set_len(Arc::make_mut(&mut inode.current), *len),

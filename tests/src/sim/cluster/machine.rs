@@ -59,6 +59,8 @@ pub struct Machine {
     pub clock: HostClock,
     /// The number of processes started so far.
     pub lives: u64,
+    /// When the last of them started, in milliseconds.
+    pub started_ms: u64,
 }
 
 impl Machine {
@@ -91,6 +93,7 @@ impl Cluster {
             died: Arc::default(),
             clock,
             lives: 0,
+            started_ms: 0,
         });
         self.start(at);
         at
@@ -117,6 +120,7 @@ impl Cluster {
         self.net.kill(&name(at), false);
         let machine = &mut self.machines[at];
         machine.lives += 1;
+        machine.started_ms = self.elapsed_ms;
         let (life, clock) = (machine.lives, machine.clock.clone());
         let (seams, config) = (self.seams(&name(at), clock, life), self.node_config(at));
         let machine = &mut self.machines[at];

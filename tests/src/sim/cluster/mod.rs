@@ -16,8 +16,9 @@ use holdfast_replica::group::Timings;
 use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::{NodeConfig, SplitStep};
 use holdfast_replica::plan::Cooldowns;
+use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::heartbeat::GroupStatus;
+use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::seam::{Net, Seams};
@@ -25,10 +26,12 @@ use holdfast_wire::transport::Client;
 
 pub use self::machine::{Machine, RunState, Volume};
 pub use self::seams::HostClock;
+use super::coding::ERASURE_DELAY;
 use super::feed::FeedLimit;
 use super::gateway::{FaultyTier, GatewayPlan, remote_shared};
 use super::host::Host;
 use super::net::SimNet;
+use super::operator::RecodeAct;
 use super::scenario::Scenario;
 use super::setup::{MACHINES_MAX, Setup};
 use super::source::{SOURCE, SourceStore};
@@ -46,6 +49,8 @@ pub struct Cluster {
     pub swapped: Vec<usize>,
     /// The settings drawn from the seed.
     pub setup: Setup,
+    /// Whether the run turns erasure coding on.
+    pub erasure: bool,
     /// The addresses that gateways and clients dial.
     seeds: Vec<String>,
     gateways: Vec<Host>,
@@ -72,6 +77,9 @@ pub struct Cluster {
 
 /// How long deleted objects can be undeleted.
 pub const UNDELETE: Duration = Duration::from_secs(3);
+
+/// How long a node is silent before it is replaced, in the runs that wait for that.
+const REPLACE_AFTER: Duration = Duration::from_secs(2);
 
 /// A clock's speed, in thousandths: up to 5 % off.
 fn drawn_rate(rng: &mut Rng) -> u64 {
@@ -119,8 +127,11 @@ impl Cluster {
         self.machines.iter().filter_map(|machine| machine.node.lock().as_ref()?.split_step()).max()
     }
 
-    /// Starts the initial replicas and the gateways.
-    pub fn new(seed: u64, setup: Setup, scenario: Scenario) -> Self {
+    /// Starts the initial replicas and the gateways. `erasure` has no effect on a cluster with too few voters.
+    pub fn new(seed: u64, setup: Setup, scenario: Scenario, erasure: bool) -> Self {
+        let erasure = erasure && setup.nodes.min(setup.replicas.into()) >= VOTERS_MIN;
+        let replaces = scenario == Scenario::Recode && RecodeAct::of(seed) == RecodeAct::Replace;
+        let defaults = NodeConfig::default();
         let now = Arc::new(AtomicU64::new(0));
         let config = NodeConfig {
             peers: (0..setup.peers).map(peer).collect(),
@@ -137,7 +148,9 @@ impl Cluster {
             upload_max: scenario.upload_max(),
             gc_every: scenario.collects_every(),
             changes_max: FeedLimit::of(seed).changes_max().filter(|_| scenario == Scenario::Feed),
-            ..NodeConfig::default()
+            erasure_delay: if erasure { ERASURE_DELAY } else { defaults.erasure_delay },
+            replace_after: if replaces { REPLACE_AFTER } else { defaults.replace_after },
+            ..defaults
         };
         let mut cluster = Self {
             net: SimNet::new(seed ^ 0x6e65_7477_6f72_6b00),
@@ -145,6 +158,7 @@ impl Cluster {
             lost: BTreeMap::new(),
             swapped: Vec::new(),
             setup,
+            erasure,
             // The operator may remove all of the initial nodes.
             seeds: (0..if scenario.has_operator() { MACHINES_MAX } else { setup.peers }).map(|at| peer(at).1).collect(),
             gateways: Vec::new(),
@@ -266,6 +280,18 @@ impl Cluster {
                 machine.device.step();
             }
         }
+    }
+
+    /// The first machine that has this role in a group.
+    pub fn with_role(&self, group: GroupId, role: RaftRole) -> Option<usize> {
+        self.machines.iter().position(|machine| {
+            let statuses = machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
+            statuses.iter().any(|status| status.group == group && status.role == role)
+        })
+    }
+
+    pub fn leader_of(&self, group: GroupId) -> Option<usize> {
+        self.with_role(group, RaftRole::Leader)
     }
 
     /// The id of a replica that runs.

@@ -1,5 +1,6 @@
 //! Fault injection, drawn from the seed. The faults never justify losing an acknowledged write: any set of machines may
-//! lose power, but only one replica at a time loses its disk, and only while the others are healthy.
+//! lose power, but only one replica at a time loses its disk, and only while the others are healthy. With erasure
+//! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
 
 mod split;
 mod strike;
@@ -116,6 +117,7 @@ impl Adversary {
             for machine in &mut cluster.machines {
                 machine.disk.set_capacity(1 << 40);
                 machine.host.resume();
+                machine.device.hangs = false;
             }
             return Some("links, clocks and disks heal".to_owned());
         }
@@ -185,6 +187,8 @@ impl Adversary {
             machine.disk.heal();
             machine.disk.set_capacity(1 << 40);
             machine.host.resume();
+            // Without a fault to heal, a sync that hangs is the operator's.
+            machine.device.hangs &= self.heal_ms.is_none();
             if !machine.host.runs() && machine.run_state == RunState::Enabled {
                 cluster.start(at);
             }

@@ -1,7 +1,6 @@
 //! Requests splits one at a time, and injects faults at chosen steps of them.
 
 use holdfast_replica::node::SplitStep;
-use holdfast_wire::heartbeat::RaftRole;
 use holdfast_wire::id::GroupId;
 
 use super::{Adversary, Event};
@@ -27,7 +26,7 @@ impl Adversary {
             return None;
         }
         self.split_ms = now + self.scenario.split_pause_ms() + self.rng.below(200);
-        let (root, shards) = (leader_of(cluster, GroupId::ROOT)?, cluster.shards());
+        let (root, shards) = (cluster.leader_of(GroupId::ROOT)?, cluster.shards());
         let shard = *match self.scenario {
             Scenario::Cascade => shards.keys().last(),
             Scenario::Directory => shards.keys().max_by_key(|shard| shards[shard].1),
@@ -51,8 +50,8 @@ impl Adversary {
         }
         let SplitFault { shard, step, .. } = self.split_fault.take()?;
         let mut victims = match self.rng.below(3) {
-            0 => vec![leader_of(cluster, GroupId::ROOT)?],
-            1 => vec![leader_of(cluster, shard)?],
+            0 => vec![cluster.leader_of(GroupId::ROOT)?],
+            1 => vec![cluster.leader_of(shard)?],
             _ => (0..cluster.machines.len()).collect(),
         };
         victims.retain(|at| !self.is_down(cluster, *at));
@@ -72,11 +71,4 @@ impl Adversary {
             if power { "without power" } else { "killed" }
         ))
     }
-}
-
-fn leader_of(cluster: &Cluster, group: GroupId) -> Option<usize> {
-    cluster.machines.iter().position(|machine| {
-        let statuses = machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
-        statuses.iter().any(|status| status.group == group && status.role == RaftRole::Leader)
-    })
 }

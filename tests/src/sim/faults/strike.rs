@@ -10,6 +10,7 @@ use holdfast_wire::service::Body;
 
 use super::{Adversary, Event, GROWN, leader};
 use crate::sim::cluster::{Cluster, RunState, name};
+use crate::sim::coding::BLOCK;
 use crate::sim::feed::WEBHOOK;
 use crate::sim::scenario::Scenario;
 use crate::sim::source::SOURCE;
@@ -30,6 +31,11 @@ impl Adversary {
             Scenario::Migrate => self.disturb_migration(cluster, now),
             Scenario::Feed => Some(self.disturb_delivery(cluster, now)),
             Scenario::Sites => Some(self.kill_gateway(cluster)),
+            Scenario::Recode => {
+                cluster.machines[one].device.hangs = true;
+                self.heal_ms = Some(now + outage);
+                Some(format!("the next sync of a blob on {} hangs for up to {outage} ms", name(one)))
+            }
             Scenario::Kill if self.rng.percent(15) => Some(self.kill_gateway(cluster)),
             Scenario::Kill => {
                 cluster.kill(one);
@@ -86,7 +92,7 @@ impl Adversary {
             }
             Scenario::Rot => {
                 // One of the three replicas may have been down when the blob was written.
-                let most = if self.scenario == Scenario::Rot { count - 1 } else { 1 };
+                let most = if self.scenario == Scenario::Rot && !cluster.erasure { count - 1 } else { 1 };
                 let files = self.corruptible_blobs(cluster, one, most);
                 if files.is_empty() {
                     return None;
@@ -289,11 +295,15 @@ impl Adversary {
 
     /// Returns the blobs on a machine that may be corrupted. At most `most` machines get a corrupt copy, so that an
     /// intact one remains.
-    fn corruptible_blobs(&self, cluster: &Cluster, at: usize, most: usize) -> Vec<PathBuf> {
+    fn corruptible_blobs(&mut self, cluster: &Cluster, at: usize, most: usize) -> Vec<PathBuf> {
         let mut files = cluster.blob_files(at);
         files.retain(|file| {
             self.spoilt.get(file).is_none_or(|machines| machines.contains(&at) || machines.len() < most)
         });
+        // Most files are too small to be coded.
+        if cluster.erasure && self.rng.percent(70) {
+            files.retain(|file| cluster.machines[at].disk.len_of(file) > Some(BLOCK as u64));
+        }
         files
     }
 

@@ -5,8 +5,10 @@
 //! two ticks.
 
 mod nodes;
+mod recode;
 mod shards;
 mod volumes;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,6 +22,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
+pub(super) use self::recode::RecodeAct;
+use super::archive::Archive;
 use super::cluster::{Cluster, RunState};
 use super::custody::{CopyRequirement, Custody};
 use super::faults::Event;
@@ -74,7 +78,8 @@ struct Roster {
     claimed: BTreeSet<usize>,
     /// Whether a node runs without its volume, and has not been replaced.
     swapping: bool,
-    /// Whether an empty node could not tell that a cluster exists if the members fell silent.
+    /// Whether no random fault may begin: an empty node could not tell that a cluster exists if the members fell
+    /// silent, or a job is aiming faults of its own.
     needs_calm: bool,
 }
 
@@ -113,6 +118,9 @@ struct Shared {
 #[derive(Clone)]
 struct JobContext {
     admin: Admin,
+    archive: Archive,
+    /// Whether the run uses erasure coding.
+    erasure: bool,
     shared: Arc<Mutex<Shared>>,
 }
 
@@ -159,8 +167,20 @@ impl JobContext {
         outcome.map(|outcome| self.shared.lock().report(outcome)).boxed()
     }
 
-    /// Starts jobs for `span`, then waits for them and for all replica moves to finish.
+    /// Runs the scenario's jobs, then waits for all replica moves to finish.
     async fn work(self, options: Options, span: Duration) {
+        if options.scenario == Scenario::Recode {
+            let outcome = self.recode(options.seed).await;
+            self.shared.lock().report(outcome);
+        } else {
+            self.draw_jobs(options, span).await;
+        }
+        self.await_moves().await;
+        self.shared.lock().done = true;
+    }
+
+    /// Starts jobs for `span`, and waits for them.
+    async fn draw_jobs(&self, options: Options, span: Duration) {
         let mut rng = Rng::new(options.seed ^ 0x6f70_6572_6174_6f72);
         let (mut job, later) = jobs(options.scenario);
         let (mut after, mut running) = (Duration::from_millis(rng.below(500)), Vec::new());
@@ -181,8 +201,6 @@ impl JobContext {
             (job, after) = (*rng.pick(later), after + Duration::from_millis(100 + rng.below(2500)));
         }
         running.into_iter().collect::<futures::stream::FuturesUnordered<_>>().collect::<()>().await;
-        self.await_moves().await;
-        self.shared.lock().done = true;
     }
 
     /// Waits until every group has the voters that the map gives it.
@@ -221,8 +239,8 @@ pub struct Operator {
 
 impl Operator {
     /// Starts an operator who begins jobs until `end_ms`.
-    pub fn start(options: &Options, cluster: &Cluster, admin: Admin, end_ms: u64) -> Self {
-        let context = JobContext { admin, shared: Arc::default() };
+    pub(super) fn start(options: &Options, cluster: &Cluster, admin: Admin, archive: Archive, end_ms: u64) -> Self {
+        let context = JobContext { admin, archive, erasure: cluster.erasure, shared: Arc::default() };
         let shared = context.shared.clone();
         cluster.clients.spawn(context.work(options.clone(), Duration::from_millis(end_ms - cluster.now_ms())));
         Self { shared, roster: Roster::default() }

@@ -23,7 +23,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(10);
 
 /// How a node is decommissioned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum DecommissionMethod {
+pub(super) enum DecommissionMethod {
     /// `drain`; its disk is destroyed as soon as `drained` says that it is empty; `remove`.
     Drain,
     /// The same, but the operator first waits until its disk has no blob.
@@ -95,7 +95,7 @@ impl JobContext {
     }
 
     /// Claims up to `count` nodes that may leave: one always stays, and three while a disk is missing.
-    async fn claim(&self, count: usize, mut rng: Rng) -> Vec<(usize, NodeId)> {
+    pub(super) async fn claim(&self, count: usize, mut rng: Rng) -> Vec<(usize, NodeId)> {
         self.with_cluster(move |site| {
             let mut staying = site.staying();
             let keep = if site.roster.needs_calm {
@@ -125,7 +125,7 @@ impl JobContext {
         true
     }
 
-    async fn decommission(&self, at: usize, id: NodeId, way: DecommissionMethod) {
+    pub(super) async fn decommission(&self, at: usize, id: NodeId, way: DecommissionMethod) {
         let subject = &format!("{way:?} {} (node {id})", name(at));
         self.note(format!("{subject}: begins"));
         let allowed = match way {
@@ -179,9 +179,11 @@ impl JobContext {
         loop {
             match node::set_draining(&self.admin, &id.to_string(), drain).await {
                 Ok(()) => return true,
-                Err(refusal @ (OperationError::Refused(_) | OperationError::NoSuchNode(_)))
-                    if began.elapsed() > GIVE_UP_AFTER =>
-                {
+                Err(
+                    refusal @ (OperationError::Refused(_)
+                    | OperationError::RemovalRisk(_)
+                    | OperationError::NoSuchNode(_)),
+                ) if began.elapsed() > GIVE_UP_AFTER => {
                     self.note(format!("{subject}: refused: {refusal}"));
                     return false;
                 }
@@ -206,7 +208,7 @@ impl JobContext {
 
     /// Runs `holdfast cluster remove --yes`, and returns whether it succeeded. Rejections are final after
     /// `give_up_after`.
-    async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
+    pub(super) async fn remove(&self, subject: &str, id: NodeId, give_up_after: Option<Duration>) -> bool {
         let (began, mut listed) = (Instant::now(), true);
         loop {
             let progress = match listed {

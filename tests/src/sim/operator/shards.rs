@@ -43,12 +43,19 @@ impl JobContext {
                 Ok(bytes) if bytes.len() as u64 != len => {
                     return Err(format!("backup: blob {blob} of shard {shard} has {} bytes, not {len}", bytes.len()));
                 }
+                Ok(bytes) if self.erasure && !self.is_upload(blob, bytes.clone()).await => {
+                    return Err(format!("backup: blob {blob} of shard {shard} differs from its upload"));
+                }
                 Ok(_) if Instant::now() < until => copied += 1,
                 _ => break,
             }
         }
         self.note(format!("backup: {copied} blobs copied"));
         Ok(())
+    }
+
+    async fn is_upload(&self, blob: BlobId, bytes: Bytes) -> bool {
+        self.with_cluster(move |site| site.custody.uploads.bytes(blob) == Some(&bytes[..])).await
     }
 
     async fn cut_all(&self) -> Result<Vec<(GroupId, BlobId, u64)>, String> {

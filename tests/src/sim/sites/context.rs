@@ -91,18 +91,20 @@ pub struct SiteHandle {
     pub replicator: Replicator,
     pub seams: Seams,
     pub gateways: Vec<String>,
+    /// Whether the site uses erasure coding.
+    pub erasure: bool,
 }
 
 impl SiteHandle {
     pub fn connect(cluster: &Cluster) -> impl Future<Output = Self> + Send + use<> {
-        let (connect, gateways) = (cluster.connect(), cluster.gateways());
+        let (connect, gateways, erasure) = (cluster.connect(), cluster.gateways(), cluster.erasure);
         async move {
             let (router, cluster, seams) = connect.await;
             let secret = ClusterSecret::new(SECRET);
             let remotes = RemoteRegistry::new(Arc::new(router.clone()), &secret, remote_shared(&seams));
             let service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys().access));
             let replicator = service.with_remotes(Arc::new(remotes), &seams).replicator().expect("it has remotes");
-            Self { router, admin: admin_with_remotes(cluster, seams.clone()), replicator, seams, gateways }
+            Self { router, admin: admin_with_remotes(cluster, seams.clone()), replicator, seams, gateways, erasure }
         }
     }
 

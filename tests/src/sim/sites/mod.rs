@@ -114,6 +114,9 @@ impl SitesSimulation {
                 self.note(format!("{side:?}: {event}"));
             }
         }
+        for site in &mut self.sites {
+            site.uploads.check(&site.cluster)?;
+        }
         self.clients.step(self.tick);
         let (actions, events, violation) = {
             let mut log = self.log.lock();
@@ -135,6 +138,11 @@ impl SitesSimulation {
         let mut stats = log.stats;
         for site in &self.sites {
             figures.faults += site.faults();
+            if site.cluster.erasure {
+                let (sum, coding) = (figures.coding.get_or_insert_default(), site.uploads.stats());
+                sum.blobs += coding.blobs;
+                sum.fragments += coding.fragments;
+            }
             stats.splits += site.splits();
             stats.drains += u64::from(site.has_drained());
         }

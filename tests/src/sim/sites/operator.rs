@@ -25,6 +25,7 @@ use super::writer::SitesWriter;
 use crate::client::raw::Call;
 use crate::rng::Rng;
 use crate::sim::cluster::keys;
+use crate::sim::coding;
 use crate::sim::retry::call;
 
 pub struct SitesOperator {
@@ -59,6 +60,10 @@ impl SitesOperator {
         let context = &self.context;
         for side in SimSide::BOTH {
             self.add_remote(side).await;
+            let site = context.site(side);
+            if site.erasure {
+                coding::turn_on(site.admin.cluster.clone(), Duration::ZERO).await;
+            }
         }
         let other = RemoteBucket { remote: East.remote().to_owned(), bucket: East.bucket().to_owned() };
         let link = ReplicationLink { key: keys().access, ..ReplicationLink::new(SiteRole::Standby, other, 0) };

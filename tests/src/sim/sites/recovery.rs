@@ -14,7 +14,7 @@ use super::model::key_number;
 use super::observer::differences;
 use super::operator::SitesOperator;
 use super::plan::{RecoveryMethod, SimSide};
-use crate::sim::cluster::Volume;
+use crate::sim::cluster::{Cluster, Machine, Volume};
 
 /// How long the nodes keep unreferenced blobs for the backup, in milliseconds.
 const HOLD_MS: u32 = 5000;
@@ -73,20 +73,36 @@ impl SitesOperator {
         records
     }
 
-    /// Salvages a copy of the first node's volume, as if that node had been cut off from now on.
+    /// Salvages a copy of the first node's volume, as if that node had been cut off from now on. With erasure coding the
+    /// other nodes' directories supply fragments, and no coded blob may be lost unless the first node is behind.
     async fn salvage(&self, side: SimSide, config: NodeConfig) -> Result<Volume, String> {
-        let volume = self.context.with_site(side, |site| site.cluster.machines[0].copy_volume()).await;
+        let copied = self.context.with_site(side, |site| {
+            let cluster = &site.cluster;
+            let others = cluster.machines[1..].iter().filter(|_| cluster.erasure).map(|other| other.disk.fork());
+            (cluster.machines[0].copy_volume(), others.collect::<Vec<_>>(), first_may_lag(cluster))
+        });
+        let (volume, others, lose_coded) = copied.await;
         let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
-        let site = self.context.site(side);
+        let (site, data) = (self.context.site(side), config.data.clone());
         let salvaged = async {
-            let salvage = Salvage::open(config, &site.seams, files, engine).await?;
+            let mut salvage = Salvage::open(config, &site.seams, files, engine).await?;
+            others.into_iter().try_for_each(|disk| salvage.add_directory(Arc::new(disk), &data))?;
             let preview = salvage.look().await?;
-            salvage.found(&preview, true).await
+            salvage.found(&preview, lose_coded).await
         };
         let lost = salvaged.await.map_err(|error| format!("liveness: the salvage has failed: {error}"))?;
         self.context.note(format!("operator: the salvage loses {} objects", lost.len()));
         Ok(volume)
     }
+}
+
+/// Whether the first node may still reference blobs that the others have deleted.
+fn first_may_lag(cluster: &Cluster) -> bool {
+    let statuses = |machine: &Machine| machine.node.lock().as_ref().map(|node| node.statuses()).unwrap_or_default();
+    let first = statuses(&cluster.machines[0]);
+    let mut all = cluster.machines.iter().flat_map(statuses);
+    !cluster.is_ready()
+        || all.any(|other| !first.iter().any(|own| own.group == other.group && own.applied >= other.applied))
 }
 
 /// Sends the requests of `holdfast backup create`, and restores their responses to a new volume.

@@ -7,6 +7,7 @@ use holdfast_wire::id::GroupId;
 use super::plan::{SimSide, SitesPlan};
 use crate::rng::Rng;
 use crate::sim::cluster::{Cluster, Volume};
+use crate::sim::coding::contents::UploadedBlobs;
 use crate::sim::faults::{self, Adversary, Event};
 use crate::sim::run::Options;
 use crate::sim::setup::Setup;
@@ -25,6 +26,7 @@ enum SiteDrain {
 
 pub struct SimSite {
     pub cluster: Cluster,
+    pub uploads: UploadedBlobs,
     adversary: Adversary,
     rng: Rng,
     /// The time of the first fault and split, once faults have begun.
@@ -42,8 +44,10 @@ impl SimSite {
         let mut rng = plan.rng(1 + side as u64);
         // The seed also determines the cluster's ID.
         let seed = rng.next_u64() >> 16;
+        let setup = Setup::of_site(options, plan.nodes[side as usize]);
         Self {
-            cluster: Cluster::new(seed, Setup::of_site(options, plan.nodes[side as usize]), options.scenario),
+            cluster: Cluster::new(seed, setup, options.scenario, options.erasure),
+            uploads: UploadedBlobs::default(),
             adversary: Adversary::new(options.scenario, seed),
             rng,
             first_fault_ms: None,

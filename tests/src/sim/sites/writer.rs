@@ -13,6 +13,7 @@ use crate::body;
 use crate::client::raw::{Call, NoReply, Raw, Reply};
 use crate::client::xml;
 use crate::rng::Rng;
+use crate::sim::coding::BLOCK;
 use crate::sim::gateway::SMALL_INLINE_MAX;
 
 /// A writer's key whose every new version replaces the previous one, so that it is never empty.
@@ -58,13 +59,17 @@ pub struct SitesWriter {
     clients: [Raw; 2],
     rng: Rng,
     keys: [Option<usize>; STRAY + 1],
+    /// Some bodies are larger than this, so that they become blobs and, with erasure coding, have two stripes.
+    large: u64,
 }
 
 impl SitesWriter {
     pub fn new(context: Arc<SitesContext>, number: usize) -> Self {
         let (clients, rng) =
             (SimSide::BOTH.map(|side| context.client(side, number)), context.plan.rng(10 + number as u64));
-        Self { context, clients, rng, keys: Default::default() }
+        let erasure = SimSide::BOTH.into_iter().any(|side| context.site(side).erasure);
+        let large = if erasure { 2 * BLOCK as u64 } else { SMALL_INLINE_MAX };
+        Self { context, clients, rng, keys: Default::default(), large }
     }
 
     /// Writes objects that exist before replication starts. Only a pass can find those that never change again.
@@ -162,7 +167,7 @@ impl SitesWriter {
             _ => None,
         };
         write.unwrap_or_else(|| {
-            let size = model.new_size(if self.rng.percent(20) { SMALL_INLINE_MAX | 1 } else { 0 });
+            let size = model.new_size(if self.rng.percent(20) { self.large | 1 } else { 0 });
             ModelWrite::Put { size, tags: usize::from(self.rng.percent(20)) }
         })
     }

@@ -1,0 +1,206 @@
+//! The script of [`Scenario::Recode`](crate::sim::scenario::Scenario::Recode).
+//!
+//! ```text
+//! on ─▶ off ─▶ on ─▶ grow | replace | split and wipe | move and remove ─▶ off, in some seeds
+//! ```
+//!
+//! After each step it waits until the blobs of that moment have the code and the files that are called for.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use holdfast_wire::erasure::{CodeWidth, ErasureRefusal};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::request::{RootRefusal, RootRequest};
+use tokio::time::sleep;
+
+use super::nodes::DecommissionMethod;
+use super::{ClusterAccess, JobContext};
+use crate::rng::Rng;
+use crate::sim::cluster::name;
+use crate::sim::coding::{BLOCK, decide, request_id};
+
+/// The number of voters of a shard that has grown.
+const GROWN_VOTERS: u8 = 6;
+/// How long the shard map asks for fewer voters than the fragments allow.
+const SHORT_OF_VOTERS: Duration = Duration::from_millis(1500);
+
+/// What happens to the coded cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecodeAct {
+    /// Three voters become six, and 2+1 becomes 4+2.
+    Grow,
+    /// A voter dies, and a spare node replaces it without a command.
+    Replace,
+    /// The shard is split while a voter is away, and a node then loses its disk.
+    Split,
+    /// A node is drained. Removing another is refused until erasure coding is turned off.
+    Move,
+}
+
+impl RecodeAct {
+    /// The lowest bit of the seed chooses the first fault, so any eight consecutive seeds have all combinations.
+    pub fn of(seed: u64) -> Self {
+        [Self::Grow, Self::Replace, Self::Split, Self::Move][(seed / 2 % 4) as usize]
+    }
+}
+
+impl JobContext {
+    pub(super) async fn recode(&self, seed: u64) -> Result<(), String> {
+        let (act, mut rng) = (RecodeAct::of(seed), Rng::new(seed ^ 0x7265_636f_6465_0000));
+        self.turn_off_during_a_write(seed % 2 == 1).await?;
+        self.await_copies().await;
+        self.switch(true).await?;
+        self.await_fragments().await;
+        self.note(format!("{act:?} begins"));
+        match act {
+            RecodeAct::Grow => self.raise_replicas().await?,
+            RecodeAct::Replace => self.lose_a_voter(rng.percent(50)).await,
+            RecodeAct::Split => {
+                self.split_without_a_voter().await;
+                self.swap_volume(rng).await?;
+            }
+            RecodeAct::Move => return self.move_and_remove(rng).await,
+        }
+        self.await_moves().await;
+        self.await_fragments().await;
+        if seed.is_multiple_of(3) {
+            self.switch(false).await?;
+            self.await_copies().await;
+        }
+        Ok(())
+    }
+
+    /// `holdfast cluster erasure on` or `off`.
+    pub(super) async fn switch(&self, enabled: bool) -> Result<(), String> {
+        let request = request_id(self.now_ms().await);
+        let decided = decide(&self.admin, RootRequest::SetErasure { request, enabled }).await;
+        self.note(format!("erasure {}: {decided:?}", if enabled { "on" } else { "off" }));
+        decided.map_err(|refusal| format!("liveness: the switch of erasure coding was refused: {refusal}"))
+    }
+
+    async fn raise_replicas(&self) -> Result<(), String> {
+        self.grow(usize::from(GROWN_VOTERS) - 3).await;
+        let request = request_id(self.now_ms().await);
+        let raised = decide(&self.admin, RootRequest::SetReplicas { request, replicas: GROWN_VOTERS }).await;
+        raised.map_err(|refusal| format!("liveness: {GROWN_VOTERS} replicas were refused: {refusal}"))?;
+        self.await_cluster("growth", |site| {
+            let small = site.custody.voter_sets().find(|voters| voters.len() < GROWN_VOTERS.into());
+            small.map(|voters| format!("a group has the voters {voters:?}"))
+        })
+        .await;
+        Ok(())
+    }
+
+    /// Stops a voter until it has been replaced. It then `returns`, or else its disk was lost.
+    async fn lose_a_voter(&self, returns: bool) {
+        self.grow(1).await;
+        let stopped = self.with_cluster(move |site| {
+            // The first and the fourth machine share a zone, so either can succeed the other.
+            let votes = |id: NodeId| site.custody.groups[&GroupId(1)].is_voter(id);
+            let at = if site.cluster.machines[0].id.is_some_and(votes) { 0 } else { 3 };
+            let id = site.cluster.machines[at].id;
+            site.cluster.stop(at);
+            if !returns {
+                site.cluster.wipe(at);
+            }
+            (at, id)
+        });
+        let (at, id) = stopped.await;
+        self.note(format!("{} dies, and {}", name(at), if returns { "will return" } else { "its disk is lost" }));
+        self.await_cluster("replacement", move |site| {
+            let voters = site.custody.voter_sets().find(|voters| id.is_some_and(|id| voters.contains(&id)));
+            voters.map(|voters| format!("a group has the voters {voters:?}"))
+        })
+        .await;
+        if returns {
+            self.with_cluster(move |site| site.cluster.resume(at)).await;
+        }
+    }
+
+    async fn move_and_remove(&self, rng: Rng) -> Result<(), String> {
+        self.grow(1).await;
+        for (at, id) in self.claim(1, rng.clone()).await {
+            self.decommission(at, id, DecommissionMethod::Drain).await;
+        }
+        self.await_fragments().await;
+        // If the drain was given up, there is a successor.
+        let three_left = self.with_cluster(|site| site.size() == 3).await;
+        let leaving = if three_left { self.claim(1, rng).await.pop() } else { None };
+        let Some((at, id)) = leaving else { return self.switch(false).await };
+        let removed = self.remove_at_once(id).await;
+        if removed != Err(RootRefusal::Erasure(ErasureRefusal::FewerVoters)) {
+            return Err(format!("seats differ: removing node {id} without a successor has the outcome {removed:?}"));
+        }
+        self.switch(false).await?;
+        // The map may now ask for two voters, but the shard must keep three until it has no fragments.
+        if self.remove_at_once(id).await.is_ok() {
+            let subject = &format!("remove {}", name(at));
+            sleep(SHORT_OF_VOTERS).await;
+            self.with_cluster(move |site| site.cluster.stop(at)).await;
+            self.grow(1).await;
+            self.remove(subject, id, None).await;
+            self.with_cluster(move |site| site.cluster.retire(at, site.cluster.machines.len() - 1)).await;
+            self.conclude(subject, "removed");
+        }
+        self.await_copies().await;
+        Ok(())
+    }
+
+    /// Asks the root group to remove a node, without the checks of `holdfast cluster remove`.
+    async fn remove_at_once(&self, node: NodeId) -> Result<(), RootRefusal> {
+        let request = request_id(self.now_ms().await);
+        let removed = decide(&self.admin, RootRequest::RemoveNode { request, node }).await;
+        self.note(format!("remove node {node} at once: {removed:?}"));
+        removed
+    }
+
+    /// Waits until the large blobs that exist now have the code of their shard's voters, and only its fragments.
+    async fn await_fragments(&self) {
+        let large = self.with_cluster(|site| {
+            let rows = site.custody.groups.values().flat_map(|shard| &shard.blobs);
+            rows.filter(|(_, row)| row.len > BLOCK as u64).map(|(blob, _)| *blob).collect::<BTreeSet<BlobId>>()
+        });
+        let large = large.await;
+        self.await_cluster("coding", move |site| {
+            for shard in site.custody.groups.values() {
+                let k = shard.voters.last().and_then(|voters| CodeWidth::for_voters(voters.len()));
+                let mut rows = shard.blobs.iter().filter(|(blob, _)| large.contains(blob));
+                if let Some((blob, row)) = rows.find(|(_, row)| Some(row.k) != k) {
+                    return Some(format!("blob {blob} has k = {}, not {k:?}", row.k.0));
+                }
+            }
+            site.custody.misfit(site.cluster, |blob| large.contains(&blob))
+        })
+        .await;
+    }
+
+    /// Waits until no shard has seats. The checker demands that there are only copies then.
+    async fn await_copies(&self) {
+        self.await_cluster("decoding", |site| {
+            let seated = site.custody.groups.iter().find(|(_, shard)| !shard.coding.seats.is_empty());
+            seated.map(|(group, shard)| format!("group {group} has seats and {} coded blobs", shard.coded_blobs()))
+        })
+        .await;
+    }
+
+    /// Waits until `obstacle` finds none.
+    pub(super) async fn await_cluster(
+        &self,
+        subject: &str,
+        obstacle: impl Fn(&ClusterAccess<'_>) -> Option<String> + Clone + Send + 'static,
+    ) {
+        loop {
+            let obstacle = obstacle.clone();
+            match self.with_cluster(move |site| obstacle(site)).await {
+                Some(reason) => self.wait(subject, reason).await,
+                None => return self.conclude(subject, "done"),
+            }
+        }
+    }
+
+    /// The time of the simulation. No two calls in a row get the same.
+    async fn now_ms(&self) -> u64 {
+        self.with_cluster(|site| site.cluster.now_ms()).await
+    }
+}
