@@ -94,6 +94,8 @@ pub struct ShardStorage {
     pub unreduced_bytes: u64,
     /// Only from the leader: why it does not code or decode at present.
     pub waiting: Option<CodingWait>,
+    /// Only from the leader, while the switch is on: it has walked the whole shard, and no blob waits to be coded.
+    pub caught_up: bool,
 }
 
 impl ShardStorage {
