@@ -18,7 +18,8 @@ const KEPT = 150;
 /** @typedef {{in_flight: number, cpu_millis: number, sync_us: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number}} Load */
 /** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number}} Group */
-/** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[]}} Status */
+/** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
+/** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage}} Status */
 
 const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: all data is available, but the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
 const STATES = /** @type {const} */ ({ silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
@@ -60,7 +61,7 @@ async function watchLags(box, left) {
 }
 
 /** @param {Status} status */
-function shown({ health, problems, doing, todo, nodes, groups }) {
+function shown({ health, problems, doing, todo, nodes, groups, storage }) {
   const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, line)))) : null;
   const shards = groups.filter(({ kind }) => kind !== "root");
   const whole = groups.filter(({ copies, copies_wanted }) => copies >= copies_wanted).length;
@@ -71,6 +72,7 @@ function shown({ health, problems, doing, todo, nodes, groups }) {
       el("th", { scope: "col", class: "minor number" }, "Memory"), el("th", { scope: "col" }, "Disk"), el("th", { scope: "col", class: "minor number" }, "Groups led"))),
     el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length)))),
     el("p", { class: "hint" }, `${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
+    storage?.object_bytes ? el("p", { class: "hint" }, `Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
   ];
 }
 

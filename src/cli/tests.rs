@@ -83,6 +83,8 @@ fn invalid_command_lines_are_usage_errors() {
         "dev --nodes 8",
         "dev --listen 127.0.0.1:1 --s3-listen 127.0.0.1:2",
         "cluster transfer-leader one n2",
+        "cluster erasure yes",
+        "cluster replicas",
         "fault version n2 b/k",
         "backup prune /b",
         "backup prune /b --keep 0",
@@ -118,7 +120,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 25] = [
+const PAGES: [&str; 27] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -127,6 +129,7 @@ const PAGES: [&str; 25] = [
     include_str!("../../docs/configuration.md"),
     include_str!("../../docs/console.md"),
     include_str!("../../docs/disaster-recovery.md"),
+    include_str!("../../docs/erasure.md"),
     include_str!("../../docs/events.md"),
     include_str!("../../docs/getting-started.md"),
     include_str!("../../docs/install-compose.md"),
@@ -141,6 +144,7 @@ const PAGES: [&str; 25] = [
     include_str!("../../docs/runbooks.md"),
     include_str!("../../docs/s3-compatibility.md"),
     include_str!("../../docs/second-site.md"),
+    include_str!("../../docs/several-disks.md"),
     include_str!("../../docs/sizing.md"),
     include_str!("../../docs/tls.md"),
     include_str!("../../docs/troubleshooting.md"),

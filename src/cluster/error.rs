@@ -79,4 +79,17 @@ pub enum RemovalRisk {
          Add a node first, or confirm the removal with --yes"
     )]
     LastSpare { node: String, group: String },
+    /// A shard with fragments would have fewer voters, of which a majority might not rebuild its objects.
+    #[error(
+        "{node} cannot leave: {group} uses erasure coding, and no live node can take over its fragments. Add a node \
+         first, or start an empty one under the same name if its disk is lost"
+    )]
+    NoSuccessor { node: String, group: String },
+    /// The other voters could not rebuild the node's fragments.
+    #[error(
+        "{node} cannot leave: the objects of {group} need {needed} fragments, but only {left} other voters are known \
+         to have theirs. Keep its disk, restart the nodes that are down, and wait until `holdfast cluster status` \
+         shows no missing blobs"
+    )]
+    TooFewFragments { node: String, group: String, needed: u8, left: usize },
 }

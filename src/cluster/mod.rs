@@ -2,6 +2,7 @@
 
 mod error;
 pub mod status;
+mod storage;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use self::status::history::StatusHistory;
+use self::status::storage::StorageSample;
 use self::status::{ClusterStatus, Health};
 
 pub use self::error::{OperationError, RemovalRisk};
@@ -49,6 +51,7 @@ pub struct Cluster {
     pub(crate) random: Arc<dyn Random>,
     clock: Arc<dyn Clock>,
     since: Arc<Mutex<StatusHistory>>,
+    storage: Arc<Mutex<StorageSample>>,
     /// The remotes that this process's gateway uses.
     remotes: Option<Arc<RemoteRegistry>>,
     /// The failing remotes that hold no bucket's objects, such as destinations of replication. The cluster serves every
@@ -61,7 +64,8 @@ impl Cluster {
     pub fn new(membership: Arc<Membership>, client: Client, seams: &Seams) -> Self {
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let (random, clock) = (seams.random.clone(), seams.clock.clone());
-        Self { router, client, random, clock, since: Arc::default(), remotes: None, dispensable: Arc::default() }
+        let (since, storage) = Default::default();
+        Self { router, client, random, clock, since, storage, remotes: None, dispensable: Arc::default() }
     }
 
     /// Routes requests to the groups.
@@ -83,6 +87,7 @@ impl Cluster {
     pub fn status(&self) -> Option<ClusterStatus> {
         let view = self.view()?;
         let mut status = ClusterStatus::seen(&view, &mut self.since.lock(), self.clock.unix_millis());
+        status.add_storage(&self.storage.lock());
         for (name, trouble) in self.remotes.iter().flat_map(|remotes| remotes.errors()) {
             if !self.dispensable.lock().contains(&name) {
                 status.problem(Health::Degraded, format!("remote {name}: {trouble}"));
@@ -93,7 +98,7 @@ impl Cluster {
 
     /// Collects what [`status`](Self::status) cannot read from the current heartbeats. Never returns.
     pub async fn watch(&self) {
-        tokio::join!(self.watch_problems(), self.watch_zones(), self.watch_remotes());
+        tokio::join!(self.watch_problems(), self.watch_zones(), self.watch_storage(), self.watch_remotes());
     }
 
     /// Finds out which of the failing remotes are dispensable.

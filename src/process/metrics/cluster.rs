@@ -4,6 +4,7 @@ use std::fmt;
 
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
+use crate::cluster::status::storage::StorageStatus;
 use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
 
 /// The name of a gauge, its help text, and a function that reads its value.
@@ -85,7 +86,38 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         });
         page.gauge(name, help, samples)?;
     }
-    Ok(())
+    storage(page, status.storage.as_ref())
+}
+
+/// Sizes have no samples as long as erasure coding has never been on.
+fn storage(page: &mut MetricsPage<'_>, storage: Option<&StorageStatus>) -> fmt::Result {
+    let usage = storage.and_then(|storage| storage.usage);
+    page.gauge(
+        "holdfast_erasure_enabled",
+        "Whether erasure coding is on.",
+        storage.into_iter().flat_map(|storage| unlabeled(u64::from(storage.erasure))),
+    )?;
+    page.gauge(
+        "holdfast_storage_object_bytes",
+        "Size of all objects, before replication or coding.",
+        usage.into_iter().flat_map(|usage| unlabeled(usage.object_bytes)),
+    )?;
+    page.gauge(
+        "holdfast_storage_coded_bytes",
+        "Size of the erasure-coded objects, before coding.",
+        usage.into_iter().flat_map(|usage| unlabeled(usage.coded_bytes)),
+    )?;
+    page.gauge(
+        "holdfast_storage_disk_ratio",
+        "Bytes of copies and fragments for each byte of objects.",
+        usage.into_iter().flat_map(|usage| unlabeled(usage.disk_per_byte)),
+    )?;
+    let shards = storage.into_iter().flat_map(|storage| &storage.shards);
+    page.gauge(
+        "holdfast_group_spare_fragments",
+        "Disks that a shard with erasure-coded objects can still lose without losing objects.",
+        shards.filter_map(|shard| Some((vec![("group", shard.shard.to_string())], shard.spare?))),
+    )
 }
 
 #[cfg(test)]
@@ -93,7 +125,19 @@ mod tests {
     use holdfast_wire::metrics::MetricsRegistry;
 
     use super::*;
+    use crate::cluster::status::storage::tests::CodedCluster;
     use crate::cluster::status::tests::healthy;
+
+    #[test]
+    fn a_coded_shard_with_a_node_down_has_no_spare_fragment() {
+        let (mut registry, mut cluster) = (MetricsRegistry::default(), CodedCluster::new(3, 3));
+        cluster.stop(3);
+        registry.register(move |page| collect(page, &cluster.status()));
+        let text = registry.render();
+        for expected in ["holdfast_storage_disk_ratio 1.5", r#"holdfast_group_spare_fragments{group="1"} 0"#] {
+            assert!(text.lines().any(|line| line == expected), "{expected}:\n{text}");
+        }
+    }
 
     #[test]
     fn nodes_groups_and_members_are_labeled() {

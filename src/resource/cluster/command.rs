@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use tokio::time::{Instant, sleep};
 
+use super::erasure::{self, ErasureState};
 use super::leader::TransferLeader;
 use super::plan::{ClusterPlan, Rebalance, ShardSplit, SplitShard};
 use super::{report, workers};
@@ -23,6 +24,7 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast cluster status --admin http://host1:9001",
+    "holdfast cluster erasure on   # store large objects in half the space",
     "holdfast cluster drain n3     # move its data to other nodes",
     "holdfast cluster remove n3    # decommission it",
 ]))]
@@ -36,7 +38,30 @@ pub struct ClusterCommand {
 #[derive(Debug, Subcommand)]
 enum ClusterAction {
     /// Show the health of nodes, groups, events and replication; exits with 0 if ok, 3 if degraded, 4 if unavailable
-    Status,
+    Status {
+        /// Print JSON, like `-o json`
+        #[arg(long)]
+        json: bool,
+    },
+    /// Show whether erasure coding is on, or turn it on or off for all objects
+    Erasure {
+        /// The new state; `off` needs room for whole copies
+        state: Option<ErasureState>,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+        /// Print JSON, like `-o json`
+        #[arg(long)]
+        json: bool,
+    },
+    /// Raise the replication factor; it cannot be lowered
+    Replicas {
+        /// Number of voters of each shard, at most 7
+        count: u8,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,
     /// List the background workers of every node, with their progress and last error
@@ -77,11 +102,15 @@ enum RebalanceAction {
 impl Run for ClusterCommand {
     fn run(self, _: &Program) -> CommandResult {
         self.api.run(async |api| match self.action {
-            ClusterAction::Status => {
+            ClusterAction::Status { json } => {
                 let status: ClusterStatus = api.client.get("/v1/cluster?clusters=true&feeds=true").await?;
-                api.output.print(&status, report::text)?;
+                api.output.or_json(json).print(&status, report::text)?;
                 Ok(report::exit_code(status.health))
             }
+            ClusterAction::Erasure { state, yes, json } => {
+                erasure::run_erasure(api, api.output.or_json(json), state, yes).await
+            }
+            ClusterAction::Replicas { count, yes } => erasure::run_replicas(api, count, yes).await,
             ClusterAction::Plan => api.output.print(&api.client.get("/v1/cluster/plan").await?, ClusterPlan::to_string),
             ClusterAction::Workers => api.output.print(&api.client.get("/v1/cluster/workers").await?, workers::text),
             ClusterAction::Rebalance(action) => {

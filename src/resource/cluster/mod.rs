@@ -1,6 +1,7 @@
-//! The cluster as a whole: its status, rebalancing, shard splits, leadership and background workers.
+//! The cluster as a whole: its status, rebalancing, erasure coding, shard splits, leadership and background workers.
 
 pub mod command;
+pub mod erasure;
 mod feeds;
 mod leader;
 pub mod load;

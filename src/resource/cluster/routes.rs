@@ -8,6 +8,7 @@ use holdfast_wire::split::SplitRequest;
 use http::Method;
 use tokio::time::{Instant, timeout_at};
 
+use super::erasure::{self, ERASURE_PATH, REPLICAS_PATH, ReplicationFactor, SwitchErasure};
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
 use super::{feeds, leader, load, plan, replication, workers};
@@ -75,6 +76,37 @@ pub fn routes() -> Vec<Route> {
             Ok(plan::balance(&admin.cluster, Some(pause)).await?)
         }),
         RouteSpec::new(
+            Method::GET,
+            ERASURE_PATH,
+            "cluster erasure",
+            "Get the state of erasure coding and the disk usage",
+        )
+        .json(|admin, _| async move { erasure::show(&admin.cluster).await }),
+        RouteSpec::new(
+            Method::POST,
+            ERASURE_PATH,
+            "cluster erasure",
+            "Turn erasure coding on or off; 409 with too few voters, or without room for copies",
+        )
+        .body::<SwitchErasure>()
+        .json(|admin, request| async move {
+            let SwitchErasure { enabled } = request.body()?;
+            erasure::switch(&admin.cluster, enabled, false).await?;
+            let done = vec![format!("erasure coding is {}", if enabled { "on" } else { "off" })];
+            erasure::show(&admin.cluster).await.map_err(|error| AdminError::Partial { done, error: Box::new(error) })
+        }),
+        RouteSpec::new(
+            Method::POST,
+            REPLICAS_PATH,
+            "cluster replicas",
+            "Raise the replication factor; 409 with too few nodes, or without room on their disks",
+        )
+        .body::<ReplicationFactor>()
+        .json(|admin, request| async move {
+            let wanted: ReplicationFactor = request.body()?;
+            erasure::raise_replicas(&admin.cluster, wanted.replicas).await.map(|()| wanted)
+        }),
+        RouteSpec::new(
             Method::POST,
             "/v1/cluster/split",
             "cluster split",
@@ -100,8 +132,12 @@ pub fn routes() -> Vec<Route> {
 }
 
 pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterStatus, AdminError> {
-    let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
     let [with_clusters, with_feeds] = ["clusters", "feeds"].map(|name| request.query(name).as_deref() == Some("true"));
+    // The switch may just have been turned on through another process.
+    if with_clusters || admin.cluster.has_used_erasure() {
+        admin.cluster.refresh_storage().await;
+    }
+    let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
     if !with_clusters && !with_feeds {
         return Ok(status);
     }

@@ -217,6 +217,8 @@ async fn remove(client: &AdminClient, node: &str, yes: bool, lose_data: bool) ->
     let mut last_spare = yes;
     if let Err(costs @ RemovalRisk::LastSpare { .. }) = safety::check(&status, leaving)
         && !yes
+        // The server refuses that removal in any case.
+        && safety::fragments(&status, leaving, lose_data).is_ok()
     {
         last_spare = confirm(&format!("{costs}.\nRemove {} anyway?", leaving.name));
     }

@@ -54,9 +54,13 @@ pub struct RemovalOptions {
 
 /// Starts or cancels the drain of a node, given by name or id.
 pub async fn set_draining(cluster: &Cluster, node: &str, drain: bool) -> Result<(), OperationError> {
-    let (status, node) = find(cluster, node)?;
+    let (mut status, node) = find(cluster, node)?;
     if drain {
         safety::upgraded(&status, &node)?;
+    }
+    if drain && !node.draining {
+        status.add_storage(&cluster.sample_erasure().await);
+        safety::fragments(&status, &node, false)?;
     }
     request_drain(cluster, &node, drain).await
 }
@@ -75,8 +79,12 @@ pub async fn drained(cluster: &Cluster, node: &str) -> Result<DrainProgress, Ope
 ///
 /// The node is drained first. If too few nodes would be left for that, the remaining voters must have everything first.
 pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> Result<DrainProgress, OperationError> {
-    let (status, node) = find(cluster, node)?;
+    let (mut status, node) = find(cluster, node)?;
     safety::upgraded(&status, &node)?;
+    if accepted.lose_data || !node.draining {
+        status.add_storage(&cluster.sample_erasure().await);
+        safety::fragments(&status, &node, accepted.lose_data)?;
+    }
     if accepted.lose_data || !(node.draining || safety::has_successors(&status, &node)) {
         match safety::check(&status, &node) {
             Err(RemovalRisk::LastSpare { .. }) if accepted.last_spare => {}
@@ -164,7 +172,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn drains_and_removals_are_checked_against_the_view_first() {
         let mut view = healthy();
         view.heartbeats.drain(..2);

@@ -1,5 +1,5 @@
-//! Applies a provision file: identities atomically, then remotes, then buckets, then replication. An error lists the
-//! earlier changes.
+//! Applies a provision file: identities atomically, then remotes, buckets, erasure coding and replication. An error
+//! lists the earlier changes.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,7 @@ use super::{
 };
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::bucket::standby;
+use crate::resource::cluster::erasure;
 use crate::resource::group::GroupSpec;
 use crate::resource::key::KeyUpdate;
 use crate::resource::policy::PolicySpec;
@@ -83,6 +84,11 @@ impl Provisioning<'_> {
             if let (ApplyMode::Apply, RemoteKind::Target(target)) = (self.mode, remote.kind()?) {
                 self.set_target(&remote.name, &target).await?;
             }
+        }
+        if let Some(enabled) = spec.erasure
+            && erasure::switch(&self.admin.cluster, enabled, self.mode == ApplyMode::DryRun).await?
+        {
+            self.result.changed.push(format!("erasure coding {}", if enabled { "on" } else { "off" }));
         }
         // This comes last, so that a destination that is down delays nothing else.
         self.replication(&buckets).await

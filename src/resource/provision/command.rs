@@ -91,6 +91,8 @@ fn parts(body: Vec<u8>, most: usize) -> Vec<Vec<u8>> {
             }
         }
     }
+    // The settings of the cluster are what is left.
+    part.append(&mut all);
     parts.push(Value::Object(part).to_string().into_bytes());
     parts
 }
@@ -103,7 +105,7 @@ mod tests {
     fn a_long_provision_goes_in_parts_and_nothing_is_lost() {
         let entry = |number| json!({ "name": format!("n{number}"), "document": "x".repeat(100) });
         let policies: Vec<_> = (0..30).map(entry).collect();
-        let whole = json!({ "users": [{ "name": "u" }], "policies": policies, "keys": [] });
+        let whole = json!({ "users": [{ "name": "u" }], "policies": policies, "keys": [], "erasure": true });
         let bytes = whole.to_string().into_bytes();
         assert_eq!(parts(bytes.clone(), bytes.len()), std::slice::from_ref(&bytes));
         let parts: Vec<Value> = parts(bytes, 1000).iter().map(|part| serde_json::from_slice(part).unwrap()).collect();
@@ -111,5 +113,6 @@ mod tests {
         let all: Vec<_> = parts.iter().flat_map(|part| part["policies"].as_array().into_iter().flatten()).collect();
         assert!(all.into_iter().eq(&policies));
         assert_eq!(parts.last().unwrap()["users"][0]["name"], "u", "users come behind their policies");
+        assert_eq!(parts.last().unwrap()["erasure"], true);
     }
 }

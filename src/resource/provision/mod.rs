@@ -30,6 +30,9 @@ use crate::text::{self, Markup, ReadFile, TextFileError, secret};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Provision {
+    /// Turns erasure coding on or off for the whole cluster. If it is omitted, erasure coding stays as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erasure: Option<bool>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<PolicyEntry>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,0 +1,90 @@
+//! Samples the switch of erasure coding and the figures of the nodes. As long as erasure coding has never been on, the
+//! status needs no figures.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::balance::{FIGURES, NodeFigures, Pause};
+use holdfast_wire::erasure::ErasureSetting;
+use holdfast_wire::id::GroupId;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::status::storage::StorageSample;
+use super::{Cluster, OperationError, READ_TIMEOUT, WATCH_INTERVAL};
+
+/// How often the sample for metrics and health checks is renewed.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
+/// A node that hangs must not delay the status for long.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Cluster {
+    /// Whether the last sample shows that erasure coding is or has been on.
+    pub fn has_used_erasure(&self) -> bool {
+        self.storage.lock().was_ever_on()
+    }
+
+    /// Renews the sample that [`status`](Self::status) uses.
+    pub async fn refresh_storage(&self) {
+        let sample = self.sample_if_used(STATUS_TIMEOUT).await;
+        *self.storage.lock() = sample;
+    }
+
+    /// A new sample for a decision that matters only with erasure coding. It has no figures if that has never been on.
+    pub async fn sample_erasure(&self) -> StorageSample {
+        self.sample_if_used(READ_TIMEOUT).await
+    }
+
+    /// A new sample with the figures of all nodes that respond. Fails if the switch cannot be read.
+    pub async fn sample_storage(&self) -> Result<StorageSample, OperationError> {
+        self.require_quorum(GroupId::ROOT)?;
+        let setting = self.router.erasure().await.map_err(|error| {
+            OperationError::Unanswered(format!("cannot read whether erasure coding is on: {error}"))
+        })?;
+        let sample = StorageSample { setting: Some(setting), nodes: self.figures(READ_TIMEOUT).await };
+        if sample.was_ever_on() {
+            self.storage.lock().clone_from(&sample);
+        }
+        Ok(sample)
+    }
+
+    pub(super) async fn watch_storage(&self) {
+        while self.known_view().is_err() {
+            sleep(WATCH_INTERVAL).await;
+        }
+        loop {
+            self.refresh_storage().await;
+            sleep(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    /// If the switch cannot be read, the last known one stands in, and the figures show whether shards have seats.
+    async fn sample_if_used(&self, within: Duration) -> StorageSample {
+        let read = self.switch(within).await;
+        let mut sample = StorageSample { setting: read.or(self.storage.lock().setting), nodes: BTreeMap::new() };
+        if read.is_none() || sample.was_ever_on() {
+            sample.nodes = self.figures(within).await;
+        }
+        if !sample.was_ever_on() {
+            sample.nodes.clear();
+        }
+        sample
+    }
+
+    /// `None` if the root group does not respond in time, or runs a release without erasure coding.
+    async fn switch(&self, within: Duration) -> Option<ErasureSetting> {
+        self.require_quorum(GroupId::ROOT).ok()?;
+        timeout(within, self.router.erasure()).await.ok()?.ok()
+    }
+
+    async fn figures(&self, within: Duration) -> BTreeMap<u64, NodeFigures> {
+        let (view, now) = (self.router.membership().view(), Instant::now());
+        // The default pause is older than any that a node has, so the request changes nothing.
+        let pause = Pause::default();
+        let alive = view.layout().nodes.iter().map(|node| node.id).filter(|id| view.alive(*id, now).is_some());
+        let ids: Vec<_> = alive.collect();
+        let responses =
+            join_all(ids.iter().map(|id| self.call_node::<_, NodeFigures>(*id, FIGURES, &pause, within))).await;
+        ids.into_iter().zip(responses).filter_map(|(id, figures)| Some((id.0, figures.ok()?))).collect()
+    }
+}

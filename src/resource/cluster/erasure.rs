@@ -1,0 +1,148 @@
+//! The switch of erasure coding and the replication factor: `holdfast cluster erasure` and `cluster replicas`.
+
+use clap::ValueEnum;
+use holdfast_wire::erasure::VOTERS_MAX;
+use holdfast_wire::id::RequestId;
+use holdfast_wire::request::{Response, RootRequest};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::admin::AdminError;
+use crate::cluster::status::ClusterStatus;
+use crate::cluster::status::storage::{StorageSample, StorageStatus, room};
+use crate::cluster::{Cluster, OperationError};
+use crate::command::api::ApiConnection;
+use crate::command::confirm::confirm;
+use crate::command::output::OutputArgs;
+use crate::command::{CommandResult, failed};
+
+pub const ERASURE_PATH: &str = "/v1/cluster/erasure";
+pub const REPLICAS_PATH: &str = "/v1/cluster/replicas";
+
+const GIVEN_UP: &str = "\
+Erasure coding reduces large objects, old and new, to one fragment on each voter. What you give up:
+  - A minority of the disks no longer has the data. `salvage` from one directory, eventual reads without a majority,
+    and the promise of ack=all that one disk is enough all end for coded objects.
+  - With three voters (2+1), nothing is spare until a lost node is rebuilt: one bad block then loses an object.
+  - Disks write more, and reads fetch all but one fragment over the network.
+  - A node can be removed only if another one takes its place.
+  - You cannot downgrade to a release without erasure coding.
+Turning it off again needs room for whole copies.";
+
+/// A request to turn erasure coding on or off.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SwitchErasure {
+    pub enabled: bool,
+}
+
+/// The number of voters of each group.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReplicationFactor {
+    pub replicas: u8,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ErasureState {
+    On,
+    Off,
+}
+
+/// The state of erasure coding, from new reports of all nodes.
+pub async fn show(cluster: &Cluster) -> Result<StorageStatus, AdminError> {
+    let (status, _) = observe(cluster).await?;
+    Ok(status.storage.ok_or(OperationError::UnexpectedResponse)?)
+}
+
+/// Turns erasure coding on or off, and returns whether that is a change. A dry run checks only the room for copies.
+pub async fn switch(cluster: &Cluster, enabled: bool, dry_run: bool) -> Result<bool, AdminError> {
+    let (status, sample) = observe(cluster).await?;
+    if sample.setting.is_some_and(|setting| setting.enabled == enabled) {
+        return Ok(false);
+    }
+    if !enabled {
+        let refused = |no_room| AdminError::conflict(format!("erasure coding stays on: {no_room}"));
+        room::for_copies(&status, &sample).map_err(refused)?;
+    }
+    if !dry_run {
+        change(cluster, |request| RootRequest::SetErasure { request, enabled }).await?;
+    }
+    Ok(true)
+}
+
+/// Raises the replication factor.
+pub async fn raise_replicas(cluster: &Cluster, replicas: u8) -> Result<(), AdminError> {
+    let (status, sample) = observe(cluster).await?;
+    // The root group has a better reason for refusing any other number.
+    let nodes = status.nodes.iter().filter(|node| !node.draining).count();
+    if replicas > status.copies && usize::from(replicas) <= nodes.min(VOTERS_MAX) {
+        let refused =
+            |no_room| AdminError::conflict(format!("the replication factor stays {}: {no_room}", status.copies));
+        room::for_replicas(&status, &sample, replicas).map_err(refused)?;
+    }
+    change(cluster, |request| RootRequest::SetReplicas { request, replicas }).await
+}
+
+async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), OperationError> {
+    let sample = cluster.sample_storage().await?;
+    let mut status = ClusterStatus::of(&*cluster.view().ok_or(OperationError::NoView)?);
+    status.add_storage(&sample);
+    Ok((status, sample))
+}
+
+async fn change(cluster: &Cluster, request: impl FnOnce(RequestId) -> RootRequest) -> Result<(), AdminError> {
+    match cluster.root(request(RequestId(cluster.random.next_u128()))).await? {
+        Response::Done => Ok(()),
+        // Not an `OperationError`, which provisioning at startup would retry forever.
+        Response::RootRefused(refusal) => Err(AdminError::conflict(refusal)),
+        _ => Err(OperationError::UnexpectedResponse.into()),
+    }
+}
+
+/// `holdfast cluster erasure`.
+pub async fn run_erasure(
+    api: &ApiConnection,
+    output: OutputArgs,
+    wanted: Option<ErasureState>,
+    yes: bool,
+) -> CommandResult {
+    let mut storage: StorageStatus = api.client.get(ERASURE_PATH).await?;
+    if let Some(enabled) = wanted.map(|state| state == ErasureState::On) {
+        if enabled && !storage.erasure && !yes {
+            eprintln!("{GIVEN_UP}");
+            if !confirm("Turn erasure coding on?") {
+                return Err(failed("nothing was changed; use --yes to turn erasure coding on without confirmation"));
+            }
+        }
+        storage = api.client.request(ERASURE_PATH, &SwitchErasure { enabled }).await?;
+    }
+    output.print(&storage, text)
+}
+
+/// `holdfast cluster replicas`.
+pub async fn run_replicas(api: &ApiConnection, replicas: u8, yes: bool) -> CommandResult {
+    let now = api.client.status().await?.copies;
+    let effect = "Every shard gets more voters, which makes small writes more expensive, and you cannot lower it again";
+    if replicas > now && !yes && !confirm(&format!("{effect}.\nRaise the replication factor from {now} to {replicas}?"))
+    {
+        return Err(failed(format!("nothing was changed. {effect}; confirm it with --yes")));
+    }
+    let raised: ReplicationFactor = api.client.request(REPLICAS_PATH, &ReplicationFactor { replicas }).await?;
+    api.output.print(&raised, |ReplicationFactor { replicas }| {
+        format!("the replication factor is {replicas}; shards grow one by one, as `holdfast cluster status` shows\n")
+    })
+}
+
+fn text(storage: &StorageStatus) -> String {
+    let mut text = format!("{storage}\n");
+    if !storage.no_spare.is_empty() {
+        let shards: Vec<String> = storage.no_spare.iter().map(|id| format!("shard {id}")).collect();
+        text += &format!("  ! no spare fragment: one more lost disk loses objects of {}\n", shards.join(", "));
+    }
+    if !storage.settled {
+        let work = if storage.erasure { "coding" } else { "decoding" };
+        text += &format!("  in progress: {work} has not finished; `holdfast cluster status` shows what delays it\n");
+    }
+    text
+}
