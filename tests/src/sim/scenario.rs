@@ -230,7 +230,7 @@ impl Scenario {
         }
     }
 
-    /// The length of a tick in milliseconds. Idle ticks would dominate the cost of scenarios that mostly wait for timers.
+    /// The length of a tick in milliseconds. Idle ticks would dominate the cost of runs that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
         if matches!(self, Self::Sites | Self::Recode) { 4 } else { 1 }
     }

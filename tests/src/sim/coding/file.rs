@@ -1,4 +1,4 @@
-//! Finds and reads the blob files on simulated disks. Injected bit rot is not seen: a file counts with its former bytes.
+//! Finds and reads the blob files on simulated disks. A file with injected bit rot counts with its former bytes.
 
 use std::path::PathBuf;
 use std::sync::Arc;

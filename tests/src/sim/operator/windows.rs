@@ -17,15 +17,16 @@ const SHARD: GroupId = GroupId(1);
 const WINDOW_TIMEOUT: Duration = Duration::from_secs(8);
 /// Long enough for a leader to take several steps, and for a node to start and compare its disk.
 const STRAGGLING: Duration = Duration::from_secs(2);
-/// A node that has missed this many entries needs a snapshot once logs have been purged, which happens at this interval.
+/// A node that has missed this many entries needs a snapshot once logs have been purged.
 const MISSED_ENTRIES: u64 = 45;
+/// Longer than the interval at which logs are purged.
 const PURGE_INTERVAL: Duration = Duration::from_millis(2100);
 /// Longer than a node takes to install a snapshot and to collect the files that it does not reference.
 const ORPHANED: Duration = Duration::from_secs(4);
 
 impl JobContext {
-    /// Turns erasure coding on, and off again while a voter's first fragment hangs in its sync. With `restart` the voter
-    /// is then killed before it learns that the blob is decoded, and starts without contact to the others.
+    /// Turns erasure coding on, and off again while a voter's first fragment hangs in its sync. With `restart` the
+    /// voter is then killed before it learns that the blob is decoded, and starts without contact to the others.
     pub(super) async fn turn_off_during_a_write(&self, restart: bool) -> Result<(), String> {
         self.hold_off_faults().await;
         // Otherwise the sync that hangs would often be that of an upload.

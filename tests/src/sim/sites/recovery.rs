@@ -73,8 +73,8 @@ impl SitesOperator {
         records
     }
 
-    /// Salvages a copy of the first node's volume, as if that node had been cut off from now on. With erasure coding the
-    /// other nodes' directories supply fragments, and no coded blob may be lost unless the first node is behind.
+    /// Salvages a copy of the first node's volume, as if that node had been cut off from now on. With erasure coding
+    /// the other nodes' directories supply fragments, and no coded blob may be lost unless the first node is behind.
     async fn salvage(&self, side: SimSide, config: NodeConfig) -> Result<Volume, String> {
         let copied = self.context.with_site(side, |site| {
             let cluster = &site.cluster;
