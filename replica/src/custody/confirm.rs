@@ -70,6 +70,7 @@ pub async fn respond(custody: &Custody, query: &CopyQuery) -> Result<CopyConfirm
         }
         sleep(POLL_INTERVAL).await;
     }
+    custody.blobs.sync_earlier_names().await?;
     let mut intact = Vec::new();
     for &blob in &query.blobs {
         if has_intact_copy(custody, &group, blob).await.map_err(CallError::unavailable)? {

@@ -87,6 +87,9 @@ impl Worker for RepairWorker {
 
 /// Queues every blob that the group's index references and of which the disk lacks this node's share.
 async fn compare(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
+    if !group.index().coding().seats.is_empty() {
+        custody.blobs.sync_earlier_names().await.map_err(|error| error.to_string())?;
+    }
     let mut after = None;
     loop {
         let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
