@@ -56,19 +56,20 @@ impl GatewayPlan {
         }
         let day_ms = s3.lifecycle_day_ms;
         let mut service = S3Service::new(router.clone(), seams.random.clone(), s3);
-        let mut buckets: Arc<dyn BucketSource> = Arc::new(router.clone());
         if self.tier.is_some() || self.delivers {
             let remotes = RemoteRegistry::new(Arc::new(router.clone()), &secret, remote_shared(&seams));
             service = service.with_remotes(Arc::new(remotes), &seams);
         }
+        let serves_all = self.tier.is_some() || self.replicates;
         if let Some(tier) = self.tier {
             // Only one gateway also caches in memory, so that many reads reach the tier.
             let cache =
                 BodyCache::new((self.name == "g1").then_some(8 << 20), vec![tier], Some(&secret), seams.random.clone());
             service = service.with_cache(Some(Arc::new(cache)));
-            buckets = Arc::new(service.clone());
             tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).run(seams.clone()));
         }
+        let buckets: Arc<dyn BucketSource> =
+            if serves_all { Arc::new(service.clone()) } else { Arc::new(router.clone()) };
         let config = GatewayConfig::new(format!("{}:9000", self.name), root);
         let metrics = Arc::new(GatewayMetrics::default());
         if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
