@@ -78,7 +78,7 @@ fn refused(text: &str, error: reading::XmlReadError) -> GuardRefusal {
             }
         }
         reading::XmlReadError::Unknown(element) => {
-            let message = "An element of the document you provided implies functionality that is not implemented.";
+            let message = format!("The element {element} implies functionality that is not implemented.");
             GuardRefusal { message: message.into(), ..GuardRefusal::not_implemented(RefusalCause::Document) }
                 .with("Element", element)
         }
