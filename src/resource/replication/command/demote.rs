@@ -77,7 +77,7 @@ fn listing(versions: &[NamedVersion]) -> String {
         let difference = match version.difference {
             VersionDifference::OnlyHere => "only at this site",
             VersionDifference::Differs => "tags, lock or ACL differ",
-            VersionDifference::OnlyThere => "deleted at this site; it comes back",
+            VersionDifference::OnlyThere => "missing at this site; the primary sends it",
         };
         let (key, id, time) = (printable(&version.key), version.version_id.clone(), version.time.clone());
         vec![key, id, time, size, late.to_owned(), lock, difference.to_owned()]
