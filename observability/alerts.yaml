@@ -231,11 +231,11 @@ groups:
           summary: 'Bucket {{ $labels.bucket }} and its partner both take writes.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttwoprimaries
       - alert: HoldfastStandbySilent
-        expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role="standby"}
+        expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role=~"standby|primary"}
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The standby bucket {{ $labels.bucket }} hears nothing from its primary.'
+          summary: 'The paired bucket {{ $labels.bucket }} has no contact with its partner.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
       - alert: HoldfastBucketFenced
         expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1

@@ -2035,9 +2035,9 @@ spec:
     - alert: HoldfastStandbySilent
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
-        summary: The standby bucket {{ $labels.bucket }} hears nothing from its primary.
+        summary: The paired bucket {{ $labels.bucket }} has no contact with its partner.
       expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on
-        (bucket) holdfast_replication_role{role="standby"}
+        (bucket) holdfast_replication_role{role=~"standby|primary"}
       for: 1m
       labels:
         severity: warning

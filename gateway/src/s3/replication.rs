@@ -13,6 +13,7 @@ use holdfast_wire::moving::MigrationStage;
 use holdfast_wire::object::Object;
 use holdfast_wire::replication::{DeliveryState, ReplicationLink, ReplicationRefusal, SiteRole, VersionDelivery};
 use holdfast_wire::request::Refusal;
+use http::StatusCode;
 use quick_cache::sync::Cache;
 use s3s::dto::{
     DeleteBucketReplicationInput, DeleteBucketReplicationOutput, GetBucketReplicationInput, GetBucketReplicationOutput,
@@ -24,7 +25,7 @@ use tokio::time::timeout;
 use super::S3Service;
 use super::request::not_implemented;
 use super::unconfigured::MissingConfiguration;
-use crate::error::{of_replication, of_route};
+use crate::error::{custom, of_replication, of_route};
 use crate::replicate::Replicator;
 use crate::replicate::rules::ReplicationRules;
 use crate::xml::stored;
@@ -94,8 +95,17 @@ pub async fn delete(
     req: S3Request<DeleteBucketReplicationInput>,
 ) -> S3Result<S3Response<DeleteBucketReplicationOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    if SiteRole::of(&bucket).is_some() {
-        Box::pin(replicator(s3)?.stop(&bucket, false)).await?;
+    match SiteRole::of(&bucket) {
+        None => {}
+        Some(SiteRole::Source) => Box::pin(replicator(s3)?.stop(&bucket, false)).await?,
+        // An operator has made the pairing, and deleting a suspended link would let a new one overwrite newer objects.
+        Some(role) => {
+            let message = format!(
+                "The bucket's replication role is {role}, so only an operator can end its replication, with `holdfast \
+                 replicate stop`."
+            );
+            return Err(custom("InvalidBucketState", StatusCode::CONFLICT, message));
+        }
     }
     Ok(S3Response::new(DeleteBucketReplicationOutput {}))
 }

@@ -74,8 +74,9 @@ impl Provisioning<'_> {
         for remote in &remotes {
             self.remote(remote).await?;
         }
+        let (entries, refusal) = self.without_refused_buckets(&spec.buckets).await?;
         let mut buckets = Vec::new();
-        for entry in &spec.buckets {
+        for entry in entries {
             buckets.push((entry, self.bucket(entry).await?));
         }
         // The buckets that a target excludes have now stopped using it.
@@ -85,7 +86,8 @@ impl Provisioning<'_> {
             }
         }
         // This comes last, so that a destination that is down delays nothing else.
-        self.replication(&buckets).await
+        let started = self.replication(&buckets).await;
+        refusal.map_or(started, Err)
     }
 
     pub(super) fn note(&mut self, text: String) {

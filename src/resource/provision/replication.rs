@@ -6,7 +6,7 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
-use holdfast_wire::replication::{Era, ReplicationLink, SiteRole};
+use holdfast_wire::replication::{Era, ReplicationLink, SiteReport, SiteRole};
 
 use super::BucketEntry;
 use super::error::ProvisionError;
@@ -59,6 +59,15 @@ pub fn destination<'a>(bucket: &'a str, to: &str, remotes: &'a Remotes) -> Resul
     offered.ok_or_else(|| ProvisionError::NoDestination { bucket: bucket.to_owned(), remote: to.to_owned() })
 }
 
+/// Why the paired bucket that has sent `report` cannot become the standby of a new bucket `name`.
+pub fn obstacle(name: &str, report: &SiteReport) -> Option<String> {
+    match report.role {
+        SiteRole::Standby if report.partner.is_none() && report.partner_name == name => None,
+        SiteRole::Standby => Some("is the standby of another bucket".to_owned()),
+        role => Some(format!("has the role {role}")),
+    }
+}
+
 pub fn step<'a>(entry: &'a BucketEntry, bucket: &Bucket) -> ReplicationStep<'a> {
     let skip = |why: &str| ReplicationStep::Skip(format!("bucket {} {why}", entry.name));
     let (to, primary) = (entry.replicate_to.as_deref(), entry.standby_of.as_deref());
@@ -98,7 +107,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::status::feeds::tests::photos;
-    use crate::cluster::status::replication::tests::linked;
+    use crate::cluster::status::replication::tests::{linked, report};
 
     const SENDS: &str = "replicate_to='west'";
     const FOLLOWS: &str = "standby_of='west/photos-dr'\nstandby_key='AKIA1'";
@@ -128,6 +137,17 @@ mod tests {
         assert_eq!(step(&entry(FOLLOWS), &linked(SiteRole::Standby)), ReplicationStep::Allow("AKIA1"));
         assert!(is_skipped(SENDS, &linked(SiteRole::Suspended), "stays suspended"));
         assert!([SENDS, FOLLOWS].into_iter().all(|text| is_skipped(text, &linked(SiteRole::Fenced), "stays fenced")));
+    }
+
+    #[test]
+    fn only_a_standby_that_waits_for_this_name_accepts_a_new_bucket() {
+        let waiting = report(SiteRole::Standby);
+        assert_eq!(obstacle("photos", &waiting), None);
+        assert!(obstacle("videos", &waiting).is_some());
+        let taken = SiteReport { partner: Some(waiting.id), ..waiting };
+        for report in [taken, report(SiteRole::Primary), report(SiteRole::Fenced)] {
+            assert!(obstacle("photos", &report).is_some(), "{report:?}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Promotes a bucket, and says what a forced promotion may lose.
 
 use holdfast_gateway::replicate::control::{Promotion, PromotionFacts, PromotionOutcome};
+use holdfast_wire::replication::SiteRole;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -66,6 +67,11 @@ impl StandbyFacts {
     pub fn sentences(&self) -> [String; 3] {
         let complete = match &self.complete_until {
             Some(time) => format!("is complete up to {time}, and may lack the other site's later writes"),
+            // A restore or salvage fences the bucket and erases the time.
+            None if self.role == SiteRole::Fenced.as_str() => {
+                "was restored or salvaged, or fenced before its first pass ended, and may lack writes of any age"
+                    .to_owned()
+            }
             None => "has never been complete, and may lack writes of any age".to_owned(),
         };
         let contact = match &self.last_contact {
@@ -95,7 +101,6 @@ pub async fn promote(admin: &Admin, name: &str, request: &PromoteRequest) -> Res
 #[cfg(test)]
 mod tests {
     use holdfast_gateway::replicate::control::ControlError;
-    use holdfast_wire::replication::SiteRole;
 
     use super::*;
 
@@ -108,6 +113,8 @@ mod tests {
         for part in ["--force", "complete up to 1970-01-01T00:01:00Z", "at 1970-01-01T00:02:00Z", "role is primary"] {
             assert!(text.contains(part), "{part}: {text}");
         }
+        let text = refusal(PromotionFacts { role: SiteRole::Fenced, complete_ms: None, ..facts.clone() });
+        assert!(text.contains("restored or salvaged") && !text.contains("never been complete"), "{text}");
         let text = refusal(PromotionFacts { complete_ms: None, partner: Err("timed out".to_owned()), ..facts });
         assert!(text.contains("never been complete") && text.contains("unknown: timed out"), "{text}");
     }

@@ -22,8 +22,8 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::router::RouteError;
-use holdfast_wire::bucket::Bucket;
+use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{
     PassCause, ProgressSelection, ReplicationChange, ReplicationLink, ReplicationProgress, ReplicationRefusal,
@@ -42,6 +42,8 @@ use crate::store::RemoteError;
 
 /// How long the other site has to respond while somebody waits for a command. A site that is gone may drop packets.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(5);
+
+const STRONG: RequestModes = RequestModes { ack: None, read: Some(ReadMode::Strong), seq: None };
 
 impl Replicator {
     /// Removes the link and gives up the backlog. It succeeds if the bucket is not replicated.
@@ -86,8 +88,7 @@ impl Replicator {
 
     /// Asks the partner for its role.
     async fn partner_report(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<SiteReport, ControlError> {
-        let report = contact(async { self.partner(bucket, &link.other).await?.probe().await }).await?;
-        report.ok_or(ControlError::PartnerUnpaired)
+        self.probe(bucket, &link.other).await?.ok_or(ControlError::PartnerUnpaired)
     }
 }
 

@@ -7,10 +7,11 @@ use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{ObjectKey, Seq};
-use holdfast_wire::replication::{ReplicationChange, ReplicationLink, ReplicationRefusal, SiteRole};
+use holdfast_wire::replication::{ReplicationChange, ReplicationLink, ReplicationRefusal, SiteReport, SiteRole};
+use holdfast_wire::request::{ListFrom, ListVersions};
 use tokio::time::Instant;
 
-use super::{ControlError, contact, link_of};
+use super::{ControlError, STRONG, contact, link_of};
 use crate::replicate::Replicator;
 use crate::replicate::rules::ReplicationRules;
 use crate::replicate::store::StoreComparison;
@@ -56,7 +57,7 @@ impl Replicator {
             return Err(ReplicationRefusal::Elsewhere.into());
         }
         let to = self.find_destination(bucket, rules.destination(), remote).await?;
-        let standby = contact(async { self.partner(bucket, &to).await?.probe().await }).await?;
+        let standby = self.probe(bucket, &to).await?;
         let paired = standby.is_some();
         if !paired {
             contact(self.check_store(&to)).await?;
@@ -68,6 +69,29 @@ impl Replicator {
             tracing::warn!(bucket = %bucket.name, %error, "failed to announce the primary to its standby; will retry");
         }
         Ok(started)
+    }
+
+    /// Asks a destination for its role. Returns `None` if it is an ordinary bucket or does not exist. `bucket` need not
+    /// have been created.
+    pub async fn probe(&self, bucket: &Bucket, to: &RemoteBucket) -> Result<Option<SiteReport>, ControlError> {
+        contact(async { self.partner(bucket, to).await?.probe().await }).await
+    }
+
+    /// Whether starting could overwrite objects: the destination is an ordinary bucket, and neither side is empty.
+    pub async fn may_overwrite(&self, bucket: &Bucket, to: &RemoteBucket) -> Result<bool, ControlError> {
+        if self.probe(bucket, to).await?.is_some() || contact(self.is_store_empty(to)).await? {
+            return Ok(false);
+        }
+        let first = ListVersions {
+            bucket: bucket.id,
+            prefix: String::new(),
+            delimiter: None,
+            after: ListFrom::Start,
+            after_version: None,
+            limit: 1,
+        };
+        let page = self.router().list_versions(bucket, STRONG, first).await?;
+        Ok(page.more || !page.versions.is_empty())
     }
 
     async fn find_destination(

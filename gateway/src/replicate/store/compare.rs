@@ -35,12 +35,17 @@ impl Replicator {
     pub(in crate::replicate) async fn check_store(&self, at: &RemoteBucket) -> Result<(), ReplicationError> {
         let destination = self.destination_objects(at).await?;
         // Without the permission to list, S3 would not say that a key is absent either.
-        let listing = OutgoingRequest::new(Method::GET, &at.bucket, "").with("list-type", "2").with("max-keys", "1");
-        destination.store.text(&listing).await?;
+        destination.store.text(&first_key(at)).await?;
         match replicates(&destination).await? {
             true => Err(ReplicationError::Unsendable("the destination bucket has replication rules of its own")),
             false => Ok(()),
         }
+    }
+
+    /// Whether a listing shows that the destination has no current object.
+    pub(in crate::replicate) async fn is_store_empty(&self, at: &RemoteBucket) -> Result<bool, ReplicationError> {
+        let listing = self.destination_objects(at).await?.store.text(&first_key(at)).await?;
+        Ok(listing.contains("<IsTruncated>false<") && !listing.contains("<Contents"))
     }
 
     /// Compares the mark, tags and locks of a key's current object on both sides, and with `read_data` also its bytes.
@@ -89,6 +94,10 @@ impl Replicator {
         let drift = AttributeDrift::between(&version.head.object.detail, &there.object.detail, self.now_ms(), false);
         Ok(drift.name().map_or(StoreComparison::Equal, |what| StoreComparison::Differs(difference, what)))
     }
+}
+
+fn first_key(at: &RemoteBucket) -> OutgoingRequest {
+    OutgoingRequest::new(Method::GET, &at.bucket, "").with("list-type", "2").with("max-keys", "1")
 }
 
 /// Whether the destination reports replication rules. Many stores have none, or do not show them to every access key.

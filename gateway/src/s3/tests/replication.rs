@@ -23,6 +23,16 @@ async fn a_promoted_bucket_reports_that_it_replicates_everything() {
 }
 
 #[tokio::test]
+async fn only_an_operator_ends_a_pairing_or_a_suspension() {
+    let gateway = Gateway::start().await;
+    for role in [SiteRole::Suspended, SiteRole::Primary, SiteRole::Demoting, SiteRole::Standby, SiteRole::Fenced] {
+        set_role(&gateway, role);
+        let reply = gateway.send("DELETE", PATH, &[], "").await;
+        assert!(reply.status == 409 && reply.text().contains("holdfast replicate stop"), "{role}: {}", reply.text());
+    }
+}
+
+#[tokio::test]
 async fn invalid_rules_and_remote_buckets_are_rejected() {
     let gateway = Gateway::start().await;
     let put = async |priority| gateway.send("PUT", PATH, &[], configuration(&rule(priority, "", "Enabled", ""))).await;

@@ -117,6 +117,12 @@ impl ClusterStatus {
             let text =
                 format!("replication of bucket {bucket} has a gap: {other} is incomplete until a pass has ended");
             self.problem(Health::Degraded, text);
+            if !observed.link.role.is_paired() {
+                self.todo(format!(
+                    "a pass never deletes in {other}, so remove there what was deleted from {bucket} during the gap; \
+                     `holdfast remote add --strict` prevents gaps from a full backlog"
+                ));
+            }
         }
         if let Some(pass) = pass {
             let (cause, versions) = (pass.cause.as_str(), pass.versions);

@@ -53,7 +53,7 @@ fn with_progress(role: SiteRole, change: impl FnOnce(&mut ReplicationProgress)) 
     observed
 }
 
-fn report(role: SiteRole) -> SiteReport {
+pub fn report(role: SiteRole) -> SiteReport {
     let (partner_name, calls_with) = ("photos".to_owned(), String::new());
     SiteReport { id: PARTNER, role, era: Era(1), partner: None, partner_name, calls_with }
 }
@@ -148,6 +148,10 @@ fn a_gap_is_a_problem_until_its_pass_has_ended() {
         assert!(diagnosed(&observed).problems[0].contains("has a gap"));
     }
     assert_eq!(diagnosed(&sending(ReaderStatus { gap: gap(true), ..sender() })).health, Health::Ok);
+    let source = with_progress(SiteRole::Source, |progress| progress.pass = Some(pass(PassCause::Gap)));
+    let warns =
+        |observed| diagnosed(&observed).todo.iter().any(|it| it.contains("never deletes") && it.contains("--strict"));
+    assert_eq!([source, running(PassCause::Gap)].map(warns), [true, false]);
     let weekly = diagnosed(&running(PassCause::Weekly));
     assert!(weekly.health == Health::Ok && weekly.doing[0].starts_with("a weekly pass"), "{weekly:?}");
 }

@@ -105,6 +105,12 @@ fn conclude(report: &mut ReplicateReport, view: &DemotionView, keep_in: Option<&
                 (_, Some(target)) => report.say(format!("Object versions kept in bucket {target}: {}", view.kept)),
                 (_, None) => report.say("The listed differences are given up."),
             }
+            if let Some(target) = keep_in.filter(|_| view.kept > 0) {
+                report.say(format!(
+                    "The policy of {target} denies everything to everyone but the root user. Check whose own policies \
+                     allow that bucket, and then replace or delete its policy with the root key."
+                ));
+            }
             report.say("Rejoined as the standby. The primary now makes this bucket equal to its own.");
         }
         DemotionKind::Diverged => {

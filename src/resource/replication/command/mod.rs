@@ -96,8 +96,9 @@ enum ReplicateAction {
     Demote {
         #[command(flatten)]
         buckets: BucketChoice,
-        /// First copy the listed object versions, with tags and locks, to this private bucket, which is created if
-        /// needed. Delete markers are only listed. With --all, the name is a prefix: BUCKET-NAME for each bucket
+        /// First copy the listed object versions, with tags and locks, to this new bucket, which only the root user
+        /// can use until its policy is lifted. Delete markers are only listed. With --all, the name is a
+        /// prefix: BUCKET-NAME for each bucket
         #[arg(long, value_name = "BUCKET")]
         keep_in: Option<BucketName>,
         /// Give up the listed versions; refused if one has a legal hold or an active retention

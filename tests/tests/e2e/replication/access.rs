@@ -4,7 +4,7 @@ use holdfast_tests::client::raw::{Call, Signing};
 use holdfast_tests::sites::{PARTNER_USER, SETTLES_WITHIN, Sites};
 use holdfast_tests::wait;
 use http::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{PRIMARY, STANDBY, configuration, get, put, reads, rule, under};
 use crate::elsewhere::{Test, done, refused};
@@ -62,11 +62,18 @@ async fn deletion(sites: &Sites) -> Test {
     for s3 in [&mut east, &mut west] {
         refused(s3, Call::bucket(Method::DELETE, EMPTY), 409, "InvalidBucketState").await?;
     }
-    let unpair = Call::bucket(Method::DELETE, EMPTY).query("replication", "");
-    refused(&mut west, unpair, 409, "InvalidBucketState").await?;
-    sites.east.run("replicate stop empty --yes").await?;
+    for s3 in [&mut east, &mut west] {
+        refused(s3, Call::bucket(Method::DELETE, EMPTY).query("replication", ""), 409, "InvalidBucketState").await?;
+    }
+    sites.east.until(EMPTY, "the standby's report", |status| status["partner_role"] == "standby").await?;
     assert_ne!(sites.west.attempt("replicate stop empty --yes").await?.0, Some(0));
     sites.west.run("replicate stop empty --force --yes").await?;
+    // The primary is idle, so only its announcement can notice that.
+    let has_noticed = |status: &Value| {
+        status["complete"] == false && status["partner_role"].is_null() && status["lag_seconds"].as_f64() > Some(1.0)
+    };
+    sites.east.until(EMPTY, "the loss of the standby", has_noticed).await?;
+    sites.east.run("replicate stop empty --yes").await?;
     for s3 in [&mut east, &mut west] {
         done(s3, Call::bucket(Method::DELETE, EMPTY)).await?;
     }

@@ -1,6 +1,9 @@
 //! A promotion while the link is cut, and the return of the old site, by the commands of the disaster recovery page.
 
-use holdfast_tests::sites::Sites;
+use holdfast_tests::client::raw::Call;
+use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
+use holdfast_tests::wait;
+use http::Method;
 
 use super::page::{RECOVERY, follow};
 use super::{
@@ -45,12 +48,23 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
         refused(&mut east, delete(PRIMARY, "untouched"), 403, "AccessDenied").await?;
         reads(&mut east, get(PRIMARY, "contested"), "east").await?;
 
-        let report = follow(sites, RECOVERY, "Return of the old site").await?.remove(0);
+        let mut reports = follow(sites, RECOVERY, "Return of the old site").await?;
+        must(reports[1].contains("everyone but the root user"), reports[1].clone())?;
+        let report = reports.remove(0);
         must(report.contains(&stranded) && report.contains(&loser) && !report.contains("untouched"), report)?;
         for key in ["contested", "stranded"] {
             reads(&mut east, get(KEPT, key), "east").await?;
         }
         assert_eq!(versions(&mut east, KEPT).await?.len(), 2);
+        // This user's own policy allows everything.
+        let mut user = sites.east.client_with(&sites.east.partner_keys);
+        let lift = || Call::bucket(Method::DELETE, KEPT).query("policy", "");
+        for call in [get(KEPT, "stranded"), lift()] {
+            refused(&mut user, call, 403, "AccessDenied").await?;
+        }
+        done(&mut east, lift()).await?;
+        let probe = async || reads(&mut user, get(KEPT, "stranded"), "east").await.map_err(|it| it.to_string());
+        wait::until("the policy to be lifted", SETTLES_WITHIN, probe).await?;
 
         sites.west.until(STANDBY, "the new standby", |status| status["partner_role"] == "standby").await?;
         sites.west.drained(STANDBY).await?;

@@ -47,6 +47,8 @@ async fn a_restored_cluster_sends_nothing_until_an_operator_says_so() {
         done(&mut east, put(SOURCE, "restored", "waits")).await?;
         let reply = east.call(configuration(SOURCE, &rule(1, SOURCE, &under("")))).await?;
         must(reply.status.is_client_error(), format!("a bucket's owner has resumed replication: {reply:?}"))?;
+        refused(&mut east, Call::bucket(Method::DELETE, SOURCE).query("replication", ""), 409, "InvalidBucketState")
+            .await?;
         done(&mut east, put(WITNESS, "k", "sent")).await?;
         sites.east.run("replicate start witness --to west").await?;
         sites.east.drained(WITNESS).await?;
@@ -71,9 +73,48 @@ async fn a_restored_cluster_sends_nothing_until_an_operator_says_so() {
         sites.west.until(STANDBY, "the new standby", |status| status["partner_role"] == "standby").await?;
         sites.west.drained(STANDBY).await?;
         assert_eq!(equal_versions(sites, PRIMARY, STANDBY).await?, before[0]);
-        reads(&mut east, get(PRIMARY, "rewritten"), "new").await
+        reads(&mut east, get(PRIMARY, "rewritten"), "new").await?;
+        provisioning_harms_no_destination(sites).await
     })
     .await;
+}
+
+/// West's bucket is the primary by now, and both sides of [`SOURCE`] have objects.
+async fn provisioning_harms_no_destination(sites: &Sites) -> Test {
+    let (mut east, mut west) = (sites.east.client(), sites.west.client());
+    sites.east.run("replicate stop logs --yes").await?;
+    let output = sites.east.run("provision provision.toml").await?;
+    must(output.contains("holdfast replicate start logs"), output)?;
+    let rules = |bucket| Call::bucket(Method::GET, bucket).query("replication", "");
+    refused(&mut east, rules(SOURCE), 404, "ReplicationConfigurationNotFoundError").await?;
+
+    // Of each of these pairs, one side is empty.
+    done(&mut west, Call::bucket(Method::PUT, "filled")).await?;
+    for (s3, bucket) in [(&mut east, "filled"), (&mut west, "fresh")] {
+        done(s3, Call::bucket(Method::PUT, bucket)).await?;
+        done(s3, put(bucket, "k", "data")).await?;
+    }
+    let buckets = ["rebuilt", "filled", "fresh"];
+    let file = provision_file(sites, "other", "rebuilt=photos-dr,filled,fresh", &buckets);
+    std::fs::write(sites.east.cluster.dir().join("other.toml"), file)?;
+    let (code, output) = sites.east.attempt("provision other.toml").await?;
+    must(
+        code != Some(0) && output.contains("role primary") && output.contains("--standby-of other/photos-dr"),
+        output,
+    )?;
+    refused(&mut east, Call::bucket(Method::GET, "rebuilt"), 404, "NoSuchBucket").await?;
+    done(&mut east, rules("filled")).await?;
+    done(&mut east, rules("fresh")).await.map(drop)
+}
+
+/// A file in which `buckets` replicate to west, which it adds as `remote`.
+fn provision_file(sites: &Sites, remote: &str, offers: &str, buckets: &[&str]) -> String {
+    let (endpoint, key) = (sites.west.relay.endpoint(), &sites.west.partner_keys.access);
+    let head = format!(
+        "[[remotes]]\nname = '{remote}'\nendpoint = '{endpoint}'\naccess_key = '{key}'\n\
+         secret_key_file = 'west.secret'\nfor = '{offers}'\n"
+    );
+    buckets.iter().fold(head, |file, name| format!("{file}[[buckets]]\nname = '{name}'\nreplicate_to = '{remote}'\n"))
 }
 
 /// Writes an object to both replicated buckets, and waits until it has arrived.
@@ -87,13 +128,7 @@ async fn write_both(east: &Site, key: &str, body: &'static str) -> Test {
 
 /// Replaces east with its backup, and starts it with the provision file of production.
 async fn restore(sites: &mut Sites, place: &str) -> Test {
-    let (endpoint, key) = (sites.west.relay.endpoint(), &sites.west.partner_keys.access);
-    let provision = format!(
-        "[[remotes]]\nname = 'west'\nendpoint = '{endpoint}'\naccess_key = '{key}'\nsecret_key_file = 'west.secret'\n\
-         for = '{FOR}'\n\
-         [[buckets]]\nname = '{PRIMARY}'\nreplicate_to = 'west'\n\
-         [[buckets]]\nname = '{SOURCE}'\nreplicate_to = 'west'\n"
-    );
+    let provision = provision_file(sites, "west", FOR, &[PRIMARY, SOURCE]);
     let cluster = &mut sites.east.cluster;
     let file = cluster.dir().join("provision.toml");
     std::fs::write(&file, provision)?;

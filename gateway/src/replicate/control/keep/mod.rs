@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast_cluster::router::{RequestModes, RouteError};
-use holdfast_wire::bucket::{Bucket, ReadMode};
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::id::{BucketName, ObjectKey};
 use holdfast_wire::lock::ObjectLock;
@@ -20,7 +20,7 @@ use holdfast_wire::request::{ListFrom, ListVersions};
 use tokio_util::sync::CancellationToken;
 
 pub use self::target::UnsuitableBucket;
-use super::ControlError;
+use super::{ControlError, STRONG};
 use crate::replicate::Replicator;
 use crate::store::local::{LocalBucket, LocalSink};
 use crate::store::transfer::Transfer;
@@ -32,7 +32,6 @@ const MARK: &str = "holdfast-kept-from";
 const CONCURRENCY: usize = 8;
 /// The number of earlier copies that are listed at a time.
 const PAGE_VERSIONS: u32 = 100;
-const STRONG: RequestModes = RequestModes { ack: None, read: Some(ReadMode::Strong), seq: None };
 
 pub(super) struct VersionKeeper<'a> {
     replicator: &'a Replicator,

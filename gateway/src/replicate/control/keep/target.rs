@@ -1,4 +1,6 @@
-//! The bucket that versions are kept in. Its own settings never let anybody read what the original's would not.
+//! The bucket that versions are kept in. Only the root key can use it until an operator lifts its policy.
+//!
+//! A user's own policy may allow every bucket and deny parts of the original by name, which would not cover the copies.
 
 use std::sync::Arc;
 
@@ -9,10 +11,9 @@ use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::RootRefusal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::ownership::Ownership;
-use crate::policy::Policy;
 use crate::public_access::PublicAccess;
 use crate::replicate::control::ControlError;
 
@@ -29,26 +30,27 @@ pub enum UnsuitableBucket {
     NoLock,
     #[error("it acknowledges writes that only one node has")]
     NotDurable,
-    #[error("it has another owner, ACLs or another policy, so more users might read the copies")]
+    #[error("it has another owner or ACLs, so more users might read the copies")]
     Access,
-    #[error("the Deny statements of the original's policy cannot be carried over")]
+    #[error(
+        "it lacks the policy that denies everything to everyone but the root user: name a bucket that does not exist"
+    )]
     Policy,
 }
 
 /// Returns the bucket `name`, which is created unless it exists.
 pub async fn open(router: &Router, source: &Bucket, name: &BucketName) -> Result<Arc<Bucket>, ControlError> {
-    let policy = denials(source, name).map_err(|why| ControlError::Unsuitable { name: name.clone(), why })?;
     let closed = PublicAccess {
         block_public_acls: true,
         ignore_public_acls: true,
         block_public_policy: true,
         restrict_public_buckets: true,
     };
-    let mut documents = vec![
+    let documents = vec![
         (Document::OwnershipControls, Ownership::Enforced.as_str().to_owned()),
         (Document::PublicAccessBlock, closed.document()),
+        (Document::Policy, root_only(name).to_string()),
     ];
-    documents.extend(policy.map(|policy| (Document::Policy, policy)));
     let (tags, lock) = (vec![(super::MARK.to_owned(), source.name.to_string())], source.configuration.lock.is_some());
     let created = router.create_bucket(name.clone(), source.owner.clone(), source.placement, tags, (lock, documents));
     let target = match created.await {
@@ -70,53 +72,24 @@ pub fn check(source: &Bucket, target: &Bucket) -> Result<(), ControlError> {
 fn suitability(source: &Bucket, target: &Bucket) -> Result<(), UnsuitableBucket> {
     // An earlier attempt may have ended between creating the bucket and enabling its versioning.
     let unfinished = target.versioning() == Versioning::Off && target.tag(super::MARK) == Some(source.name.as_str());
-    let same_policy = target.document(Document::Policy) == denials(source, &target.name)?.as_deref();
+    let policy = target.document(Document::Policy).and_then(|text| serde_json::from_str::<Value>(text).ok());
     let faults = [
         (SiteRole::of(target).is_some(), UnsuitableBucket::Replicated),
         (RemoteBucket::needed_by(target).is_some(), UnsuitableBucket::NotLocal),
         (target.versioning() != Versioning::Enabled && !unfinished, UnsuitableBucket::NotVersioned),
         (source.configuration.lock.is_some() && target.configuration.lock.is_none(), UnsuitableBucket::NoLock),
         (target.ack() == AckMode::Leader, UnsuitableBucket::NotDurable),
-        (target.owner != source.owner || Ownership::of(target).lists_count() || !same_policy, UnsuitableBucket::Access),
+        (target.owner != source.owner || Ownership::of(target).lists_count(), UnsuitableBucket::Access),
+        (policy != Some(root_only(&target.name)), UnsuitableBucket::Policy),
     ];
     faults.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, why)| Err(why))
 }
 
-/// The Deny statements of the source's policy, as a policy of the bucket `name`. Without them, a user whose own policy
-/// allows every bucket could read the copies of objects that are denied to that user.
-fn denials(source: &Bucket, name: &BucketName) -> Result<Option<String>, UnsuitableBucket> {
-    let Some(text) = source.document(Document::Policy) else { return Ok(None) };
-    let Ok(Value::Object(mut policy)) = serde_json::from_str(text) else { return Err(UnsuitableBucket::Policy) };
-    let mut statements = listed(policy.remove("Statement").unwrap_or_default());
-    statements.retain(|statement| statement["Effect"] != "Allow");
-    if statements.is_empty() {
-        return Ok(None);
-    }
-    let arn = format!("arn:aws:s3:::{}", source.name);
-    let renamed = |resource: &Value| Some(format!("arn:aws:s3:::{name}{}", resource.as_str()?.strip_prefix(&arn)?));
-    for statement in &mut statements {
-        // A pattern that cannot be renamed is replaced so that more is denied, and never less.
-        if let Some(resources) = statement.get_mut("Resource") {
-            let all = listed(resources.take());
-            *resources = all.iter().map(|resource| renamed(resource).unwrap_or_else(|| "*".to_owned())).collect();
-        }
-        if let Some(resources) = statement.get_mut("NotResource") {
-            let all = listed(resources.take());
-            *resources = all.into_iter().map(|resource| renamed(&resource).map_or(resource, Value::from)).collect();
-        }
-    }
-    policy.insert("Statement".to_owned(), statements.into());
-    let text = Value::Object(policy).to_string();
-    Policy::bucket(&text, name.as_str()).map_err(|_| UnsuitableBucket::Policy)?;
-    Ok(Some(text))
-}
-
-/// A policy may have one value wherever it may have a list.
-fn listed(value: Value) -> Vec<Value> {
-    match value {
-        Value::Array(values) => values,
-        value => vec![value],
-    }
+/// A policy that denies everything, even to the bucket's owner. Policies do not apply to the root key.
+fn root_only(name: &BucketName) -> Value {
+    let resources = [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
+    let statement = json!({ "Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": resources });
+    json!({ "Version": "2012-10-17", "Statement": [statement] })
 }
 
 #[cfg(test)]
@@ -125,9 +98,11 @@ mod tests {
     use holdfast_wire::id::BucketId;
     use holdfast_wire::lock::BucketLock;
     use holdfast_wire::placement::Placement;
-    use serde_json::json;
 
     use super::*;
+    use crate::policy::condition::NoFacts;
+    use crate::policy::principal::Caller;
+    use crate::policy::{AccessQuery, Decision, Policy, PolicySet, evaluate};
 
     fn bucket(name: &str, documents: &[(Document, &str)]) -> Bucket {
         let mut bucket = Bucket {
@@ -142,6 +117,7 @@ mod tests {
             configuration: Default::default(),
         };
         bucket.configuration.versioning = Versioning::Enabled;
+        bucket.configuration.documents.insert(Document::Policy, root_only(&bucket.name).to_string());
         bucket.configuration.documents.extend(documents.iter().map(|(kind, text)| (*kind, (*text).to_owned())));
         bucket
     }
@@ -153,11 +129,14 @@ mod tests {
         for (document, why) in [
             ((Document::Link, "primary"), UnsuitableBucket::Replicated),
             ((Document::Elsewhere, "west/kept"), UnsuitableBucket::NotLocal),
-            ((Document::Policy, "{}"), UnsuitableBucket::Access),
+            ((Document::Policy, "{}"), UnsuitableBucket::Policy),
             ((Document::OwnershipControls, "ObjectWriter"), UnsuitableBucket::Access),
         ] {
             assert_eq!(suitability(&source, &bucket("kept", &[document])), Err(why));
         }
+        let mut lifted = plain.clone();
+        lifted.configuration.documents.remove(&Document::Policy);
+        assert_eq!(suitability(&source, &lifted), Err(UnsuitableBucket::Policy));
         let foreign = Bucket { owner: "bob".to_owned(), ..plain.clone() };
         assert_eq!(suitability(&source, &foreign), Err(UnsuitableBucket::Access));
         plain.configuration.versioning = Versioning::Off;
@@ -169,22 +148,16 @@ mod tests {
     }
 
     #[test]
-    fn denials_are_carried_over_and_grants_are_not() {
-        let statement = |effect: &str, resource: Value| {
-            let action = "s3:GetObject";
-            json!({ "Effect": effect, "Principal": "*", "Action": action, "Resource": resource })
-        };
-        let policy = |statements: Value| json!({ "Version": "2012-10-17", "Statement": statements }).to_string();
-        let allow = statement("Allow", json!("arn:aws:s3:::photos/*"));
-        let deny = statement("Deny", json!(["arn:aws:s3:::photos/hr/*", "arn:aws:s3:::pho*/x"]));
-        let name = "kept".parse().unwrap();
-        assert_eq!(denials(&bucket("photos", &[(Document::Policy, &policy(allow.clone()))]), &name), Ok(None));
-
-        let source = bucket("photos", &[(Document::Policy, &policy(json!([allow, deny])))]);
-        let carried = denials(&source, &name).unwrap().unwrap();
-        let expected = json!([statement("Deny", json!(["arn:aws:s3:::kept/hr/*", "*"]))]);
-        assert_eq!(serde_json::from_str::<Value>(&carried).unwrap()["Statement"], expected);
-        assert_eq!(suitability(&source, &bucket("kept", &[])), Err(UnsuitableBucket::Access));
-        assert_eq!(suitability(&source, &bucket("kept", &[(Document::Policy, &carried)])), Ok(()));
+    fn the_owner_can_neither_read_the_copies_nor_lift_the_policy() {
+        let policy = Policy::bucket(&root_only(&"kept".parse().unwrap()).to_string(), "kept").unwrap();
+        let policies = PolicySet { bucket: Some(&policy), owner: true, ..PolicySet::default() };
+        for (action, resource) in [
+            ("s3:GetObject", "arn:aws:s3:::kept/hr/salary"),
+            ("s3:PutBucketPolicy", "arn:aws:s3:::kept"),
+            ("s3:DeleteBucketPolicy", "arn:aws:s3:::kept"),
+        ] {
+            let query = AccessQuery { action, resource, caller: Caller::User("ann"), facts: &NoFacts };
+            assert!(matches!(evaluate(&query, &policies), Decision::Denied(_)), "{action}");
+        }
     }
 }
