@@ -1,5 +1,5 @@
-//! The question that comes before coding: a leader asks every voter to read its copies of some blobs to their ends. Once
-//! a blob is coded, one bad copy would leave a majority that cannot rebuild it.
+//! The question that comes before coding: a leader asks every voter to read its copies of some blobs to their ends.
+//! Once a blob is coded, one bad copy would leave a majority that cannot rebuild it.
 
 use std::time::Duration;
 

@@ -13,8 +13,8 @@
 //! [`wanted`] tracks the blobs that this node lacks, and [`fetch`] gets them from other nodes.
 //!
 //! With erasure coding the promise is that any majority of the voters can rebuild the blob, so every voter needs its
-//! [`share`]. A blob is coded only when all voters [`confirm`] their copies, and a file is then [`replace`]d only in one
-//! order, by the encoder or by [`refill`]. [`coding`] has the queues: a leader's [`backlog`], and the copies that are
+//! [`share`]. A blob is coded only when all voters [`confirm`] their copies, and a file is then [`replace`]d only in
+//! one order, by the encoder or by [`refill`]. [`coding`] has the queues: a leader's [`backlog`], and the copies that are
 //! still [`unreduced`].
 //!
 //! A missing response is never evidence, and a report counts only for the log index and hash range that it covers.

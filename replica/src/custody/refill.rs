@@ -74,7 +74,7 @@ pub(super) async fn refill(
     Ok(())
 }
 
-/// Copies the fragment from a member with the same seat, so that a move costs one fragment. Otherwise assembles the blob.
+/// Copies the fragment from a member with the same seat, so that a move costs one fragment, or else assembles the blob.
 async fn write(
     custody: &Custody,
     claim: &BlobClaim,

@@ -57,8 +57,8 @@ pub fn rebuilds(forms: &[BlobForm]) -> bool {
 
 /// Compares a blob's file with its row, and queues a copy of a coded blob for encoding.
 ///
-/// `row` and `seat` must be read first. A file that is not claimed after that can only be replaced according to the same
-/// state or a later one, and each entry that calls for another file queues the blob for repair.
+/// `row` and `seat` must be read first. A file that is not claimed after that can only be replaced according to the
+/// same state or a later one, and each entry that calls for another file queues the blob for repair.
 pub async fn inspect(custody: &Custody, group: GroupId, blob: BlobId, row: BlobRow, seat: Option<Seat>) -> ShareState {
     match custody.blobs.durable(group, blob).await {
         Ok(None) => ShareState::Absent,

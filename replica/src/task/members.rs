@@ -2,8 +2,8 @@
 //! blobs as learners. Once they have passed a barrier (`group/barrier.rs`), they become voters in the same step that
 //! removes the old ones.
 //!
-//! The same task gives the members their [`seats`] and [`code`]s the shard's blobs, so that each of these steps knows all
-//! earlier ones ([`lead`]).
+//! The same task gives the members their [`seats`] and [`code`]s the shard's blobs, so that each of these steps knows
+//! all earlier ones ([`lead`]).
 
 mod batch;
 mod code;

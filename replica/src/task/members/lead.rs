@@ -44,8 +44,8 @@ impl GroupLead {
         Self { leadership, knowledge, next_step: Instant::now(), decoded_to: None, decoded: Vec::new() }
     }
 
-    /// Makes sure that the applied state has all seats and codes that the log will ever have from earlier steps. A shard
-    /// without seats gets no entry for that, unless the caller `will_code`.
+    /// Makes sure that the applied state has all seats and codes that the log will ever have from earlier steps. A
+    /// shard without seats gets no entry for that, unless the caller `will_code`.
     pub async fn settle(&mut self, group: &RaftGroup, will_code: bool) -> Result<(), CallError> {
         let deadline = Instant::now() + TIMEOUT;
         if self.knowledge == LogKnowledge::Nothing {

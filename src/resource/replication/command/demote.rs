@@ -77,7 +77,7 @@ fn listing(versions: &[NamedVersion]) -> String {
         let difference = match version.difference {
             VersionDifference::OnlyHere => "only at this site",
             VersionDifference::Differs => "tags, lock or ACL differ",
-            VersionDifference::OnlyThere => "deleted at this site; it comes back",
+            VersionDifference::OnlyThere => "missing at this site; the primary sends it",
         };
         let (key, id, time) = (printable(&version.key), version.version_id.clone(), version.time.clone());
         vec![key, id, time, size, late.to_owned(), lock, difference.to_owned()]
@@ -104,6 +104,12 @@ fn conclude(report: &mut ReplicateReport, view: &DemotionView, keep_in: Option<&
                 (0, _) => report.say("The other site has everything that this site has."),
                 (_, Some(target)) => report.say(format!("Object versions kept in bucket {target}: {}", view.kept)),
                 (_, None) => report.say("The listed differences are given up."),
+            }
+            if let Some(target) = keep_in.filter(|_| view.kept > 0) {
+                report.say(format!(
+                    "The policy of {target} denies everything to everyone but the root user. Check whose own policies \
+                     allow that bucket, and then replace or delete its policy with the root key."
+                ));
             }
             report.say("Rejoined as the standby. The primary now makes this bucket equal to its own.");
         }
