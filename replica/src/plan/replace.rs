@@ -20,7 +20,8 @@ const ENTERING_MAX: u32 = 4;
 #[derive(Debug, Default)]
 pub struct ReplacementPlan {
     pub changes: VoterChanges,
-    /// One entry for each node that is down, sorted by ID.
+    /// One entry for each node that is down, sorted by ID. A node without known copies has none while a group has no
+    /// report, because it may still vote there.
     pub nodes: Vec<Replacement>,
 }
 
@@ -58,6 +59,7 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
     down.sort_unstable();
     let automatic = after.is_zero().then_some(PlacementObstacle::TurnedOff).or_else(|| too_many_down(input));
     let (mut targets, mut predicted) = (CopyTargets::new(input), BTreeMap::new());
+    let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
     for (due_in, node) in down {
         let hold = automatic.filter(|_| !drained(node)).or(input.hold);
         let due_in_ms = due_in.as_millis() as u64;
@@ -86,7 +88,9 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
                 Err(obstacle) => state.blocked.get_or_insert((0, obstacle)).0 += 1,
             }
         }
-        plan.nodes.push(state);
+        if state.copies > 0 || all_report {
+            plan.nodes.push(state);
+        }
     }
     plan.nodes.sort_by_key(|state| state.node);
     plan

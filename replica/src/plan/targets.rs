@@ -11,6 +11,8 @@ use super::{GroupReport, NodeReport};
 
 /// Disks whose utilization lies within one such step count as equally full.
 const DISK_STEP: f64 = 0.1;
+/// A disk that other data fills beyond [`FULL`] still receives copies that take less than this share of its free space.
+const NEGLIGIBLE: f64 = 0.01;
 
 /// The cluster in one round of planning.
 #[derive(Clone, Copy)]
@@ -55,7 +57,9 @@ struct CopyTarget<'a> {
 impl CopyTarget<'_> {
     fn has_room(&self, bytes: f64) -> bool {
         let NodeReport { has, free, .. } = self.report;
-        has.disk == 0.0 || self.assigned + bytes <= FULL * has.disk && self.incoming + bytes < *free
+        let (limit, arriving) = (FULL * has.disk, self.incoming + bytes);
+        let fits_disk = has.disk - free + arriving <= limit || arriving < NEGLIGIBLE * free;
+        has.disk == 0.0 || self.assigned + bytes <= limit && fits_disk
     }
 
     fn load(&self) -> (u64, u64) {

@@ -169,6 +169,28 @@ fn copies_that_are_reserved_take_room() {
 }
 
 #[test]
+fn other_data_on_a_disk_takes_room_unless_the_copy_is_negligible() {
+    for (free, copy, fits) in
+        [(51.0, 30.0, true), (49.0, 30.0, false), (10.0, 0.2, false), (10.0, 0.05, true), (0.0, 0.0, false)]
+    {
+        let mut world = World::new(4, &[[1, 2, 3]]).without(&[3]);
+        (world.nodes[2].free, world.groups[0].takes.disk) = (free * GIB, copy * GIB);
+        let expected = if fits { Ok(vec![1, 2, 4]) } else { Err(NoRoom) };
+        assert_eq!(outcome(world.input()), expected, "{copy} GiB with {free} GiB free");
+    }
+}
+
+#[test]
+fn a_node_counts_as_replaced_only_if_every_group_reports() {
+    for (reports, expected) in [(2, vec![0]), (1, vec![])] {
+        let mut world = World::new(4, &[[1, 2, 4]; 2]).without(&[3]);
+        world.groups.truncate(reports);
+        let copies: Vec<u32> = watched(world.input(), 60, AFTER).nodes.iter().map(|state| state.copies).collect();
+        assert_eq!(copies, expected, "{reports} reports");
+    }
+}
+
+#[test]
 fn a_target_that_dies_is_followed_by_another() {
     let mut world = World::new(5, &[[1, 2, 3]]).without(&[3, 4]);
     world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
