@@ -92,4 +92,10 @@ pub enum RemovalRisk {
          shows no missing blobs"
     )]
     TooFewFragments { node: String, group: String, needed: u8, left: usize },
+    /// The node's replicas would be assigned to a node that is down, because that one has the fewest.
+    #[error(
+        "{node} cannot leave: its replicas would be assigned to {down}, which is down. Start {down}, or run \
+         `holdfast cluster remove {down}` first"
+    )]
+    SuccessorDown { node: String, down: String },
 }

@@ -173,7 +173,10 @@ async fn drain_from(client: &AdminClient, count: u64) -> Result<(), CommandError
     let status = client.status().await?;
     let beyond = ordinal::beyond(&status, count).map_err(failed)?;
     // Start all drains before waiting, so that no replicas move to a node that is also leaving.
-    for node in beyond.iter().filter(|node| !node.draining) {
+    let mut starting: Vec<_> = beyond.iter().filter(|node| !node.draining).collect();
+    // Nodes that are down come first, because they can block the drain of a live node until they are draining.
+    starting.sort_by_key(|node| node.alive);
+    for node in starting {
         set_draining(client, &node.name, true).await?;
     }
     for node in &beyond {

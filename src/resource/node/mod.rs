@@ -6,15 +6,21 @@ mod ordinal;
 pub mod routes;
 mod safety;
 
+use std::time::Duration;
+
 use holdfast_wire::id::{NodeId, RequestId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 
 use crate::cluster::status::drain::DrainProgress;
 use crate::cluster::status::{ClusterStatus, NodeView, drain};
-use crate::cluster::{Cluster, OperationError, RemovalRisk};
+use crate::cluster::{Cluster, OperationError, READ_TIMEOUT, RemovalRisk};
+
+/// How often the view is read while a heartbeat is awaited.
+const VIEW_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A request to start or cancel a drain.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -61,6 +67,7 @@ pub async fn set_draining(cluster: &Cluster, node: &str, drain: bool) -> Result<
     if drain && !node.draining {
         status.add_storage(&cluster.sample_erasure().await);
         safety::fragments(&status, &node, false)?;
+        require_live_successors(cluster, &node).await?;
     }
     request_drain(cluster, &node, drain).await
 }
@@ -95,6 +102,9 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
     let remove = || request_root(cluster, RootRequest::RemoveNode { request, node: NodeId(id) });
     if accepted.lose_data {
         return remove().await.map(|()| DrainProgress::Removed { id });
+    }
+    if !node.draining {
+        require_live_successors(cluster, &node).await?;
     }
     let draining = node.draining
         || match request_drain(cluster, &node, true).await {
@@ -134,6 +144,18 @@ fn find(cluster: &Cluster, node: &str) -> Result<(ClusterStatus, NodeView), Oper
     let status = ClusterStatus::of(&*cluster.view().ok_or(OperationError::NoView)?);
     let node = status.node(node).ok_or_else(|| OperationError::NoSuchNode(node.to_owned()))?.clone();
     Ok((status, node))
+}
+
+/// Waits briefly before it refuses, because a node that has just joined looks down until its first heartbeat arrives.
+async fn require_live_successors(cluster: &Cluster, node: &NodeView) -> Result<(), OperationError> {
+    let deadline = Instant::now() + READ_TIMEOUT;
+    loop {
+        let verdict = safety::successors_are_up(&*cluster.view().ok_or(OperationError::NoView)?, node);
+        if verdict.is_ok() || Instant::now() >= deadline {
+            return verdict.map_err(OperationError::RemovalRisk);
+        }
+        sleep(VIEW_INTERVAL).await;
+    }
 }
 
 async fn request_drain(cluster: &Cluster, node: &NodeView, drain: bool) -> Result<(), OperationError> {
