@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_wire::balance::{FIGURES, NodeFigures, Pause};
 use holdfast_wire::erasure::ErasureSetting;
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -17,6 +18,8 @@ use super::{Cluster, OperationError, READ_TIMEOUT, WATCH_INTERVAL};
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// A node that hangs must not delay the status for long.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// A command that needs the switch outlasts an election in the root group.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl Cluster {
     /// Whether the last sample shows that erasure coding is or has been on.
@@ -38,7 +41,7 @@ impl Cluster {
     /// A new sample with the figures of all nodes that respond. Fails if the switch cannot be read.
     pub async fn sample_storage(&self) -> Result<StorageSample, OperationError> {
         self.require_quorum(GroupId::ROOT)?;
-        let setting = self.router.erasure().await.map_err(|error| {
+        let setting = self.read_switch(COMMAND_TIMEOUT).await.map_err(|error| {
             OperationError::Unanswered(format!("cannot read whether erasure coding is on: {error}"))
         })?;
         let sample = StorageSample { setting: Some(setting), nodes: self.figures(READ_TIMEOUT).await };
@@ -71,10 +74,14 @@ impl Cluster {
         sample
     }
 
-    /// `None` if the root group does not respond in time, or runs a release without erasure coding.
+    /// `None` if the root group does not respond in time.
     async fn switch(&self, within: Duration) -> Option<ErasureSetting> {
         self.require_quorum(GroupId::ROOT).ok()?;
-        timeout(within, self.router.erasure()).await.ok()?.ok()
+        timeout(within, self.read_switch(within)).await.ok()?.ok()
+    }
+
+    async fn read_switch(&self, within: Duration) -> Result<ErasureSetting, CallError> {
+        self.router.until_answered(Instant::now() + within, |_| self.router.erasure()).await
     }
 
     async fn figures(&self, within: Duration) -> BTreeMap<u64, NodeFigures> {

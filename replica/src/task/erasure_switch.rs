@@ -24,7 +24,7 @@ impl Worker for ErasureSwitchReader {
         if member.groups().iter().any(|group| group.id() != GroupId::ROOT && group.leads()) {
             match member.router().erasure().await {
                 Ok(setting) => enabled = Some(setting.enabled),
-                // This is not the worker's error: an older release does not know the request.
+                // This is not the worker's error: the root group may be without a leader.
                 Err(error) => tracing::debug!(%error, "failed to read the switch of erasure coding; will retry"),
             }
         }
