@@ -28,9 +28,11 @@ pub struct BatchRoom {
 impl BatchRoom {
     pub const ANY: Self = Self { shared: BYTES_MAX, single: u64::MAX };
 
-    /// The room for copies on a disk that keeps `reserve` bytes free, while as many as `shards` decode at once.
-    pub fn on_disk(load: &Load, reserve: u64, shards: u64) -> Self {
-        if load.disk_total == 0 {
+    /// The room for copies on a disk that keeps `reserve` bytes free, while as many as `shards` decode at once. `coded`
+    /// is what this shard has left to decode, in bytes.
+    pub fn on_disk(load: &Load, reserve: u64, shards: u64, coded: u64) -> Self {
+        // A disk that other data has filled beyond the mark can still take what hardly changes its free space.
+        if load.disk_total == 0 || coded.saturating_mul(shards) <= load.disk_free.saturating_sub(reserve) / 100 {
             return Self::ANY;
         }
         let used = load.disk_total.saturating_sub(load.disk_free);
@@ -74,11 +76,13 @@ mod tests {
     fn a_batch_of_copies_fits_on_the_disk() {
         let disk = |used: u64| {
             let load = Load { disk_total: 1000 * MIB, disk_free: (1000 - used) * MIB, ..Load::default() };
-            BatchRoom::on_disk(&load, 50 * MIB, 4)
+            BatchRoom::on_disk(&load, 50 * MIB, 4, 300 * MIB)
         };
         assert_eq!(count(disk(700), &[10, 10, 10]), 2, "four shards share what is left below 80 %");
         assert_eq!(count(disk(700), &[250, 1]), 1);
         assert_eq!(count(disk(700), &[251]), 0, "the reserve stays free");
         assert_eq!(count(disk(801), &[1]), 0);
+        let crowded = Load { disk_total: 100_000 * MIB, disk_free: 10_000 * MIB, ..Load::default() };
+        assert_eq!([25, 26].map(|coded| count(BatchRoom::on_disk(&crowded, 0, 4, coded * MIB), &[1])), [1, 0]);
     }
 }

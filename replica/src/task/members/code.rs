@@ -155,12 +155,14 @@ impl CodingStep<'_> {
             return Ok(());
         }
         let shards = custody.member.layout().map.groups.iter().filter(|place| place.range.is_some()).count() as u64;
+        let coded = self.group.index().coding().coded.values().map(|usage| usage.bytes).sum();
         for &voter in &self.standing.voters {
             let Some(load) = custody.load_of(voter) else {
                 self.wait = Some(CodingWait::Away(voter));
                 return Ok(());
             };
-            found.truncate(BatchRoom::on_disk(&load, custody.blobs.reserve(load.disk_total), shards).count(&found));
+            let room = BatchRoom::on_disk(&load, custody.blobs.reserve(load.disk_total), shards, coded);
+            found.truncate(room.count(&found));
             if found.is_empty() {
                 self.wait = Some(CodingWait::DiskFull(voter));
                 return Ok(());

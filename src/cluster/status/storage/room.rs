@@ -107,9 +107,10 @@ impl ProjectedDisk {
         i128::from(self.total) * i128::from(FULL_PERCENT) / 100 - i128::from(self.used) - self.added
     }
 
-    /// A step that adds nothing fits on any disk.
+    /// A change that takes under 1 % of the free space fits on any disk, even one that other data has filled.
     fn check(&self, more: u64) -> Result<(), NoRoom> {
-        if more == 0 || i128::from(more) <= self.room() {
+        let is_small = self.added + i128::from(more) < i128::from(self.total.saturating_sub(self.used) / 100);
+        if more == 0 || is_small || i128::from(more) <= self.room() {
             return Ok(());
         }
         let Self { used, total, .. } = *self;
