@@ -82,7 +82,7 @@ struct SalvageReport {
 impl From<SurvivingData> for SalvageReport {
     fn from(remains: SurvivingData) -> Self {
         let SurvivingData { cluster, nodes, running, groups, remotes, rebuild } = remains;
-        let RebuildPreview { blobs, room, lost_blobs, lost } = rebuild;
+        let RebuildPreview { blobs, room, lost_blobs, lost, .. } = rebuild;
         let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
             range: range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),

@@ -46,6 +46,12 @@ pub enum SalvageError {
          directories of other nodes with --with DIR, or give up their objects with --lose-coded"
     )]
     CodedLost(u64),
+    /// Only the index of `--data` is used.
+    #[error(
+        "this node has no replica of shard {0}, but a --with directory has its blobs. Only the shards of --data are \
+         salvaged: salvage a node that has this shard instead, or give up its objects with --lose-coded"
+    )]
+    ShardElsewhere(GroupId),
     #[error(transparent)]
     Room(#[from] NoDiskRoom),
 }
@@ -89,6 +95,8 @@ pub struct RebuildPreview {
     pub lost_blobs: u64,
     /// The objects that are lost with them, except those that only the last entries of a log have written.
     pub lost: Vec<LostObject>,
+    /// The shards of which this node has no replica, although another directory has their blobs.
+    pub elsewhere: Vec<GroupId>,
 }
 
 /// An object or open upload that is lost because this node lacks its data.
@@ -110,6 +118,9 @@ impl SurvivingData {
     pub fn check(&self, lose_coded: bool) -> Result<(), SalvageError> {
         if self.rebuild.lost_blobs > 0 && !lose_coded {
             return Err(SalvageError::CodedLost(self.rebuild.lost_blobs));
+        }
+        if let Some(shard) = self.rebuild.elsewhere.first().filter(|_| !lose_coded) {
+            return Err(SalvageError::ShardElsewhere(*shard));
         }
         Ok(self.rebuild.room.check()?)
     }
