@@ -89,7 +89,8 @@ pub enum RemovalRisk {
     #[error(
         "{node} cannot leave: the objects of {group} need {needed} fragments, but only {left} other voters are known \
          to have theirs. Keep its disk, restart the nodes that are down, and wait until `holdfast cluster status` \
-         shows no missing blobs"
+         shows no missing blobs. If some stay missing, only {node}'s disk can rebuild them: --lose-data gives them \
+         up, and `holdfast scrub status` then names their objects"
     )]
     TooFewFragments { node: String, group: String, needed: u8, left: usize },
     /// The node's replicas would be assigned to a node that is down, because that one has the fewest.

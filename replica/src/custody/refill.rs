@@ -55,7 +55,8 @@ pub(super) async fn refill(
     let claim = store.claim(id, blob).map_err(|_| RefillError::Claimed)?;
     let (shares, seats) = replace::look_up(custody, group, vec![claim]).await.map_err(RefillError::Unconfirmed)?;
     let [ClaimedShare { claim, row, form }] = &shares[..] else { return Ok(()) };
-    if let Ok(Some(stored)) = store.open_stored(id, blob).await
+    let stored = store.open_stored(id, blob).await.ok().flatten();
+    if let Some(stored) = &stored
         && stored.held().len == row.len
         && share::serves(stored.held().form, *form)
         && stored.verify().await.is_ok()
@@ -64,8 +65,9 @@ pub(super) async fn refill(
         return Ok(());
     }
     let form = form.ok_or(RefillError::NoSeat)?;
-    // A new name takes nothing away, so a learner does not have to wait for the shard's descendants.
-    if store.holds(id, blob).await.map_err(RefillError::Store)? {
+    // Neither a new name nor a file of the same form takes anything away, so they need not wait for descendants.
+    let keeps_form = stored.is_some_and(|stored| stored.held().form == form);
+    if !keeps_form && store.holds(id, blob).await.map_err(RefillError::Store)? {
         replace::keep_for_descendants(custody, group, &shares).await?;
     }
     write(custody, claim, form, &seats, sources).await?;

@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use holdfast_wire::erasure::VOTERS_MAX;
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::RequestId;
 use holdfast_wire::request::{Response, RootRequest};
 use schemars::JsonSchema;
@@ -92,7 +93,11 @@ async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), Op
 }
 
 async fn change(cluster: &Cluster, request: impl FnOnce(RequestId) -> RootRequest) -> Result<(), AdminError> {
-    match cluster.root(request(RequestId(cluster.random.next_u128()))).await? {
+    let response = cluster.root(request(RequestId(cluster.random.next_u128()))).await;
+    if matches!(response, Err(OperationError::Call { error: CallError::Malformed { .. }, .. })) {
+        return Err(AdminError::conflict("the root group's leader runs an older release: upgrade all nodes first"));
+    }
+    match response? {
         Response::Done => Ok(()),
         // Not an `OperationError`, which provisioning at startup would retry forever.
         Response::RootRefused(refusal) => Err(AdminError::conflict(refusal)),
