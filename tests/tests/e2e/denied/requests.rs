@@ -91,6 +91,15 @@ fn configurations(bucket: &str, word: &str) -> Vec<(&'static str, [&'static str;
             element("NotificationConfiguration", ""),
         ),
         (
+            "replication",
+            ["GetBucketReplication", "PutBucketReplication", "DeleteBucketReplication"],
+            element(
+                "ReplicationConfiguration",
+                "<Role></Role><Rule><Status>Enabled</Status><Prefix></Prefix>\
+                 <Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination></Rule>",
+            ),
+        ),
+        (
             "versioning",
             ["GetBucketVersioning", "PutBucketVersioning", ""],
             element("VersioningConfiguration/Status", "Enabled"),
