@@ -24,7 +24,7 @@ use super::encode::{EncoderInput, EncoderPlan, FileEncoder};
 use super::error::{BlobError, Damage};
 use super::format::{BLOCK, BlobTrailer};
 use super::fragment::FragmentFooter;
-use super::lanes::begun;
+use super::lanes::{Lanes, begun};
 use super::reader::BlobReader;
 use super::staged::{StagedFile, StagingPurpose};
 use super::store::BlobStoreShared;
@@ -65,16 +65,21 @@ impl BlobClaim {
     /// [`BlobError::Source`] if its stream fails, and [`Damage::Differs`] if its bytes do not fit its length and table.
     pub async fn write(&self, form: BlobForm, content: BlobContent) -> Result<(), BlobError> {
         let trailer = self.trailer(content.len, content.created_ms);
-        self.store(EncoderPlan { trailer, form, input: EncoderInput::Whole }, content.table, content.bytes, None).await
+        let plan = EncoderPlan { trailer, form, input: EncoderInput::Whole };
+        self.store(plan, content.table, content.bytes, None, |shared| &shared.writing).await
     }
 
     /// As [`write`](Self::write) for a fragment of a local copy. A data seat reads only the blocks that it keeps.
+    /// It runs at low priority, and nothing else may read from `copy` at the same time.
     pub async fn reduce(&self, kind: FragmentKind, copy: &BlobReader) -> Result<(), BlobError> {
-        let form = BlobForm::Fragment(kind);
-        let Some(column) = code::data_column(kind) else { return self.write(form, BlobContent::of(copy)).await };
-        let blocks = copy.read_column(column as u64, usize::from(kind.k.0)).map_err(CallError::from).boxed();
+        let (input, blocks) = match code::data_column(kind) {
+            Some(column) => (EncoderInput::Share, copy.read_column(column as u64, usize::from(kind.k.0))),
+            None => (EncoderInput::Whole, copy.read_column(0, 1)),
+        };
         let trailer = self.trailer(copy.len(), copy.created_ms());
-        self.store(EncoderPlan { trailer, form, input: EncoderInput::Share }, copy.table().to_vec(), blocks, None).await
+        let plan = EncoderPlan { trailer, form: BlobForm::Fragment(kind), input };
+        let blocks = blocks.map_err(CallError::from).boxed();
+        self.store(plan, copy.table().to_vec(), blocks, None, |shared| &shared.coding).await
     }
 
     /// Writes a copy of another member's fragment. `blocks` may be cut anywhere.
@@ -92,7 +97,7 @@ impl BlobClaim {
             return Err(BlobError::Corrupt { group: self.group, id: self.id, damage });
         }
         let plan = EncoderPlan { trailer, form: BlobForm::Fragment(footer.kind()), input: EncoderInput::Share };
-        self.store(plan, footer.original().to_vec(), blocks, Some(footer)).await
+        self.store(plan, footer.original().to_vec(), blocks, Some(footer), |shared| &shared.writing).await
     }
 
     fn trailer(&self, len: u64, created_ms: u64) -> BlobTrailer {
@@ -105,6 +110,7 @@ impl BlobClaim {
         original: Vec<u8>,
         input: BoxStream<'static, Result<Bytes, CallError>>,
         expected: Option<FragmentFooter>,
+        lanes: fn(&BlobStoreShared) -> &Lanes,
     ) -> Result<(), BlobError> {
         let encoder = FileEncoder::new(plan, original)?;
         let right = self.right.clone().lock_owned().await;
@@ -119,7 +125,7 @@ impl BlobClaim {
         for stripe in 0..plan.stripes() {
             if batched >= BATCH / BLOCK {
                 let (file, full, shared) = (job.await?, std::mem::take(&mut batch), self.shared.clone());
-                job = begun(async move { shared.writing.run(move || file.write(&full)).await }.boxed());
+                job = begun(async move { lanes(&shared).run(move || file.write(&full)).await }.boxed());
                 batched = 0;
             }
             let blocks = next_stripe(&mut cutter, &plan, stripe).await?;

@@ -16,6 +16,11 @@ impl Lanes {
         Self((0..count.max(1)).map(|n| (files.lane(&format!("{name}-{n}")), Arc::default())).collect())
     }
 
+    /// A single lane of low priority, so that its work never takes more than one core or one request to the device.
+    pub fn background(files: &dyn Files, name: &str) -> Self {
+        Self(vec![(files.background_lane(name), Arc::default())])
+    }
+
     /// Runs `work` on the least busy lane. To order two jobs, submit the second only after the first has finished.
     /// Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {

@@ -29,8 +29,8 @@ use crate::file::File;
 pub const READ: usize = RUN;
 /// How many chunks are read from the page cache before yielding to other tasks.
 const CHUNKS_PER_YIELD: usize = 8;
-/// How many separate blocks are read in one trip to a lane.
-const BLOCKS_PER_TRIP: usize = 8;
+/// How many blocks are read for coding in one trip to a lane.
+const BLOCKS_PER_TRIP: usize = 16;
 
 /// An open copy with a valid footer. Cheap to clone, and still readable after the blob is removed or replaced.
 #[derive(Clone)]
@@ -152,17 +152,30 @@ impl BlobReader {
         self.0.stream(range)
     }
 
-    /// Streams every `step`-th block from block `first` on, verified.
+    /// Streams every `step`-th block from block `first` on, verified, in chunks of several blocks.
+    ///
+    /// It runs on the coding lane and bypasses the page cache, since filling the cache, copying from it and emptying it
+    /// cost more than all of the encoding. No clone of this reader may read at the same time.
     pub(super) fn read_column(&self, first: u64, step: usize) -> BoxStream<'static, Result<Bytes, BlobError>> {
-        let (inner, len) = (self.0.clone(), self.len());
-        let range = move |number: u64| number * BLOCK as u64..len.min((number + 1) * BLOCK as u64);
-        let ranges = futures::stream::iter((first..format::blocks(len)).step_by(step).map(range));
-        let trip = move |ranges: Vec<Range<u64>>| {
+        let inner = self.0.clone();
+        let numbers = futures::stream::iter((first..format::blocks(self.len())).step_by(step));
+        let trip = move |numbers: Vec<u64>| {
             let (inner, shared) = (inner.clone(), inner.shared.clone());
-            let read = move || ranges.into_iter().map(|range| inner.read(range)).collect::<Vec<_>>();
-            async move { futures::stream::iter(shared.reading.run(read).await) }
+            let read = move || numbers.chunks(READ / BLOCK).map(|run| inner.read_direct(run)).collect::<Vec<_>>();
+            async move { futures::stream::iter(shared.coding.run(read).await) }
         };
-        ranges.chunks(BLOCKS_PER_TRIP).then(trip).flatten().boxed()
+        numbers.chunks(BLOCKS_PER_TRIP).then(trip).flatten().boxed()
+    }
+
+    /// As [`verify`](Self::verify), but from the device and at low priority. No clone may read at the same time.
+    pub async fn verify_for_coding(&self) -> Result<(), BlobError> {
+        self.read_column(0, 1).try_for_each(|_| futures::future::ready(Ok(()))).await
+    }
+
+    /// Drops the reader on a lane. Closing a file that has been replaced frees its blocks, which waits for the device.
+    pub async fn close(self) {
+        let shared = self.0.shared.clone();
+        shared.syncing.run(move || drop(self)).await;
     }
 
     /// Reads and checks every block.
@@ -286,6 +299,25 @@ impl<F: BlockSums> BlockFile<F> {
             Err(source) => return Err(self.shared.unreadable(self.group, self.id, source)),
         };
         checked.map_err(|damage| self.corrupt(damage))
+    }
+
+    /// Reads and verifies the blocks with the ascending `numbers`, which fit in one buffer.
+    fn read_direct(&self, numbers: &[u64]) -> Result<Bytes, BlobError> {
+        let start = |number: u64| (number * BLOCK as u64).min(self.footer.blocks_len());
+        let len = |run: &[u64]| run.iter().map(|number| (start(number + 1) - start(*number)) as usize).sum::<usize>();
+        let (mut buffer, mut filled) = (self.shared.buffers.take(len(numbers)), 0);
+        for run in numbers.chunk_by(|before, after| before + 1 == *after) {
+            let blocks = &mut buffer.bytes_mut()[filled..][..len(run)];
+            let checked = match self.file.read_direct_at(blocks, start(run[0])) {
+                Ok(()) => self.footer.check_blocks(run[0], blocks),
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(Damage::CutOff),
+                Err(source) => return Err(self.shared.unreadable(self.group, self.id, source)),
+            };
+            checked.map_err(|damage| self.corrupt(damage))?;
+            filled += blocks.len();
+        }
+        count(&self.shared.counters.bytes_read, filled as u64);
+        Ok(buffer.freeze())
     }
 
     fn cached(&self, range: Range<u64>) -> Option<Bytes> {

@@ -74,6 +74,8 @@ pub(super) struct BlobStoreShared {
     pub reading: Lanes,
     pub writing: Lanes,
     pub syncing: Lanes,
+    /// Reads copies that are about to be coded, and encodes them.
+    pub coding: Lanes,
     pub buffers: Arc<Buffers>,
     pub counters: Counters,
     /// Makes the file names in the staging directory unique.
@@ -246,6 +248,7 @@ impl BlobStoreShared {
             reading: Lanes::new(&*files, "blob-read", options.read_lanes),
             writing: Lanes::new(&*files, "blob-write", options.write_lanes),
             syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
+            coding: Lanes::background(&*files, "blob-code"),
             buffers: Buffers::new(),
             files,
             clock,

@@ -10,8 +10,10 @@ use tokio::time::{Instant, sleep};
 
 use super::Custody;
 use super::share::{self, ShareState};
+use crate::blob::StoredBlob;
 use crate::group::RaftGroup;
 use crate::index::IndexError;
+use crate::worker::Throttle;
 
 /// The RPC path that takes a [`CopyQuery`] and returns a [`CopyConfirmation`].
 pub const CONFIRM_COPIES: &str = "/blob/confirm";
@@ -23,6 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// In bytes per second.
 const READ_RATE_MIN: u64 = 4 << 20;
+/// The pause after each blob. It does not apply while the disk is crowded.
+const THROTTLE: Throttle = Throttle::Proportional(1);
+/// A query that has taken this long pauses no more, so that pauses cannot use up its timeout.
+const THROTTLE_TIME: Duration = Duration::from_secs(20);
 
 /// A batch of blobs that a leader wants to code.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,8 +77,14 @@ pub async fn respond(custody: &Custody, query: &CopyQuery) -> Result<CopyConfirm
         sleep(POLL_INTERVAL).await;
     }
     custody.blobs.sync_earlier_names().await?;
-    let mut intact = Vec::new();
-    for &blob in &query.blobs {
+    let (mut intact, mut began) = (Vec::new(), Instant::now());
+    let throttled_until = began + THROTTLE_TIME;
+    for (number, &blob) in query.blobs.iter().enumerate() {
+        // The pause comes before the next blob, so that the last one does not delay the response.
+        if number > 0 && Instant::now() < throttled_until && !custody.is_crowded(custody.member.id()) {
+            THROTTLE.pause_after(began, 0).await;
+        }
+        began = Instant::now();
         if has_intact_copy(custody, &group, blob).await.map_err(CallError::unavailable)? {
             intact.push(blob);
         }
@@ -91,6 +103,10 @@ async fn has_intact_copy(custody: &Custody, group: &RaftGroup, blob: BlobId) -> 
         Some(_) | None => return Ok(false),
     }
     // The blob store reports a bad copy to repair.
-    let intact = matches!(custody.blobs.verify(group.id(), blob).await, Ok(Some(_)));
+    let intact = match custody.blobs.open_stored(group.id(), blob).await {
+        Ok(Some(StoredBlob::Copy(copy))) => copy.verify_for_coding().await.is_ok(),
+        Ok(Some(StoredBlob::Fragment(fragment))) => fragment.verify().await.is_ok(),
+        Ok(None) | Err(_) => false,
+    };
     Ok(intact && !custody.blobs.is_damaged(group.id(), blob))
 }

@@ -92,6 +92,10 @@ pub trait Files: Send + Sync + 'static {
     fn space(&self, path: &Path) -> io::Result<DiskSpace>;
     /// A lane on which blocking work of one kind runs in order.
     fn lane(&self, name: &str) -> Lane;
+    /// A lane whose work gets the CPU after that of requests, where the system allows it.
+    fn background_lane(&self, name: &str) -> Lane {
+        self.lane(name)
+    }
 }
 
 fn write_each(file: &(impl File + ?Sized), runs: &[&[u8]], offset: u64) -> io::Result<()> {
@@ -106,6 +110,11 @@ pub trait File: Send + Sync {
     /// the file.
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<()> {
         Err(io::ErrorKind::WouldBlock.into())
+    }
+    /// Like [`read_exact_at`](Self::read_exact_at), but bypasses the page cache if memory, offset and length are
+    /// multiples of [`ALIGNED`]. Must not run concurrently with any other use of this file handle.
+    fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.read_exact_at(buffer, offset)
     }
     /// Writes all of `bytes` at `offset`.
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;

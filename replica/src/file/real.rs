@@ -134,7 +134,21 @@ impl Files for RealFiles {
     fn lane(&self, name: &str) -> Lane {
         Lane::threaded(name)
     }
+
+    /// Only on Linux does each thread have its own nice value.
+    #[cfg(target_os = "linux")]
+    fn background_lane(&self, name: &str) -> Lane {
+        use futures::FutureExt;
+        let lane = Lane::threaded(name);
+        // Polling once submits the job. If the system refuses, the lane keeps the normal priority.
+        let _: Option<bool> = lane.run(|| rustix::process::nice(BACKGROUND_NICE).is_ok()).now_or_never();
+        lane
+    }
 }
+
+/// Such a thread still gets a tenth of a busy core, so requests cannot starve it.
+#[cfg(target_os = "linux")]
+const BACKGROUND_NICE: i32 = 10;
 
 /// Inodes that are left to the log and the index, but never more than a twentieth of all.
 const INODE_RESERVE: u64 = 4096;
@@ -159,6 +173,21 @@ impl File for fs::File {
             ALWAYS_WAITS.get_or_init(|| ());
         }
         if read? == buffer.len() { Ok(()) } else { Err(io::ErrorKind::WouldBlock.into()) }
+    }
+
+    #[cfg(target_os = "linux")]
+    fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        use rustix::fs::{OFlags, fcntl_setfl};
+        if fcntl_setfl(self, OFlags::DIRECT).is_ok() {
+            let read = FileExt::read_exact_at(self, buffer, offset);
+            fcntl_setfl(self, OFlags::empty())?;
+            match read {
+                // The read is not aligned, or the file system rejects it.
+                Err(error) if error.raw_os_error() == Some(libc::EINVAL) => {}
+                read => return read,
+            }
+        }
+        FileExt::read_exact_at(self, buffer, offset)
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

@@ -94,6 +94,10 @@ impl Files for SlowFiles {
     fn lane(&self, name: &str) -> Lane {
         self.inner.lane(name)
     }
+
+    fn background_lane(&self, name: &str) -> Lane {
+        self.inner.background_lane(name)
+    }
 }
 
 struct SlowFile {
@@ -104,6 +108,10 @@ struct SlowFile {
 impl File for SlowFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         self.inner.read_at(buffer, offset)
+    }
+
+    fn read_direct_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.inner.read_direct_at(buffer, offset)
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

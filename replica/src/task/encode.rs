@@ -121,7 +121,11 @@ async fn reduce(custody: &Custody, ClaimedShare { claim, row, form }: &ClaimedSh
         return Ok(());
     }
     match custody.blobs.open_blob(group, blob).await? {
-        Some(copy) if copy.len() == row.len => claim.reduce(kind, &copy).await,
+        Some(copy) if copy.len() == row.len => {
+            let reduced = claim.reduce(kind, &copy).await;
+            copy.close().await;
+            reduced
+        }
         Some(_) | None => Ok(()),
     }
 }
