@@ -1,4 +1,4 @@
-// Routes to a page by the URL fragment.
+/** @file Routes to a page by the URL fragment. */
 
 import { onLost } from "./lib/api.js";
 import { el } from "./lib/dom.js";

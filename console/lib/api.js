@@ -1,7 +1,8 @@
-// The client for all requests. A request that needs a new sign-in waits for it and is then retried.
+/** @file The client for all requests. A request that needs a new sign-in waits for it and is then retried. */
 
 /** @typedef {{name: string, kind: string, via: string, person: string | null, access_key: string, until_ms: number, may_read_cluster: boolean,
- *   may_change_cluster: boolean, region: string, s3_url: string | null, version: string, header?: string}} User */
+ *   may_change_cluster: boolean, region: string, s3_url: string | null, version: string, header?: string, website?: Website}} User */
+/** @typedef {{served: boolean, domains: string[], port: number | null, https: boolean}} Website */
 /** @typedef {{bucket?: string, key?: string, [parameter: string]: string | number | undefined}} Named */
 
 const HEADER = "x-holdfast-console";
@@ -26,6 +27,13 @@ export class Failure extends Error {
     this.request = request;
     this.trust = trust;
   }
+}
+
+/** For `catch`: turns a 404 into null.
+ * @param {unknown} error */
+export function missing(error) {
+  if (error instanceof Failure && error.status === 404) return null;
+  throw error;
 }
 
 /** The signed-in user. */

@@ -1,4 +1,4 @@
-// CRC-32 for S3 checksums: computed eight bytes at a time, and combined across parts.
+/** @file CRC-32 for S3 checksums: computed eight bytes at a time, and combined across parts. */
 
 const TABLES = Array.from({ length: 8 }, () => new Int32Array(256));
 for (let byte = 0; byte < 256; byte++) {

@@ -1,4 +1,4 @@
-// The only module that creates elements. Strings always become text nodes, never markup.
+/** @file The only module that creates elements. Strings always become text nodes, never markup. */
 
 /** @typedef {Node | string | number | null | undefined | false} Child */
 /** Children, nested to any depth.

@@ -1,4 +1,4 @@
-// Formats numbers, times and names for display.
+/** @file Formats numbers, times and names for display. */
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 const WHOLE = new Intl.NumberFormat("en");

@@ -1,4 +1,4 @@
-// Icons, each a single SVG path.
+/** @file Icons, each a single SVG path. */
 
 import { svg } from "./dom.js";
 

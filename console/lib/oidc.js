@@ -1,4 +1,4 @@
-// The OIDC authorization code flow. State, nonce and PKCE verifier stay in this tab, so unsolicited codes are rejected.
+/** @file The OIDC authorization code flow. State, nonce and PKCE verifier stay in this tab, so unsolicited codes are rejected. */
 
 import { Failure, open } from "./api.js";
 

@@ -1,4 +1,4 @@
-// Previews what a lifecycle rule would delete, before it is added.
+/** @file Previews what a lifecycle rule would delete, before it is added. */
 
 import { list, versions } from "./s3.js";
 

@@ -1,4 +1,4 @@
-// S3 operations used by the pages, with their results as plain values.
+/** @file S3 operations used by the pages, with their results as plain values. */
 
 import { child, decoded, s3 } from "./api.js";
 import { base64, crc32 } from "./crc32.js";

@@ -1,4 +1,4 @@
-// Delete and undo. Undo uses the cluster's undelete window, or removes delete markers.
+/** @file Delete and undo. Undo uses the cluster's undelete window, or removes delete markers. */
 
 import { call } from "./api.js";
 import { list, remove } from "./s3.js";

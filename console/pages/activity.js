@@ -1,4 +1,4 @@
-// The audit log of all gateways, and the live requests of one gateway.
+/** @file The audit log of all gateways, and the live requests of one gateway. */
 
 import { call, follow, me, url } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// The object browser for one folder.
+/** @file The object browser for one folder. */
 
 import { Failure } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

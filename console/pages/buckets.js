@@ -1,4 +1,4 @@
-// The bucket list. Buckets that are not listed can be opened by name.
+/** @file The bucket list. Buckets that are not listed can be opened by name. */
 
 import { call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// Cluster health: problems, repairs in progress, node load and the lag of replication.
+/** @file Cluster health: problems, repairs in progress, node load and the lag of replication. */
 
 import { call, me } from "../lib/api.js";
 import { el, replace, svg } from "../lib/dom.js";

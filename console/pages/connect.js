@@ -1,4 +1,4 @@
-// Client configuration snippets. They never include a secret key.
+/** @file Client configuration snippets. They never include a secret key. */
 
 import { me } from "../lib/api.js";
 import { el } from "../lib/dom.js";

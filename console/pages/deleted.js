@@ -1,4 +1,4 @@
-// Deleted objects of a folder that can still be restored.
+/** @file Deleted objects of a folder that can still be restored. */
 
 import { call, url } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

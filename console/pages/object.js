@@ -1,4 +1,4 @@
-// One object: preview, metadata and versions.
+/** @file One object: preview, metadata and versions. */
 
 import { Failure, address, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
@@ -11,6 +11,8 @@ import { empty, page, to, trail, waiting } from "../parts/frame.js";
 
 /** Maximum size of a text preview, in bytes. */
 const TEXT = 256 << 10;
+const SSE = "x-amz-server-side-encryption";
+const KMS_KEY = `${SSE}-aws-kms-key-id`;
 const WRITTEN = /\.(txt|md|csv|tsv|log|json|jsonl|ndjson|xml|html?|svg|css|m?js|ts|py|rs|go|java|c|h|cpp|sh|ya?ml|toml|ini|conf|sql|rb|php)$/i;
 
 /** @param {string} bucket @param {string} key @param {AbortSignal} left */
@@ -52,7 +54,8 @@ function known(head, bytes, kind) {
     ["Last modified", exact(modified)],
     ["ETag", (head.header("etag") ?? "").replace(/"/g, "")],
     ["Version", head.header("x-amz-version-id")],
-    ["Encryption", head.header("x-amz-server-side-encryption")],
+    ["Encryption", head.header(SSE)],
+    ["KMS key", head.header(KMS_KEY)],
     ["Locked until", head.header("x-amz-object-lock-retain-until-date")],
   ];
   return facts.filter(([, value]) => value).map(([label, value]) => el("div", {}, el("dt", {}, label), el("dd", {}, value)));
@@ -90,7 +93,18 @@ async function past(into, bucket, key, there) {
   const again = () => past(into, bucket, key, there);
   const revive = (/** @type {string} */ id) => attempt(wrong, async () => {
     const path = [bucket, ...key.split("/")].map(encodeURIComponent).join("/");
-    await s3("PUT", { bucket, key }, { headers: { "x-amz-copy-source": `/${path}?versionId=${encodeURIComponent(id)}` } });
+    // A copy would otherwise get the bucket's default encryption.
+    const master = (await s3("HEAD", { bucket, key, versionId: id })).header(KMS_KEY);
+    const headers = { "x-amz-copy-source": `/${path}?versionId=${encodeURIComponent(id)}` };
+    const copy = (/** @type {string | null} */ under) => s3("PUT", { bucket, key }, { headers: under ? { ...headers, [SSE]: "aws:kms", [KMS_KEY]: under } : headers });
+    try {
+      await copy(master);
+    } catch (error) {
+      // Only the default key needs no permission, and HEAD does not say whether the version used it.
+      const denied = master && error instanceof Failure && error.status === 403;
+      if (!denied || !(await confirm("Use the default KMS key?", `The copy under ${master} was denied. Everyone who may read an object can use the default key.`, "Use default key"))) throw error;
+      await copy("alias/aws/s3");
+    }
     note("Version restored");
     dispatchEvent(new HashChangeEvent("hashchange"));
   });

@@ -1,4 +1,4 @@
-// Identity and access management: users, access keys, groups, roles and policies.
+/** @file Identity and access management: users, access keys, groups, roles and policies. */
 
 import { call, me } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

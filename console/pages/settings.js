@@ -1,6 +1,6 @@
-// Bucket settings: versioning, quota, lifecycle rules, event notifications, replication and bucket policy.
+/** @file Bucket settings: versioning, quota, lifecycle rules, event notifications, replication, website and bucket policy. */
 
-import { Failure, call, me, s3 } from "../lib/api.js";
+import { call, me, missing, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
 import { count, exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
@@ -11,13 +11,14 @@ import { events } from "../parts/events.js";
 import { page, to, trail } from "../parts/frame.js";
 import { grant } from "../parts/policy.js";
 import { replication } from "../parts/replication.js";
+import { website } from "../parts/website.js";
 
 /** @typedef {{id: string, enabled?: boolean, prefix?: string, tags?: Record<string, string>, larger_than?: number, smaller_than?: number,
  *   expire_days?: number, expire_at?: string, expired_markers?: boolean, noncurrent_days?: number, noncurrent_keep?: number, abort_uploads_days?: number}} Rule */
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Replication: replication, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
+  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Replication: replication, Website: website, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));
@@ -84,14 +85,8 @@ async function lifecycle(box, bucket, own) {
   const what = el("select", {}, el("option", { value: "objects" }, "Delete objects"), el("option", { value: "versions" }, "Delete noncurrent versions"), el("option", { value: "uploads" }, "Abort incomplete uploads"));
   // Keep existing rules as XML, because the form supports only some rule options.
   const change = async (/** @type {(rule: Element) => boolean} */ stays, /** @type {string} */ more) => {
-    /** @type {Element[]} */
-    let there = [];
-    try {
-      const { xml } = await s3("GET", { bucket, lifecycle: "" });
-      there = [...xml.getElementsByTagName("Rule")];
-    } catch (error) {
-      if (!(error instanceof Failure) || error.status !== 404) throw error;
-    }
+    const stored = await s3("GET", { bucket, lifecycle: "" }).catch(missing);
+    const there = stored ? [...stored.xml.getElementsByTagName("Rule")] : [];
     const all = there.filter(stays).map((rule) => new XMLSerializer().serializeToString(rule)).join("") + more;
     if (all) await put("PUT", { bucket, lifecycle: "" }, `<LifecycleConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${all}</LifecycleConfiguration>`);
     else await s3("DELETE", { bucket, lifecycle: "" });
@@ -130,12 +125,8 @@ async function sure(bucket, prefix, kind, days) {
 
 /** @param {HTMLElement} box @param {string} bucket */
 async function policy(box, bucket) {
-  let text = "";
-  try {
-    text = JSON.stringify(JSON.parse((await s3("GET", { bucket, policy: "" }, { as: "text" })).text), null, 2);
-  } catch (error) {
-    if (!(error instanceof Failure) || error.status !== 404) throw error;
-  }
+  const stored = await s3("GET", { bucket, policy: "" }, { as: "text" }).catch(missing);
+  const text = stored ? JSON.stringify(JSON.parse(stored.text), null, 2) : "";
   const area = el("textarea", { rows: 9, value: text, spellcheck: "false", placeholder: "No bucket policy. The owner has access, as do users and roles whose policies allow it." });
   const wrong = el("div", {});
   const submit = (/** @type {Event} */ event) => {
@@ -144,7 +135,8 @@ async function policy(box, bucket) {
       if (area.value.trim()) await put("PUT", { bucket, policy: "" }, area.value, { "content-type": "application/json" });
       else await s3("DELETE", { bucket, policy: "" });
       note("Policy saved");
-      await policy(box, bucket);
+      // The website's warning depends on the policy.
+      await Promise.all([policy(box, bucket), website(/** @type {HTMLElement} */ (box.previousElementSibling), bucket).catch(() => {})]);
     });
   };
   replace(box, el("h2", {}, "Access"), el("div", { class: "beside" }, grant(bucket, area), el("form", { onsubmit: submit }, el("label", {}, "Bucket policy", area), wrong, el("div", {}, el("button", { class: "primary" }, "Save policy")))));

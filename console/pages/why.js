@@ -1,4 +1,4 @@
-// Finds the policy statement that decides a request, by request ID or by principal, action and resource.
+/** @file Finds the policy statement that decides a request, by request ID or by principal, action and resource. */
 
 import { call, me, url } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// Object actions shared by several pages: delete with undo, share and download.
+/** @file Object actions shared by several pages: delete with undo, share and download. */
 
 import { address, call, me } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

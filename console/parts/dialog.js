@@ -1,4 +1,4 @@
-// Dialogs and toast notifications.
+/** @file Dialogs and toast notifications. */
 
 import { el, replace } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";

@@ -1,4 +1,4 @@
-// A bucket's event notifications: each target with its rules and the state of its deliveries.
+/** @file A bucket's event notifications: each target with its rules and the state of its deliveries. */
 
 import { call, me, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// Collects files from the file picker or from drag and drop, with their folder paths.
+/** @file Collects files from the file picker or from drag and drop, with their folder paths. */
 
 import { el } from "../lib/dom.js";
 

@@ -1,4 +1,4 @@
-// The page frame and common building blocks.
+/** @file The page frame and common building blocks. */
 
 import { call, me, signOut } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// A form that writes statements into the policy beside it.
+/** @file A form that writes statements into the policy beside it. */
 
 import { el } from "../lib/dom.js";
 import { attempt } from "./dialog.js";

@@ -1,4 +1,4 @@
-// Replication: a bucket's state, the notice that it is read-only, and the lag of all buckets.
+/** @file Replication: a bucket's state, the notice that it is read-only, and the lag of all buckets. */
 
 import { call, me } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// Sign-in: a full page at the start, and a dialog when the session expires.
+/** @file Sign-in: a full page at the start, and a dialog when the session expires. */
 
 import { Failure, open, resume, signIn } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

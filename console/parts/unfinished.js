@@ -1,4 +1,4 @@
-// Incomplete multipart uploads, which use space but do not appear in listings.
+/** @file Incomplete multipart uploads, which use space but do not appear in listings. */
 
 import { child, decoded, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";

@@ -1,4 +1,4 @@
-// The upload queue and its panel. Uploads continue while the user visits other pages.
+/** @file The upload queue and its panel. Uploads continue while the user visits other pages. */
 
 import { el, replace } from "../lib/dom.js";
 import { name, several, size } from "../lib/format.js";

@@ -46,13 +46,18 @@ impl CircuitBreaker {
         state.trying |= tries;
         Some(BreakerPermit { breaker: self, tries })
     }
+
+    /// Closes the breaker, because the store has responded.
+    pub fn reset(&self) {
+        let mut state = self.0.lock();
+        (state.failures, state.rests) = (0, None);
+    }
 }
 
 impl BreakerPermit<'_> {
     /// Records a success.
     pub fn worked(&self) {
-        let mut state = self.breaker.0.lock();
-        (state.failures, state.rests) = (0, None);
+        self.breaker.reset();
     }
 
     /// Records a failure.

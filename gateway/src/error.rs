@@ -89,6 +89,7 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         RootRefusal::QuotaExceeded => quota_exceeded(),
         RootRefusal::Feed(refusal) => of_feed(&refusal),
         RootRefusal::Replication(refusal) => of_replication(&refusal),
+        RootRefusal::KmsTooEarly(reason) => kms_too_early(&reason),
         RootRefusal::NoSuchNode
         | RootRefusal::TooFewNodes
         | RootRefusal::Identity(_)
@@ -182,6 +183,7 @@ fn of_shard(refusal: Refusal) -> S3Error {
             AccessDenied,
             "The bucket is fenced after a failover or restore. It takes no writes until an operator promotes it."
         ),
+        Refusal::TooEarly(reason) => kms_too_early(&reason),
         Refusal::Demoting => retry_later("Writes are paused while the bucket is switched to its other site."),
         Refusal::SourceChanged
         | Refusal::Replica(_)
@@ -191,6 +193,12 @@ fn of_shard(refusal: Refusal) -> S3Error {
         | Refusal::NotAwaited
         | Refusal::ShareUsedUp { .. } => slow_down(),
     }
+}
+
+/// The reason names nodes, which only operators may learn.
+fn kms_too_early(reason: &str) -> S3Error {
+    tracing::warn!(reason, "refused to use SSE-KMS or a KMS key before the rolling upgrade has finished");
+    retry_later("This kind of encryption is not available until every node and gateway is upgraded and running.")
 }
 
 fn quota_exceeded() -> S3Error {

@@ -7,6 +7,7 @@ use holdfast_gateway::auth::records;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::replicate::Replicator;
+use holdfast_gateway::seal::KeyProvider;
 use holdfast_gateway::store::remote::RemoteShared;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
@@ -46,6 +47,10 @@ pub struct Admin {
     pub gateway: Option<Arc<GatewayMetrics>>,
     /// Starts, stops and switches the replication of buckets.
     pub replicator: Option<Replicator>,
+    /// The master keys of this process's gateway, if it has any.
+    pub keys: Option<Arc<dyn KeyProvider>>,
+    /// The names in this process's key ring.
+    pub ring_keys: Vec<String>,
 }
 
 /// The dependencies for connecting to remotes.
@@ -78,6 +83,8 @@ impl Admin {
             remote_access: None,
             gateway: None,
             replicator: None,
+            keys: None,
+            ring_keys: Vec::new(),
         }
     }
 

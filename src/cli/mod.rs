@@ -47,6 +47,7 @@ commands! {
     "Manage buckets" {
         Bucket(resource::bucket::command::BucketCommand),
         Lifecycle(resource::lifecycle::command::LifecycleCommand),
+        Encryption(resource::encryption::command::EncryptionCommand),
         Undelete(resource::undelete::command::UndeleteCommand),
         Watch(watch::WatchCommand),
         Parked(resource::parked::command::ParkedCommand),

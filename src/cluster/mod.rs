@@ -1,6 +1,7 @@
 //! A handle with which any process observes the cluster and sends requests to its groups and nodes.
 
 mod error;
+mod keys;
 pub mod status;
 mod storage;
 

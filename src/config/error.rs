@@ -1,5 +1,6 @@
 //! Configuration errors.
 
+use holdfast_gateway::guard::host::DomainError;
 use holdfast_gateway::seal::KeyRingError;
 use holdfast_replica::index::engine::RedisUrlError;
 use holdfast_wire::id::BucketNameError;
@@ -23,7 +24,10 @@ pub enum ConfigError {
         /// A known variable with a similar name.
         meant: Option<String>,
     },
-    /// A setting appears twice in one layer.
+    /// A setting has no effect without another.
+    #[error("{name} requires {needed}")]
+    Needs { name: String, needed: String },
+    /// A setting appears twice in one layer, or two settings exclude each other.
     #[error("both {one} and {other} are set; set only one of them")]
     Twice { one: String, other: String },
     #[error("{name}: expected a whole number from {min} to {max}, found {found:?}")]
@@ -90,6 +94,11 @@ pub enum ConfigError {
          console its own host name"
     )]
     SameOrigin,
+    /// A website's scripts could share an origin with S3 or the console.
+    #[error("{name}: {other} has the same port; websites need a port of their own")]
+    WebsitePort { name: String, other: &'static str },
+    #[error("{name}: {error}")]
+    Domains { name: String, error: DomainError },
     /// The settings of identity providers contradict each other.
     #[error("{name}: {why}")]
     Providers { name: String, why: String },

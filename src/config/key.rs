@@ -110,7 +110,8 @@ mod tests {
         assert!(usual <= 20, "{usual} keys are too many to read before the first start");
         for (at, key) in KEYS.iter().enumerate() {
             assert!(KEYS[at + 1..].iter().all(|other| other.name != key.name), "{} stands twice", key.name);
-            assert!(!key.name.ends_with("-file") && !key.roles.is_empty() && key.about.ends_with('.'), "{}", key.name);
+            let shadowed = key.name.strip_suffix("-file").and_then(ConfigKey::of);
+            assert!(shadowed.is_none() && !key.roles.is_empty() && key.about.ends_with('.'), "{}", key.name);
         }
     }
 }

@@ -8,6 +8,7 @@ pub mod console;
 mod error;
 mod example;
 pub mod key;
+mod kms;
 pub mod layer;
 mod log;
 mod memory;
@@ -18,12 +19,14 @@ pub mod reference;
 mod secret;
 mod table;
 mod tls;
+mod website;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_gateway::access_log::AccessLog;
+use holdfast_gateway::kms::KmsConfig;
 use holdfast_gateway::limits::Limits;
 use holdfast_gateway::ownership::Ownership;
 use holdfast_gateway::policy::value::IpNetwork;
@@ -46,6 +49,7 @@ pub use memory::MemoryBudget;
 pub use peers::ConfiguredPeer;
 use reader::ConfigReader;
 pub use secret::{RootCredentials, Secret};
+pub use website::WebsiteConfig;
 
 use crate::minio::MinioConfig;
 use crate::release::Release;
@@ -90,6 +94,7 @@ pub struct Config {
     pub admin_listen: String,
     pub ops_listen: String,
     pub console: ConsoleConfig,
+    pub website: WebsiteConfig,
     /// Shards of a new cluster.
     pub shards: u32,
     /// Replication factor: copies of each shard.
@@ -114,6 +119,10 @@ pub struct Config {
     pub admin_token: Option<Secret>,
     /// Master keys that wrap the data keys of encrypted objects.
     pub encryption_keys: Option<Arc<KeyRing>>,
+    /// The KMS that holds master keys; `None` in a process without a gateway.
+    pub kms: Option<KmsConfig>,
+    /// CA bundle for verifying the KMS; `None` uses the system's trust store.
+    pub kms_ca: Option<PathBuf>,
     /// Whether SSE-C keys are accepted over plain HTTP.
     pub customer_keys_over_http: bool,
     /// Buckets to create at start.
@@ -277,6 +286,8 @@ impl Config {
         let threads = from.set("threads").is_some();
         let balanced = role != CommandRole::Dev && role.has_gateway();
         let linger = if balanced { from.number("linger-seconds", 0, 3600)? } else { 0 };
+        let (s3_listen, console) = (listen("s3-listen", "127.0.0.1:9000")?, console::config(&from, role)?);
+        let website = website::config(&from, role, &s3_listen, &console)?;
         Ok(Config {
             release: Release::CURRENT,
             sampling: Sampling::default(),
@@ -286,10 +297,11 @@ impl Config {
             peers,
             peer_listen,
             peer_address,
-            s3_listen: listen("s3-listen", "127.0.0.1:9000")?,
+            s3_listen,
             admin_listen,
             ops_listen: listen("ops-listen", "127.0.0.1:9002")?,
-            console: console::config(&from, role)?,
+            console,
+            website,
             bootstrap: from.bootstrap()?,
             bootstrap_wait: Duration::from_secs(from.number("bootstrap-wait-seconds", 0, 3600)?),
             shards: from.number("shards", 1, 256)? as u32,
@@ -304,6 +316,8 @@ impl Config {
             root: if root.is_some() { root } else { from.root(role)? },
             admin_token,
             encryption_keys: if role.has_gateway() { from.encryption_keys()? } else { None },
+            kms: if role.has_gateway() { kms::config(&from)? } else { None },
+            kms_ca: from.path("kms-ca"),
             customer_keys_over_http: from.customer_keys_over_http()?,
             default_buckets,
             region: from.text("region"),

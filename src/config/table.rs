@@ -55,8 +55,8 @@ pub const KEYS: &[ConfigKey] = &[
     key!(
         usual secret "encryption-keys",
         GATEWAY,
-        "Master keys for server-side encryption (SSE-S3), the same on every gateway: lines of `NAME:KEY` (32 bytes in \
-         base64), newest first. Without them SSE-S3 requests are rejected; `dev` generates one."
+        "Key ring for server-side encryption, the same on every gateway: lines of `NAME:KEY` (32 bytes in base64), \
+         newest first. Without it or a KMS, SSE-S3 and SSE-KMS requests are rejected; `dev` generates one."
     ),
     key!(usual secret "admin-token", ALL, "Bearer token of the admin API, at least 16 characters."),
     key!(
@@ -152,11 +152,27 @@ pub const KEYS: &[ConfigKey] = &[
          console is disabled."
     ),
     key!(
+        "website-listen",
+        "ADDR",
+        "",
+        GATEWAY,
+        "Listen address for static websites (docs/website.md), such as `[::]:9005`. Without it, \
+         websites are not served."
+    ),
+    key!(
+        "website-domains",
+        "DOMAIN,…",
+        "localhost",
+        GATEWAY,
+        "Domains under which `BUCKET.DOMAIN` names a website. A host that is a bucket's name always works."
+    ),
+    key!(
         "tls-plain",
         "LISTENER,…",
         "",
         RUNNING,
-        "Listeners that serve plain HTTP even when `tls-cert` is set: any of `s3`, `admin`, `ops`, `console`."
+        "Listeners that serve plain HTTP even when `tls-cert` is set: any of `s3`, `admin`, `ops`, `console`, \
+         `website`."
     ),
     key!(
         "peer-tls",
@@ -245,6 +261,70 @@ pub const KEYS: &[ConfigKey] = &[
         "https",
         GATEWAY,
         "Connections on which customer-provided encryption keys (SSE-C) are accepted: `https` or `any`."
+    ),
+    key!(
+        "kms-url",
+        "URL",
+        "",
+        GATEWAY,
+        "URL of the Vault or OpenBao server whose transit engine holds the keys for SSE-KMS (docs/encryption.md). \
+         Plain HTTP is accepted only for loopback. Without it, key IDs are names in `encryption-keys`."
+    ),
+    key!("kms-mount", "PATH", "transit", GATEWAY, "Mount path of the transit engine."),
+    key!("kms-namespace", "NAME", "", GATEWAY, "Vault or OpenBao namespace of the transit engine and the auth method."),
+    key!("kms-ca", "FILE", "", GATEWAY, "CA bundle (PEM) for verifying the KMS. Default: the system's trust store."),
+    key!(
+        "kms-token-file",
+        "FILE",
+        "",
+        GATEWAY,
+        "File with a token for the KMS, such as the sink of a Vault Agent. A replaced token is reloaded \
+         automatically."
+    ),
+    key!("kms-role-id", "ID", "", GATEWAY, "Role ID for signing in to the KMS with AppRole; requires `kms-secret-id`."),
+    key!(secret "kms-secret-id", GATEWAY, "Secret ID of `kms-role-id`."),
+    key!(
+        "kms-kubernetes-role",
+        "NAME",
+        "",
+        GATEWAY,
+        "Role for signing in to the KMS with the pod's Kubernetes service account."
+    ),
+    key!(
+        "kms-kubernetes-token-file",
+        "FILE",
+        "",
+        GATEWAY,
+        "Service account token for `kms-kubernetes-role`. Default: the token that Kubernetes mounts in the pod."
+    ),
+    key!(
+        "kms-auth-mount",
+        "PATH",
+        "",
+        GATEWAY,
+        "Mount path of the auth method in the KMS. Default: `approle` or `kubernetes`."
+    ),
+    key!(
+        "kms-default-key",
+        "NAME",
+        "",
+        GATEWAY,
+        "Key for SSE-KMS requests that name none. Default: none with a KMS, otherwise the first of `encryption-keys`."
+    ),
+    key!(
+        "kms-sse-s3-key",
+        "NAME",
+        "",
+        GATEWAY,
+        "Key in the KMS that wraps new SSE-S3 objects instead of the first of `encryption-keys`."
+    ),
+    key!(
+        "kms-cache-ttl",
+        "DURATION",
+        "60s",
+        GATEWAY,
+        "How long a gateway uses a bucket key without contacting the KMS, from `1s` to `1h`. A disabled key stops \
+         reads and writes within this time. Use the same value on every gateway."
     ),
     key!("admin", "URL", "http://127.0.0.1:9001", CLIENT, "URL of the admin API, HTTP or HTTPS."),
     key!("ca", "FILE", "", CLIENT, "CA bundle (PEM) for verifying the cluster's HTTPS endpoints."),

@@ -26,7 +26,8 @@ pub fn config(from: &ConfigReader<'_>, role: CommandRole) -> Result<TlsConfig, C
     for word in from.list("tls-plain") {
         let name = from.set("tls-plain").map_or(String::new(), |(name, _)| name);
         let port = Port::ALL.into_iter().find(|(known, _)| *known == word);
-        let (_, port) = port.ok_or(ConfigError::Choice { name, expected: "s3, admin, ops or console", found: word })?;
+        let expected = "s3, admin, ops, console or website";
+        let (_, port) = port.ok_or(ConfigError::Choice { name, expected, found: word })?;
         plain.push(port);
     }
     let pair = |cert: &PathBuf, key: &PathBuf| CertKeyPair { cert: cert.clone(), key: key.clone() };

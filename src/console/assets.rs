@@ -42,6 +42,7 @@ files! {
     "parts/signin.js"
     "parts/unfinished.js"
     "parts/uploads.js"
+    "parts/website.js"
     "pages/activity.js"
     "pages/browse.js"
     "pages/buckets.js"

@@ -53,7 +53,7 @@ use crate::admin::AdminCaller;
 use crate::admin::route::RouteRequest;
 use crate::admin::server::Api;
 use crate::audit::activity::AuditExchange;
-use crate::config::{ConsoleConfig, WebAddress};
+use crate::config::{ConsoleConfig, WebAddress, WebsiteConfig};
 use crate::http::{HttpBody, json};
 
 /// Maximum size of a request body that is buffered, in bytes.
@@ -66,6 +66,8 @@ pub struct ConsoleParts {
     pub config: ConsoleConfig,
     /// The S3 listen address of this process, and whether it uses TLS.
     pub s3_listen: (String, bool),
+    /// The website listener of this process, and whether it uses TLS.
+    pub website: (WebsiteConfig, bool),
     pub region: String,
     pub version: &'static str,
     pub keyring: Arc<Keyring>,
@@ -97,6 +99,7 @@ struct ConsoleInner {
     oidc: Option<RelyingParty>,
     s3_url: Option<WebAddress>,
     s3_listen: (String, bool),
+    website: (WebsiteConfig, bool),
     region: String,
     version: &'static str,
     stop: CancellationToken,
@@ -112,8 +115,20 @@ struct ConsoleCall<'a> {
 
 impl Console {
     pub fn new(parts: ConsoleParts) -> Self {
-        let ConsoleParts { config, s3_listen, region, version, keyring, buckets, api, activity, oidc, secret, stop } =
-            parts;
+        let ConsoleParts {
+            config,
+            s3_listen,
+            website,
+            region,
+            version,
+            keyring,
+            buckets,
+            api,
+            activity,
+            oidc,
+            secret,
+            stop,
+        } = parts;
         let random = api.admin().seams.random.clone();
         // Without a cluster secret, use a random key. Sessions then end when the process does.
         let drawn = || {
@@ -134,6 +149,7 @@ impl Console {
             oidc,
             s3_url: config.s3_url,
             s3_listen,
+            website,
             region,
             version,
             stop,
@@ -325,6 +341,7 @@ impl ConsoleInner {
         };
         let asker = call.to_requester(&session.who);
         let may = |action| self.rights.may_administer(asker, action);
+        let (website, https) = &self.website;
         object!({
             "name": name,
             "kind": kind,
@@ -337,6 +354,12 @@ impl ConsoleInner {
             "region": self.region,
             "s3_url": self.endpoint(call.host),
             "version": self.version,
+            "website": {
+                "served": website.is_served(),
+                "domains": website.domains.names(),
+                "port": crate::config::peers::port(&website.listen),
+                "https": https,
+            },
         })
     }
 

@@ -7,7 +7,8 @@ use aws_sdk_s3::types::{
     ServerSideEncryptionRule, Tagging, VersioningConfiguration,
 };
 use holdfast_gateway::migrate::notifications::add_command;
-use holdfast_gateway::store::StoreError;
+use holdfast_gateway::store::{KmsKeyMap, StoreError};
+use holdfast_wire::sealed::KmsChoice;
 
 use super::options::ImportOptions;
 use crate::sdk::{SdkBucket, read_error, status, write_error};
@@ -20,12 +21,23 @@ fn optional<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     }
 }
 
-async fn is_encrypted(bucket: &SdkBucket) -> Result<bool, StoreError> {
+/// The rule that sets the bucket's default encryption, if there is one.
+async fn default_encryption(bucket: &SdkBucket) -> Result<Option<ServerSideEncryptionRule>, StoreError> {
     let response =
         optional(bucket.client.get_bucket_encryption().bucket(&bucket.name).send().await.map_err(read_error))?;
     let configuration = response.and_then(|response| response.server_side_encryption_configuration);
-    Ok(configuration
-        .is_some_and(|all| all.rules.iter().any(|rule| rule.apply_server_side_encryption_by_default.is_some())))
+    let rules = configuration.map(|all| all.rules).unwrap_or_default();
+    Ok(rules.into_iter().find(|rule| rule.apply_server_side_encryption_by_default.is_some()))
+}
+
+/// The target's default key for a rule of the source; `None` for SSE-S3.
+fn default_key(rule: &ServerSideEncryptionRule, keys: &KmsKeyMap) -> Option<KmsChoice> {
+    let default = rule.apply_server_side_encryption_by_default.as_ref()?;
+    if default.sse_algorithm == ServerSideEncryption::Aes256 {
+        return None;
+    }
+    let key_id = default.kms_master_key_id.clone().filter(|id| !id.is_empty());
+    keys.choice(&KmsChoice { key_id, bucket_key: rule.bucket_key_enabled == Some(true), ..KmsChoice::default() })
 }
 
 /// Names the destinations of the source's notifications. The rules are not copied: the source stays in use, so each
@@ -90,20 +102,40 @@ pub async fn prepare(
     if options.dry_run || options.allow_unencrypted {
         return Ok(is_new);
     }
-    match is_encrypted(source).await {
-        Ok(true) if !is_encrypted(target).await.map_err(in_target)? => encrypt(target).await.map_err(|error| {
-            format!("the source bucket is encrypted; set encryption-keys or use --allow-unencrypted: {error}")
-        })?,
-        Ok(_) => {}
+    match default_encryption(source).await {
+        Ok(Some(rule)) => {
+            let kms = default_key(&rule, &options.kms_keys);
+            let existing = default_encryption(target).await.map_err(in_target)?;
+            let is_kms = existing.as_ref().map_or(kms.clone(), |own| default_key(own, &KmsKeyMap::default())).is_some();
+            if is_kms {
+                notes.push("users need kms:Decrypt and kms:GenerateDataKey for the bucket's default key".to_owned());
+            } else if kms.is_some() {
+                notes.push("the default encryption aws:kms is not copied, because the target has its own".to_owned());
+            }
+            if existing.is_none() {
+                let advice = match kms {
+                    Some(_) => "create its key or use --kms-key",
+                    None => "set encryption-keys or use --allow-unencrypted",
+                };
+                let set = encrypt(target, kms).await;
+                set.map_err(|error| format!("the source bucket is encrypted; {advice}: {error}"))?;
+            }
+        }
+        Ok(None) => {}
         // Each object still keeps its own encryption.
         Err(error) => notes.push(format!("the default encryption is not copied, because it cannot be read: {error}")),
     }
     Ok(is_new)
 }
 
-async fn encrypt(bucket: &SdkBucket) -> Result<(), StoreError> {
-    let default = ServerSideEncryptionByDefault::builder().sse_algorithm(ServerSideEncryption::Aes256).build();
+/// Sets the default encryption to SSE-KMS, or otherwise to SSE-S3.
+async fn encrypt(bucket: &SdkBucket, kms: Option<KmsChoice>) -> Result<(), StoreError> {
+    let algorithm = if kms.is_some() { ServerSideEncryption::AwsKms } else { ServerSideEncryption::Aes256 };
+    let KmsChoice { key_id, bucket_key, .. } = kms.unwrap_or_default();
+    let default =
+        ServerSideEncryptionByDefault::builder().sse_algorithm(algorithm).set_kms_master_key_id(key_id).build();
     let rule = ServerSideEncryptionRule::builder()
+        .set_bucket_key_enabled(bucket_key.then_some(true))
         .apply_server_side_encryption_by_default(default.expect("the algorithm is set"));
     let configuration =
         ServerSideEncryptionConfiguration::builder().rules(rule.build()).build().expect("a rule is set");

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use aws_sdk_s3::config::Credentials;
 use clap::{Args, value_parser};
+use holdfast_gateway::store::KmsKeyMap;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -47,6 +48,9 @@ pub struct ImportCommand {
     /// Store objects that are encrypted in the source without encryption
     #[arg(long)]
     allow_unencrypted: bool,
+    /// Replace SSE-KMS keys of the source, separated by commas; OLD may be *, and NEW may be AES256 for SSE-S3
+    #[arg(long, value_name = "OLD=NEW")]
+    kms_key: Option<KmsKeyMap>,
     /// Show what would be copied, without copying anything
     #[arg(long)]
     dry_run: bool,
@@ -86,12 +90,13 @@ impl Run for ImportCommand {
 }
 
 fn prepare(command: ImportCommand) -> Result<Import, AnyError> {
+    let kms_keys = command.kms_key.clone().unwrap_or_default();
     let ImportCommand { buckets, from, to, prefix, jobs, overwrite, allow_unencrypted, dry_run, flags, .. } = command;
     let ImportConfig { key, region, ca } = ImportConfig::new(&flags.load()?, &host::read)?;
     let from = sdk::S3Endpoint { ca, ..sdk::S3Endpoint::of(Some(from), &host::variable)? };
     let keys = Credentials::new(key.access, key.secret.reveal(), None, None, "configuration");
     let (endpoint, region) = (Some(to), Some(region));
     let to = sdk::S3Endpoint { endpoint, region, keys, sends_checksums: true, reads_checksums: true, ..from.clone() };
-    let options = ImportOptions { buckets, prefix, jobs: jobs.into(), overwrite, allow_unencrypted, dry_run };
+    let options = ImportOptions { buckets, prefix, jobs: jobs.into(), overwrite, allow_unencrypted, kms_keys, dry_run };
     Ok(Import { from, to, options, stop: CancellationToken::new() })
 }

@@ -62,8 +62,12 @@ pub fn relation(source: &ObjectHead, local: &ObjectHead, keeps_encryption: bool)
     // may have changed them.
     let unmarked = (found[0].as_str(), if same_data { wanted[1].as_str() } else { found[1].as_str() });
     let (attributes, tags) = mark(local, STATE).and_then(|state| state.split_once('-')).unwrap_or(unmarked);
-    let is_exposed =
-        keeps_encryption && source.encryption != ServerEncryption::None && local.encryption == ServerEncryption::None;
+    let is_exposed = keeps_encryption
+        && match source.encryption {
+            ServerEncryption::None => false,
+            ServerEncryption::Kms => local.encryption != ServerEncryption::Kms,
+            ServerEncryption::Managed | ServerEncryption::Customer => local.encryption == ServerEncryption::None,
+        };
     if same_data && attributes == wanted[0] && found[1] == wanted[1] && !is_exposed {
         Relation::Same
     } else if is_copy(local) && tags == found[1] {
@@ -110,6 +114,16 @@ mod tests {
         let mut copy = ObjectHead::default();
         copy.object.detail.metadata = marked(&source).metadata;
         assert_eq!([false, true].map(|keeps| relation(&source, &copy, keeps)), [Relation::Same, Relation::Outdated]);
+    }
+
+    #[test]
+    fn an_sse_s3_copy_of_an_sse_kms_object_is_replaced_unless_its_key_is_mapped() {
+        let source = ObjectHead { encryption: ServerEncryption::Kms, ..ObjectHead::default() };
+        let mut copy = ObjectHead { encryption: ServerEncryption::Managed, ..ObjectHead::default() };
+        copy.object.detail.metadata = marked(&source).metadata;
+        assert_eq!(relation(&source, &copy, true), Relation::Outdated);
+        let map: holdfast_gateway::store::KmsKeyMap = "*=AES256".parse().unwrap();
+        assert_eq!(relation(&map.apply(&source), &copy, true), Relation::Same);
     }
 
     #[test]

@@ -61,6 +61,11 @@ impl BucketImport<'_> {
                 Err(StoreError::Sdk { status: Some(404), write: false, .. }) => return Ok(ImportOutcome::Gone),
                 Err(error) => error,
             };
+            if let StoreError::Sdk { write: true, message, .. } = &error
+                && message.starts_with("KMS.NotFoundException")
+            {
+                return Err(format!("failed to write: {message} Create it, or select another with --kms-key OLD=NEW"));
+            }
             // A write also gets a 400 if its body was damaged on the way, and a 412 if a client was faster.
             let (step, is_final) = match error {
                 StoreError::Sdk { status, write: true, .. } => {
@@ -80,7 +85,8 @@ impl BucketImport<'_> {
         let compare = async {
             let local = if self.is_new && !is_retry { None } else { find(&self.target, key).await? };
             let Some(local) = local else { return Ok(None) };
-            let relation = mark::relation(&self.source.head(key, None).await?, &local, !self.options.allow_unencrypted);
+            let source = self.options.kms_keys.apply(&self.source.head(key, None).await?);
+            let relation = mark::relation(&source, &local, !self.options.allow_unencrypted);
             Ok::<_, StoreError>(Some((relation, local.object.summary.etag)))
         };
         let conditions = match self.stop.run_until_cancelled(compare).await.ok_or(StoreError::Cancelled)?? {
@@ -95,8 +101,8 @@ impl BucketImport<'_> {
             return Ok(ImportOutcome::Copied(listed.size));
         }
         let (keeps_encryption, attributes) = (!self.options.allow_unencrypted, mark::marked);
-        let sink =
-            SdkSink { conditions, keeps_encryption, attributes, ..SdkSink::new(self.target.clone(), key.to_owned()) };
+        let (kms_keys, plain) = (self.options.kms_keys.clone(), SdkSink::new(self.target.clone(), key.to_owned()));
+        let sink = SdkSink { conditions, keeps_encryption, kms_keys, attributes, ..plain };
         let copied = Transfer { source: &self.source, sink: &sink, stop: self.stop }.copy(key, None, listed).await?;
         Ok(ImportOutcome::Copied(copied.size))
     }

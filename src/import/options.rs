@@ -1,5 +1,7 @@
 //! What to import, and how.
 
+use holdfast_gateway::store::KmsKeyMap;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImportOptions {
     /// All buckets are imported if this is empty.
@@ -11,5 +13,6 @@ pub struct ImportOptions {
     pub overwrite: bool,
     /// Whether objects that are encrypted in the source are stored without encryption.
     pub allow_unencrypted: bool,
+    pub kms_keys: KmsKeyMap,
     pub dry_run: bool,
 }

@@ -9,12 +9,13 @@ use super::webhooks;
 
 /// Prefixes of variables whose feature is missing, and what to do instead. Ignoring them would silently drop events,
 /// encryption or access rules.
-const REFUSED: [(&str, &str); 9] = [
+const REFUSED: [(&str, &str); 10] = [
     ("MINIO_NOTIFY_WEBHOOK_CLIENT_", "it sends no client certificate, so use MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN"),
     ("MINIO_NOTIFY_", "use MINIO_NOTIFY_WEBHOOK_*, or add a Redis, NATS or Kafka target with `holdfast remote add`"),
     ("MINIO_IDENTITY_LDAP_", "it has no LDAP client; use OIDC with HOLDFAST_OIDC_ISSUER"),
     ("MINIO_IDENTITY_", "for OIDC, set HOLDFAST_OIDC_ISSUER"),
-    ("MINIO_KMS_", "for server-side encryption (SSE-S3), set HOLDFAST_ENCRYPTION_KEYS"),
+    ("MINIO_KMS_SECRET_KEY", "for SSE-S3 and SSE-KMS, set HOLDFAST_ENCRYPTION_KEYS, which also takes NAME:KEY"),
+    ("MINIO_KMS_", "it has no KES client; for Vault or OpenBao, set HOLDFAST_KMS_URL (docs/encryption.md)"),
     ("MINIO_AUDIT_", "for an audit log, set HOLDFAST_AUDIT_LOG"),
     ("MINIO_POLICY_PLUGIN_", "use its own users and policies"),
     ("MINIO_CONFIG_ENV_FILE", "pass the variables in that file as environment variables"),

@@ -46,6 +46,7 @@ use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::initial::{apply_provision, create_buckets, renew_keys};
+use crate::process::keys::MasterKeys;
 use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
@@ -145,6 +146,7 @@ impl Process {
         let reading = tls::Sources { files: files.clone(), clock: seams.clock.clone() };
         let proxy = ProxySettings::of(&host::variable);
         let providers = gateway::provider_nets(&config, seams.net.clone(), &proxy, reading.clone())?;
+        let master_keys = MasterKeys::new(&config, &seams, &proxy, reading.clone())?;
         let reach = Arc::new(tls::ExternalNets { net: Arc::new(OutsideNet), proxy, sources: reading });
         let common = RemoteShared::new(reach, seams.clock.clone(), seams.turns.clone(), config.limits.clone());
         let common = Arc::new(common);
@@ -212,7 +214,7 @@ impl Process {
                 &config,
                 root,
                 (&router, elsewhere, cache, minio),
-                (&seams, providers.clone()),
+                (&seams, providers.clone(), &master_keys),
                 counters.clone(),
                 faults.as_deref(),
                 audit.clone(),
@@ -222,6 +224,11 @@ impl Process {
                 server.also_listen(listener, config.tls.covers(Port::S3));
             }
             let tasks = service.tasks().clone();
+            if let Some(kms) = master_keys.kms().cloned() {
+                tasks.spawn(stop.clone().run_until_cancelled_owned(kms.clone().run()));
+                let clock = seams.clock.clone();
+                registry.register(move |page| metrics::kms::collect(page, &kms.status(), clock.unix_millis()));
+            }
             let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
             if config.background {
                 tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
@@ -248,6 +255,12 @@ impl Process {
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
+        if let Some(S3Components { tasks, .. }) = &gateway {
+            let (own, name, listen) = (master_keys.clone(), gateway::name(&config, &*files), config.s3_listen.clone());
+            let websites = config.website.is_served();
+            let publishing = cluster.clone().publish_key_report(move || own.report(&name, &listen, websites));
+            tasks.spawn(stop.clone().run_until_cancelled_owned(publishing));
+        }
         let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
         let sampler = replication.clone();
         registry.register(move |page| sampler.collect(page));
@@ -274,7 +287,7 @@ impl Process {
         let ops = Arc::new(ops);
         let replicator = match &keys {
             Some((_, service)) => service.replicator(),
-            None => gateway::standalone_replicator(&config, cluster.router(), common.clone(), &seams),
+            None => gateway::standalone_replicator(&config, cluster.router(), common.clone(), &master_keys, &seams),
         };
         let admin = Admin {
             replicator,
@@ -285,6 +298,8 @@ impl Process {
             region: config.region.as_str().into(),
             remote_access: Some(RemoteAccess::new(common, &config.shared_secret())),
             gateway: watched,
+            keys: master_keys.provider(),
+            ring_keys: config.encryption_keys.iter().flat_map(|ring| ring.names()).map(str::to_owned).collect(),
             ..Admin::new(cluster.clone(), &config.shared_secret(), seams.clone())
         };
         if config.other_cluster_secret.is_some() {
@@ -303,6 +318,11 @@ impl Process {
             let version = config.release.version;
             server.serve_minio_admin(McAdmin::new(admin.clone(), keyring.clone(), other_gateways, version));
         }
+        if let (Some(S3Components { server, .. }), Some((_, service))) = (&gateway, &keys)
+            && let Some(listener) = sockets.take(&config.website.listen)
+        {
+            gateway::serve_websites(&config, server, service, listener);
+        }
         let api = Api::new(admin, resource::routes());
         let admin = AdminServer::new(api.clone(), config.admin_token.clone());
         if let (Some(S3Components { server, .. }), Some((keyring, service))) = (&gateway, keys)
@@ -311,6 +331,7 @@ impl Process {
             let console = Console::new(ConsoleParts {
                 config: config.console.clone(),
                 s3_listen: (config.s3_listen.clone(), config.tls.covers(Port::S3)),
+                website: (config.website.clone(), config.tls.covers(Port::Website)),
                 region: config.region.clone(),
                 version: config.release.version,
                 keyring,

@@ -218,6 +218,10 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
              \x20 status   docker exec CONTAINER holdfast cluster status{status}\n"
         ),
     };
+    let websites = match (peers::port(&config.website.listen), config.website.domains.names().first()) {
+        (Some(port), Some(domain)) => format!("  websites {}://BUCKET.{domain}:{port}\n", scheme(Port::Website)),
+        _ => String::new(),
+    };
     let settings = match home {
         DataLocation::Machine => {
             let path =
@@ -237,7 +241,7 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
     format!(
         "\nHoldfast is ready after {seconds:.2} s: {nodes} {plural}, data in {data}\n\n\
          \x20 S3       {s3}\n\
-         {beside}\n\
+         {websites}{beside}\n\
          Copy and paste:\n\n\
          \x20 unset AWS_PROFILE AWS_SESSION_TOKEN\n\
          \x20 export AWS_ENDPOINT_URL={s3} AWS_REGION={region} AWS_DEFAULT_REGION={region}\n\

@@ -6,6 +6,7 @@ use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::node::NodeError;
 use holdfast_replica::node::format::FormatError;
 
+use super::keys::KmsTrustError;
 use super::sockets::BindError;
 use crate::text::TextFileError;
 use crate::tls::TlsError;
@@ -31,6 +32,8 @@ pub enum StartError {
     /// The CA bundle for identity providers is invalid.
     #[error("oidc-ca: {0}")]
     Authorities(#[from] TlsError),
+    #[error(transparent)]
+    Kms(#[from] KmsTrustError),
     #[error("provision: {0}")]
     Provision(#[from] TextFileError),
     #[error("audit log {}: {error}", path.display())]

@@ -15,12 +15,14 @@ use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_gateway::sts::oidc::{KeyFiles, OidcNets};
+use holdfast_gateway::website::Websites;
 use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::faults::FaultInjector;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::{Net, Seams};
+use holdfast_wire::seam::{Listener, Net, Seams};
 
 use super::error::StartError;
+use super::keys::MasterKeys;
 use super::ops;
 use crate::audit::log::AuditLog;
 use crate::config::{Config, Secret, oidc};
@@ -72,12 +74,22 @@ pub fn standalone_replicator(
     config: &Config,
     router: &Router,
     shared: Arc<RemoteShared>,
+    keys: &MasterKeys,
     seams: &Seams,
 ) -> Option<Replicator> {
     let remotes = RemoteRegistry::new(Arc::new(router.clone()), &config.shared_secret(), shared);
-    let keys = config.encryption_keys.clone().map(|keys| keys as _);
-    let s3 = S3Config { keys, inline_max: config.inline_max, ..S3Config::new(String::new()) };
+    let s3 = S3Config { keys: keys.provider(), inline_max: config.inline_max, ..S3Config::new(String::new()) };
     S3Service::new(router.clone(), seams.random.clone(), s3).with_remotes(Arc::new(remotes), seams).replicator()
+}
+
+/// Serves static websites on `listener` until the gateway stops.
+pub fn serve_websites(config: &Config, server: &Gateway, service: &S3Service, listener: Box<dyn Listener>) {
+    let websites = Websites::new(config.website.domains.clone(), Arc::new(service.clone()));
+    server.open(listener, config.tls.covers(Port::Website), Arc::new(websites));
+    tracing::info!(address = config.website.listen, "listening for websites");
+    if config.website.shares_cookies_with(&config.console) {
+        tracing::warn!("console-url is under one of website-domains; a website can sign console users out");
+    }
 }
 
 /// Starts the gateway. Also returns its S3 service and its keyring.
@@ -85,7 +97,7 @@ pub async fn start(
     config: &Config,
     root: &crate::config::RootCredentials,
     (router, remotes, cache, minio): (&Router, Arc<RemoteRegistry>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
-    (seams, providers): (&Seams, OidcNets),
+    (seams, providers, keys): (&Seams, OidcNets, &MasterKeys),
     metrics: Arc<GatewayMetrics>,
     faults: Option<&FaultInjector>,
     audit: AuditLog,
@@ -123,7 +135,7 @@ pub async fn start(
     s3.lifecycle_day_ms = config.lifecycle_day_ms;
     s3.default_ownership = config.default_ownership;
     s3.region = config.region.clone();
-    s3.keys = config.encryption_keys.clone().map(|keys| keys as _);
+    s3.keys = keys.provider();
     s3.customer_keys_over_http = config.customer_keys_over_http;
     let service = S3Service::new(router.clone(), seams.random.clone(), s3);
     let service = service.with_remotes(remotes, seams).with_cache(cache);

@@ -4,6 +4,7 @@ pub mod cluster;
 #[cfg(test)]
 mod documented;
 pub mod feed;
+pub mod kms;
 pub mod node;
 pub mod process;
 pub mod remote;

@@ -10,6 +10,7 @@ pub mod error;
 pub mod gateway;
 pub mod index;
 pub mod initial;
+pub mod keys;
 pub mod lock;
 pub mod logging;
 pub mod metrics;

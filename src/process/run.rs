@@ -237,6 +237,9 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
     let sources = tls::Sources { files: Arc::new(RealFiles), clock: seams.clock.clone() };
     let certificates = Arc::new(Tls::load(&config.tls, sources)?);
     let sockets = Arc::new(Sockets::new(certificates.peer_net(seams.net.clone())));
+    if config.website.is_served() {
+        config.website.listen = sockets.bind(&config.website.listen, "websites").await?;
+    }
     let plan = if config.role == CommandRole::Dev {
         dev::plan(config, nodes, sockets, certificates, &RealFiles, &*seams.random).await?
     } else {
@@ -278,6 +281,7 @@ fn protect(plan: &ProcessPlan) {
     if config.role.has_gateway() {
         listeners.push((Port::S3, &config.s3_listen, "S3"));
         listeners.push((Port::Console, &config.console.listen, "web console"));
+        listeners.push((Port::Website, &config.website.listen, "websites"));
     }
     let loopback = config.minio.as_ref().and_then(|minio| minio.loopback_listen.as_ref());
     listeners.extend(loopback.map(|address| (Port::S3, address, "S3")));

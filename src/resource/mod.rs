@@ -8,6 +8,7 @@ pub mod certs;
 pub mod cluster;
 pub mod data_dir;
 pub mod doctor;
+pub mod encryption;
 pub mod explain;
 pub mod fault;
 pub mod group;
@@ -46,6 +47,7 @@ pub fn routes() -> Vec<Route> {
         backup::routes::routes(),
         bucket::routes::routes(),
         cluster::routes::routes(),
+        encryption::routes::routes(),
         explain::routes::routes(),
         fault::routes::routes(),
         group::routes::routes(),

@@ -6,14 +6,14 @@ use std::task::{Context, Poll, ready};
 use async_trait::async_trait;
 use aws_sdk_s3::config::Builder;
 use aws_sdk_s3::primitives;
-use aws_sdk_s3::types::{self, ChecksumType, CompletedMultipartUpload, CompletedPart, ServerSideEncryption};
+use aws_sdk_s3::types::{self, ChecksumType, CompletedMultipartUpload, CompletedPart};
 use bytes::Bytes;
 use futures::StreamExt;
 use holdfast_gateway::body::{Intake, ReceivedBody};
 use holdfast_gateway::checksum;
 use holdfast_gateway::store::remote::upload::verified_stream;
 use holdfast_gateway::store::{
-    ByteStream, ObjectHead, ObjectSink, PartPlan, ServerEncryption, StoreError, StoredPart, request_headers,
+    ByteStream, KmsKeyMap, ObjectHead, ObjectSink, PartPlan, StoreError, StoredPart, request_headers,
 };
 use holdfast_wire::error::CallError;
 use holdfast_wire::object::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind};
@@ -33,8 +33,9 @@ pub struct SdkSink {
     pub key: String,
     /// The values of `If-None-Match` and `If-Match`.
     pub conditions: (Option<String>, Option<String>),
-    /// Whether an encrypted object is encrypted again, with SSE-S3.
+    /// Whether an encrypted object is encrypted again.
     pub keeps_encryption: bool,
+    pub kms_keys: KmsKeyMap,
     /// Returns the attributes of the copy.
     pub attributes: fn(&ObjectHead) -> Attributes,
     /// Bodies up to this size are buffered even if they are not small.
@@ -55,6 +56,7 @@ impl SdkSink {
             key,
             conditions: (None, None),
             keeps_encryption: true,
+            kms_keys: KmsKeyMap::default(),
             attributes: ObjectHead::attributes,
             buffer: 0,
         }
@@ -68,12 +70,14 @@ impl SdkSink {
     }
 
     /// Returns the headers of the copy. `Content-Encoding` is separate, because the SDK appends to it.
-    fn describe(&self, head: &ObjectHead) -> (RawHeaders, Option<String>, Option<ServerSideEncryption>) {
+    fn describe(&self, head: &ObjectHead) -> (RawHeaders, Option<String>) {
         let mut attributes = (self.attributes)(head);
         let encoding = attributes.headers.content_encoding.take();
-        let encrypted = self.keeps_encryption && head.encryption != ServerEncryption::None;
-        let headers = RawHeaders { request: request_headers(&attributes), ..RawHeaders::default() };
-        (headers, encoding, encrypted.then_some(ServerSideEncryption::Aes256))
+        let mut request = request_headers(&attributes);
+        if self.keeps_encryption {
+            request.extend(self.kms_keys.apply(head).encryption_headers());
+        }
+        (RawHeaders { request, ..RawHeaders::default() }, encoding)
     }
 
     /// Passes a body to `send`. If the body is invalid, that explains a failure better than the store's response.
@@ -113,7 +117,7 @@ impl ObjectSink for SdkSink {
     type Stored = ();
 
     async fn put(&self, head: &ObjectHead, body: Intake) -> Result<(), StoreError> {
-        let (len, (headers, encoding, encryption)) = (body.len, self.describe(head));
+        let (len, (headers, encoding)) = (body.len, self.describe(head));
         let algorithm = body.claim.named().and_then(|algorithm| self.sendable(algorithm));
         let request = self
             .bucket
@@ -123,7 +127,6 @@ impl ObjectSink for SdkSink {
             .key(&self.key)
             .content_length(len as i64)
             .set_content_encoding(encoding)
-            .set_server_side_encryption(encryption)
             .set_checksum_algorithm(algorithm.map(name))
             .set_if_none_match(self.conditions.0.clone())
             .set_if_match(self.conditions.1.clone());
@@ -145,7 +148,7 @@ impl ObjectSink for SdkSink {
         head: &ObjectHead,
         plan: &PartPlan,
     ) -> Result<(SdkUpload, Vec<StoredPart>), StoreError> {
-        let ((headers, encoding, encryption), algorithm) = (self.describe(head), self.sendable(plan.checksum.0));
+        let ((headers, encoding), algorithm) = (self.describe(head), self.sendable(plan.checksum.0));
         let whole = algorithm.is_some() && plan.checksum.1 == ChecksumKind::FullObject;
         let request = self
             .bucket
@@ -154,7 +157,6 @@ impl ObjectSink for SdkSink {
             .bucket(&self.bucket.name)
             .key(&self.key)
             .set_content_encoding(encoding)
-            .set_server_side_encryption(encryption)
             .set_checksum_algorithm(algorithm.map(name))
             .set_checksum_type(whole.then_some(ChecksumType::FullObject));
         let created = request.customize().interceptor(headers).send().await.map_err(write_error)?;

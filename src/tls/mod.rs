@@ -2,7 +2,7 @@
 //! see plain [`Connection`](holdfast_wire::seam::Connection)s.
 //!
 //! ```text
-//! tls-cert, tls-key              S3, console, admin and ops listeners; `tls-plain` names those that stay plain
+//! tls-cert, tls-key              S3, website, console, admin and ops listeners; `tls-plain` names those that stay plain
 //! peer-cert, peer-key, peer-ca   between nodes and from gateways to nodes: mutual TLS with certificates of the CA.
 //!                                Authentication with the cluster secret runs inside it.
 //! peer-tls                       the same with certificates that are derived from the cluster secret, unless there
@@ -95,12 +95,18 @@ pub enum Port {
     Admin,
     Ops,
     Console,
+    Website,
 }
 
 impl Port {
     /// Every port, as `tls-plain` names it.
-    pub const ALL: [(&'static str, Port); 4] =
-        [("s3", Port::S3), ("admin", Port::Admin), ("ops", Port::Ops), ("console", Port::Console)];
+    pub const ALL: [(&'static str, Port); 5] = [
+        ("s3", Port::S3),
+        ("admin", Port::Admin),
+        ("ops", Port::Ops),
+        ("console", Port::Console),
+        ("website", Port::Website),
+    ];
 }
 
 /// The TLS settings of a process.

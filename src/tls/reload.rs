@@ -69,7 +69,7 @@ impl Tls {
     /// The acceptor of a client-facing port.
     pub fn server(&self, port: Port) -> Option<Arc<Acceptor>> {
         let server = self.server.as_ref()?;
-        Some(if matches!(port, Port::S3 | Port::Console) { &server.s3 } else { &server.http1 }.clone())
+        Some(if matches!(port, Port::S3 | Port::Console | Port::Website) { &server.s3 } else { &server.http1 }.clone())
     }
 
     /// The acceptor of the peer port.

@@ -198,6 +198,17 @@ def a_delete_is_undone(world):
         assert world.s3.get_object(Bucket=bucket, Key="one.txt")["Body"].read() == b"one.txt"
 
 
+def a_restored_version_keeps_its_kms_key(world):
+    bucket, page = world.bucket("kms"), world.root()
+    world.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    key = world.s3.put_object(Bucket=bucket, Key="a.txt", Body=b"old", ServerSideEncryption="aws:kms")["SSEKMSKeyId"]
+    world.s3.put_object(Bucket=bucket, Key="a.txt", Body=b"new")
+    world.open(page, "object", bucket, "a.txt")
+    named(page, "button", "Make current").click()
+    expect(page.locator(".facts")).to_contain_text(f"Encryptionaws:kmsKMS key{key}")
+    expect(page.locator("pre")).to_have_text("old")
+
+
 def a_link_needs_no_session(world):
     page = world.root()
     world.open(page, "browse", "html", "")
@@ -251,6 +262,8 @@ def settings_show_what_they_will_do(world):
     named(page, "button", "Save policy").click()
     expect(page.get_by_text("Policy saved")).to_be_visible()
     assert "arn:aws:s3:::settings/old/*" in world.s3.get_bucket_policy(Bucket=bucket)["Policy"]
+    named(page, "button", "Enable website").click()
+    expect(page.get_by_text("No listener serves websites")).to_be_visible()
 
 
 def settings_show_a_failing_target(world):
@@ -379,6 +392,7 @@ CHECKS = [
     odd_names_do_no_harm,
     a_page_of_html_is_shown_as_text,
     a_delete_is_undone,
+    a_restored_version_keeps_its_kms_key,
     a_link_needs_no_session,
     who_may_see_one_bucket_sees_that_one,
     a_denial_shows_its_statement,

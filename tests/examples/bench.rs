@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{erasure, events, meter, peers, replication, scale, used};
+use holdfast_tests::bench::{erasure, events, kms, meter, peers, replication, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -29,7 +29,11 @@ struct Arguments {
     #[arg(long, default_value = "docs/cache.svg")]
     plot: PathBuf,
     /// Seconds per case.
-    #[arg(long, default_value_t = 5.0, default_value_ifs = [("figure", "events", "2"), ("figure", "erasure", "1")])]
+    #[arg(
+        long,
+        default_value_t = 5.0,
+        default_value_ifs = [("figure", "events", "2"), ("figure", "erasure", "1"), ("figure", "kms", "0.75")]
+    )]
     seconds: f64,
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`, `backlog`;
     /// for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`, `latency`,
@@ -86,6 +90,8 @@ enum Figure {
     Erasure,
     /// Measure the CPU time and latency of bucket notifications, and how fast a backlog drains.
     Events,
+    /// Compare the CPU time of SSE-KMS with that of SSE-S3. Requires `vault` in PATH.
+    Kms,
     /// Compare CPU time with Garage and Ceph, if installed, and with the floor.
     Peers,
     /// Measure the lag and speed of replication to a second cluster, and the write pause of a planned switch.
@@ -220,6 +226,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             }
             return Ok(());
         }
+        Some(Figure::Kms) => return kms::table(&options, span, arguments.turns).await,
         Some(Figure::Peers) => {
             return peers::table(&choose(peers::cases(span)), arguments.turns, options, arguments.against).await;
         }

@@ -61,6 +61,8 @@ pub enum Document {
     Link,
     /// The [`Era`](crate::replication::Era) of a bucket that is or was paired.
     Era,
+    /// The keys that replace those of a migration's source, as `OLD=NEW,…`. Requires format 3.
+    KeyMap,
 }
 
 /// A change of one bucket.

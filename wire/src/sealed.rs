@@ -8,7 +8,7 @@
 //! Sizes in records (objects, parts, listings, counters) are plaintext sizes; piece lengths are stored sizes. Replicas
 //! know this layout but no keys: they read whole chunks, and gateways decrypt them.
 
-pub use crate::encryption::{Encryption, Salt, SealedBy};
+pub use crate::encryption::{BucketKey, Encryption, KmsChoice, KmsMaster, KmsSeal, MasterKeyVersion, Salt, SealedBy};
 use crate::object::Object;
 
 /// Plaintext bytes per chunk.

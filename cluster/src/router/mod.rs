@@ -21,6 +21,7 @@ mod query;
 mod read;
 mod replication;
 mod retry;
+mod seals;
 mod upload;
 mod write;
 
@@ -43,6 +44,7 @@ use self::core::RouterCore;
 use crate::membership::Membership;
 
 pub use metrics::{RetryCause, RouterMetrics};
+pub use seals::ShardResponse;
 pub use upload::UploadedBlob;
 
 /// Per-request consistency options that extend plain S3.

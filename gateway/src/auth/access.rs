@@ -46,11 +46,19 @@ pub struct AccessPermit {
     based_on: Option<DecisionSubject>,
     /// Whether each object of the batch may be deleted.
     allowed: Vec<bool>,
+    /// When the request was authorized, in Unix milliseconds.
+    now_ms: u64,
+    region: Arc<str>,
 }
 
 impl AccessPermit {
     pub fn intent(&self) -> &Intent {
         &self.intent
+    }
+
+    /// The context in which the request was authorized, for the checks that its handler makes.
+    pub(super) fn context<'a>(&'a self, call: &'a Call, who: &'a CallerIdentity) -> CallerContext<'a> {
+        CallerContext::of(call, who, self.now_ms, &self.region)
     }
 
     /// The object on which the permission depended, if it did.
@@ -105,7 +113,7 @@ impl AccessChecker {
 
     /// Authorizes a parsed request. A refused object of DeleteObjects is an error of that object, not of the request.
     pub async fn authorize<'a>(&self, call: &'a Call, intent: Intent) -> S3Result<&'a AccessPermit> {
-        let who = self.context(call)?.who;
+        let CallerContext { who, now_ms, .. } = self.context(call)?;
         let (mut based_on, mut allowed) = (None, vec![true; intent.batch.len()]);
         if !who.is_root() && intent.batch.is_empty() {
             based_on = match self.check(call, &intent).await {
@@ -125,7 +133,7 @@ impl AccessChecker {
         if matches!(who, CallerIdentity::Anonymous) && !allowed.is_empty() && !allowed.contains(&true) {
             return Err(denied("Access Denied"));
         }
-        Ok(call.grant(AccessPermit { intent, based_on, allowed }))
+        Ok(call.grant(AccessPermit { intent, based_on, allowed, now_ms, region: self.region.clone() }))
     }
 
     /// Removes the response headers that the caller of a read has no right to see.
@@ -243,7 +251,8 @@ impl AccessChecker {
             _ => self.bucket(context.who, target.bucket).await?,
         };
         let Some(all) = required(call.operation, intent, own.as_deref()) else {
-            refuse(call, &RequiredAction::new("", target), Decision::NotAllowed);
+            call.notes().refused =
+                Some(DeniedAction { action: String::new(), resource: target.arn(), decision: Decision::NotAllowed });
             return Err(denied("This access key is not authorized to perform this operation"));
         };
         // The object that supplies the bytes of the response or the copy.
@@ -266,9 +275,7 @@ impl AccessChecker {
             if !decision.is_allowed()
                 && !(absent && Box::pin(self.may_list(&context, required.place, RequirementReason::Direct)).await?)
             {
-                let message = explain(context.who, required, &decision);
-                refuse(call, required, decision);
-                return Err(denied(message));
+                return Err(reject(call, context.who, required.action, required.place.arn(), decision));
             }
         }
         Ok(basis)
@@ -318,9 +325,12 @@ fn is_decided_by_path(operation: Operation) -> bool {
     })
 }
 
-fn refuse(call: &Call, required: &RequiredAction<'_>, decision: Decision) {
-    call.notes().refused =
-        Some(DeniedAction { action: required.action.to_owned(), resource: required.place.arn(), decision });
+/// Notes a denial for the audit log, and returns the error for the caller.
+pub(super) fn reject(call: &Call, who: &CallerIdentity, action: &str, resource: String, decision: Decision) -> S3Error {
+    let refused = DeniedAction { action: action.to_owned(), resource, decision };
+    let message = explain(who, &refused);
+    call.notes().refused = Some(refused);
+    denied(message)
 }
 
 fn denied(message: impl Into<std::borrow::Cow<'static, str>>) -> S3Error {
@@ -332,7 +342,7 @@ fn is_denial(error: &S3Error) -> bool {
 }
 
 /// The denial message. It may describe the caller's own policies, but reveals nothing about the bucket's.
-fn explain(who: &CallerIdentity, required: &RequiredAction<'_>, decision: &Decision) -> String {
+fn explain(who: &CallerIdentity, DeniedAction { action, resource, decision }: &DeniedAction) -> String {
     let why = match (decision, who) {
         (_, CallerIdentity::Anonymous) => return "Access Denied".to_owned(),
         (Decision::Denied(StatementSource::Identity { .. }), _) => "with an explicit deny in an identity-based policy",
@@ -349,7 +359,7 @@ fn explain(who: &CallerIdentity, required: &RequiredAction<'_>, decision: &Decis
         (Decision::NotInSession, _) => "because no session policy allows the action",
         (Decision::NotAllowed | Decision::Allowed(_), _) => "because no identity-based policy allows the action",
     };
-    let (who, action, resource) = (who.arn(), required.action, required.place.arn());
+    let who = who.arn();
     format!("User: {who} is not authorized to perform: {action} on resource: \"{resource}\" {why}")
 }
 

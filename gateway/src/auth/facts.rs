@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::moving;
 use http::HeaderMap;
 use time::format_description::well_known::Rfc3339;
@@ -19,7 +20,8 @@ use crate::operation::Operation;
 use crate::policy::condition::{Condition, ConditionCheck, fold};
 use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use crate::policy::principal::ACCOUNT;
-use crate::policy::{Caller, ConditionFacts, value};
+use crate::policy::{Caller, ConditionFacts, kms, value};
+use crate::seal::key_name;
 
 const DAY_MS: i128 = 86_400_000;
 const ANONYMOUS: &str = "anonymous";
@@ -240,6 +242,15 @@ impl RequestFacts<'_> {
         };
         Some(vec![value.into()])
     }
+
+    /// Evaluates a condition on the key ID by the key's name; `None` if the request has no valid key ID.
+    fn holds_for_key(&self, condition: &Condition, denies: bool) -> Option<bool> {
+        let id = self.values(&condition.key)?.pop()?;
+        let by_name = kms::holds_for_key(condition, key_name(&id).ok()?, self)?;
+        // In a remote store, the same name in another account is another key. The stricter result applies there.
+        let is_remote = self.bucket.is_some_and(|bucket| RemoteBucket::of(bucket).is_some());
+        Some(if is_remote && by_name != denies { condition.holds(self) } else { by_name })
+    }
 }
 
 /// The values of all tags whose key is `folded` in any case.
@@ -268,6 +279,7 @@ impl ConditionFacts for RequestFacts<'_> {
             ConditionKey::Action(key, _) if self.params.checked_at_creation && upload::is_set_at_creation(key) => {
                 Some(!denies)
             }
+            ConditionKey::Action(ActionKey::KmsKeyId, _) => self.holds_for_key(condition, denies),
             // A migrated version also has the ID that its source gave it, and a denial may name either ID.
             ConditionKey::Action(ActionKey::VersionId, _) => (denies && names_a_value && is_migrated()).then_some(true),
             _ => self.context.assumed_result(condition, denies),
@@ -302,6 +314,23 @@ mod tests {
             (CallerContext::of(&call, &who, NOW_MS, "us-east-1"), RequiredAction::new(action, ResourceRef::default()));
         let facts = RequestFacts { context: &context, required: &required, params, old_tags: None, bucket: None };
         facts.values(&fold(key)).map(|values| values.join(","))
+    }
+
+    #[test]
+    fn a_key_id_is_compared_by_the_name_of_its_key() {
+        let text = r#"{"Statement":{"Effect":"Deny","Action":"s3:PutObject","Resource":"*","Condition":
+            {"StringEquals":{"s3:x-amz-server-side-encryption-aws-kms-key-id":"arn:aws:kms:a:1:key/red"}}}}"#;
+        let policy = crate::policy::Policy::identity(text).unwrap();
+        let (who, headers) = (&CallerIdentity::Anonymous, &HeaderMap::new());
+        let context = &CallerContext { who, origin: None, headers, call: None, now_ms: 0, region: "r", given: &[] };
+        let required = &RequiredAction::new("s3:PutObject", ResourceRef::default());
+        for (id, expected) in
+            [(Some("red"), Some(true)), (Some("alias/red"), Some(true)), (Some("blue"), Some(false)), (None, None)]
+        {
+            let params = &Params::default().with(ActionKey::KmsKeyId, id);
+            let facts = RequestFacts { context, required, params, old_tags: None, bucket: None };
+            assert_eq!(facts.assumed_result(&policy.statements[0].conditions[0], true), expected, "{id:?}");
+        }
     }
 
     #[test]

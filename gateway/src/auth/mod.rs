@@ -7,6 +7,7 @@ pub mod access;
 pub mod authorize;
 pub mod directory;
 pub mod facts;
+pub mod key_use;
 pub mod keyring;
 pub mod keys;
 pub mod records;

@@ -18,6 +18,7 @@ use crate::s3::lock;
 use crate::s3s::intent::timestamp;
 
 const AES256: Option<&str> = Some("AES256");
+const AWS_KMS: Option<&str> = Some("aws:kms");
 const OWNER_ONLY: [Option<&str>; 3] = [None, Some("private"), Some("bucket-owner-full-control")];
 
 /// The parameters of `part` together with those of each request that could have created `upload`.
@@ -33,13 +34,21 @@ pub fn spellings(part: &Params, upload: &Upload, bucket: &Bucket) -> Vec<Params>
         .with(ActionKey::RetainUntil, lock::shown_until(&attributes.lock).and_then(timestamp).as_deref())
         .with(ActionKey::LegalHold, hold.as_ref().map(|hold| hold.as_str()));
     params.tags.clone_from(&attributes.tags);
-    let encryption = if matches!(sealed_by, Some(SealedBy::Ring(_))) { &[AES256, None][..] } else { &[None] };
     let class = attributes.storage_class.as_deref();
     let acls = match Ownership::of(bucket).lists_count() {
         true => acls(params, upload, bucket),
         false => vary(vec![params], ActionKey::Acl, &OWNER_ONLY),
     };
-    vary(vary(acls, ActionKey::Encryption, encryption), ActionKey::StorageClass, &[class, class.or(Some("STANDARD"))])
+    // Without the headers, the upload had its encryption from the bucket's default.
+    let encrypted = match sealed_by {
+        None | Some(SealedBy::Customer) => acls,
+        Some(SealedBy::Ring(_) | SealedBy::Transit(_)) => vary(acls, ActionKey::Encryption, &[AES256, None]),
+        Some(SealedBy::Kms(seal)) => {
+            let key_ids = [seal.choice.key_id.as_deref(), None];
+            vary(vary(acls, ActionKey::Encryption, &[AWS_KMS, None]), ActionKey::KmsKeyId, &key_ids)
+        }
+    };
+    vary(encrypted, ActionKey::StorageClass, &[class, class.or(Some("STANDARD"))])
 }
 
 /// The parameters of a part for a remote store, which does not report how an upload was created.

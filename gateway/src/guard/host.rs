@@ -42,6 +42,11 @@ impl Domains {
         Ok(Self { names: accepted, reserved: None })
     }
 
+    /// The domains, in lower case.
+    pub fn names(&self) -> &[String] {
+        &self.names
+    }
+
     /// Treats `name.domain` like the domain itself.
     pub fn reserving(self, name: Option<&'static str>) -> Self {
         Self { reserved: name, ..self }
@@ -90,11 +95,11 @@ fn within(inner: &str, outer: &str) -> bool {
 }
 
 /// RFC 3986, section 3.2.2: a fully qualified name may end in a dot.
-fn without_final_dot(name: &str) -> &str {
+pub(crate) fn without_final_dot(name: &str) -> &str {
     name.strip_suffix('.').unwrap_or(name)
 }
 
-fn without_port(host: &str) -> &str {
+pub(crate) fn without_port(host: &str) -> &str {
     match host.rsplit_once(':') {
         Some((name, port)) if !host.ends_with(']') && port.parse::<u16>().is_ok() => name,
         _ => host,

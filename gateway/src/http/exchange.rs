@@ -145,6 +145,30 @@ pub async fn answer(
     Ok(response)
 }
 
+/// Completes a response that a frontend produced without S3, as if it were the response to `parts` on the S3 port.
+pub async fn respond(
+    shared: &Arc<GatewayShared>,
+    pulse: &Arc<ConnectionActivity>,
+    parts: &Parts,
+    response: Response<Bytes>,
+) -> Response<ResponseBody> {
+    let mut completion = Completion::new(shared.clone(), pulse, parts);
+    completion.operation = match parts.method {
+        Method::GET => Operation::GetObject,
+        Method::HEAD => Operation::HeadObject,
+        _ => Operation::Unknown,
+    };
+    let mut answer = response.map(ResponseContent::Whole);
+    if cors::is_cross_origin(&parts.headers) {
+        answer = cross_origin(shared, parts).allow(shared, answer).await;
+    }
+    let mut response = finish(answer, &mut completion);
+    if parts.version <= Version::HTTP_11 && shared.leaving.is_cancelled() {
+        response.headers_mut().insert(header::CONNECTION, CLOSE);
+    }
+    response.map(|content| ResponseBody::new(content, completion))
+}
+
 fn ready(shared: &GatewayShared) -> Response<ResponseContent> {
     let state = if shared.leaving.is_cancelled() { Err("stopping".to_owned()) } else { (shared.readiness)() };
     let (status, text) = match state {
@@ -191,7 +215,7 @@ async fn admit(
 }
 
 /// Admits a request, and sheds slow clients for it if necessary.
-async fn make_room(shared: &GatewayShared, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
+pub(super) async fn make_room(shared: &GatewayShared, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
     const ATTEMPTS: usize = 32;
     /// The time that a connection gets to close.
     const PAUSE: Duration = Duration::from_millis(5);

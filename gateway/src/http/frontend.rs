@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use holdfast_wire::seam::scheduler;
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, Version, header};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
@@ -17,6 +18,9 @@ use hyper::body::Incoming;
 use super::activity::{ActiveRequest, ConnectionActivity};
 use super::{GatewayShared, exchange, minio};
 use crate::call::ClientOrigin;
+use crate::guard::head;
+use crate::guard::refusal::GuardRefusal;
+use crate::limits::AdmissionPermit;
 
 /// A response body.
 pub type FrontendBody = UnsyncBoxBody<Bytes, s3s::StdError>;
@@ -52,6 +56,22 @@ impl S3Channel {
             let Ok(response) = answering.await;
             response.map(BodyExt::boxed_unsync)
         })
+    }
+
+    /// Applies the limits of the S3 port to a request whose body will not be read. Release the permit before calling
+    /// [`s3`](Self::s3), which takes its own.
+    pub(crate) async fn admit(&self, parts: &Parts) -> Result<AdmissionPermit, GuardRefusal> {
+        let admitted = match head::check(parts, &self.shared.limits) {
+            Ok(()) => exchange::make_room(&self.shared, Some(0)).await,
+            Err(refusal) => Err(refusal),
+        };
+        admitted.inspect_err(|refusal| self.shared.metrics.refused(refusal.cause))
+    }
+
+    /// Sends a response that needed no S3 request. It gets a request ID and CORS headers, and is counted and logged, as
+    /// the response to `parts`.
+    pub(crate) async fn respond(&self, parts: Parts, response: Response<Bytes>) -> Response<FrontendBody> {
+        exchange::respond(&self.shared, &self.pulse, &parts, response).await.map(BodyExt::boxed_unsync)
     }
 
     /// Ensures that the response arrives even though the request body is not read.

@@ -12,6 +12,7 @@ use crate::call::{Call, ObjectName};
 use crate::guard::error_xml::element;
 use crate::guard::query;
 use crate::operation::Operation;
+use crate::s3::encryption;
 use crate::store::tagging_header;
 
 /// The number of objects that are looked up at a time.
@@ -90,6 +91,9 @@ async fn elements(
     if read && !needs_key {
         xml.push_str("<UserMetadata>");
         object.detail.headers.content_type.iter().for_each(|kind| element(&mut xml, "content-type", kind));
+        if let Some(method) = object.detail.seal.as_ref().and_then(|seal| encryption::method(&seal.by)) {
+            element(&mut xml, "X-Amz-Server-Side-Encryption", method.as_str());
+        }
         let is_xml_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
         for (name, value) in object.detail.metadata.iter().filter(|(name, _)| is_xml_name(name)) {
             // Clients expect the capitalization of Go's HTTP library.

@@ -159,6 +159,9 @@ impl MigratingBucket {
         }
         // Read the settings only now, because one of those writes may have changed them.
         record.settings = self.settings(record).await?;
+        if record.settings.encryption.as_ref().is_some_and(|document| document.contains(">aws:kms<")) {
+            pass::note_once(record, pass::KMS_PERMISSIONS, "for the bucket's default key");
+        }
         record.notes.extend(self.copy_notifications().await?);
         record.origin.versioned = record.settings.versioning != Versioning::Off;
         record.origin.stage = MigrationStage::Opening;

@@ -19,6 +19,10 @@ use crate::store::remote::history::{HistoryPage, KeyHistory};
 /// During the census, the record's cursor is this prefix followed by the source's continuation token.
 pub(super) const CENSUS_CURSOR: &str = "\0\0census:";
 
+/// The note of a migration whose bucket or objects use SSE-KMS.
+pub(super) const KMS_PERMISSIONS: &str =
+    "users need kms:Decrypt to read SSE-KMS objects and kms:GenerateDataKey to write them; add both to their policies";
+
 /// The number of versions per page.
 const PAGE: u32 = 250;
 /// The number of rows per request to the shards.
@@ -95,6 +99,9 @@ impl MigratingBucket {
         {
             let note = "storage classes and tiers have no effect in this cluster, which stores all data itself";
             note_once(record, note, &format!("{key:?} was in {class}"));
+        }
+        if let Some(key) = self.cache.with_kms.lock().remove(&self.origin.id) {
+            note_once(record, KMS_PERMISSIONS, &format!("for {:?}", key.as_str()));
         }
         if let Some(key) = self.cache.unverified.lock().remove(&self.origin.id) {
             let note = "only the length of some objects was verified, because the source has no usable checksum or MD5";
@@ -210,11 +217,13 @@ pub(super) fn concerns_all(error: &MigrationError) -> bool {
         | MigrationError::Remote(
             RemoteError::Unreachable(_) | RemoteError::Credentials(_) | RemoteError::Unconfirmed,
         ) => true,
-        MigrationError::Local(error) => *error.code() == S3ErrorCode::SlowDown,
+        // The second is an outage of the KMS.
+        MigrationError::Local(error) => matches!(error.code(), S3ErrorCode::SlowDown | S3ErrorCode::ServiceUnavailable),
         MigrationError::Remote(_)
         | MigrationError::Refused(_)
         | MigrationError::Corrupt
         | MigrationError::Changed
+        | MigrationError::MissingKey(_)
         | MigrationError::DotSegments => false,
     }
 }

@@ -2,18 +2,16 @@
 
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::moving::{KeySelection, Migration, SourceSettings};
+use holdfast_wire::sealed::KmsChoice;
 use roxmltree::Document;
 
 use super::source::{BucketSettings, CopyTime, configuration};
+use crate::guard::error_xml::escape;
 use crate::s3::lock;
 use crate::store::migrating::{MigratingBucket, MigrationError};
 use crate::store::remote::Product;
-use crate::store::{RemoteError, RemoteRequestError};
+use crate::store::{KmsKeyMap, RemoteError, RemoteRequestError};
 use crate::xml::stored;
-
-/// Whichever key the source encrypts with by default, the local bucket uses SSE-S3.
-const ENCRYPTED: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>\
-    AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
 
 /// The note of a migration that also copies the bucket's policy, CORS rules, tags and lifecycle rules. It is stored in
 /// the record and tells the worker so, and therefore must not change.
@@ -32,7 +30,7 @@ const LEFT_BEHIND: [(&str, &str, &str, bool); 8] = [
     ("tagging", "<Tag>", "bucket tags", true),
     ("lifecycle", "<Rule>", "lifecycle rules", true),
     ("replication", "<Rule>", "replication rules, so replication stops", false),
-    ("website", "<WebsiteConfiguration", "the website configuration", false),
+    ("website", "<WebsiteConfiguration", "the website configuration", true),
     ("acl", "<URI>", "ACL grants to groups", false),
 ];
 
@@ -41,8 +39,10 @@ const LEFT_BEHIND: [(&str, &str, &str, bool); 8] = [
 pub(super) enum MigrationStartError {
     #[error("lifecycle rules are enabled in the source, which must not change during a migration; disable them first")]
     Lifecycle,
-    #[error("the source bucket is encrypted, and this cluster has no encryption-keys")]
+    #[error("the source bucket is encrypted, and this cluster has no encryption-keys or kms-sse-s3-key")]
     NoKeys,
+    #[error("the key of the source bucket's default encryption cannot be used: {0}")]
+    DefaultKey(String),
     #[error("the copies of an aborted migration are still being removed; try again shortly")]
     Leftovers,
     #[error("{0} writes to the source did not end in time; try again")]
@@ -70,14 +70,34 @@ impl MigratingBucket {
             Some("Suspended") => Versioning::Suspended,
             Some(_) | None => Versioning::Off,
         };
-        let encrypted = !self.values("encryption", "SSEAlgorithm").await?.is_empty();
-        if encrypted && self.local.keys.is_none() {
-            return Err(MigrationStartError::NoKeys);
-        }
+        let encryption = self.default_encryption().await?;
         let lock = self.configuration("object-lock").await?.filter(|text| text.contains(">Enabled<"));
         let lock = lock.map(|text| lock::bucket_lock(Some(stored::read(&text)?))).transpose();
         let lock = lock.map_err(|_| malformed("object-lock"))?;
-        Ok(SourceSettings { versioning, lock, encryption: encrypted.then(|| ENCRYPTED.to_owned()) })
+        Ok(SourceSettings { versioning, lock, encryption })
+    }
+
+    /// The source's default encryption, as a document for the local bucket. Without its key, every write would fail
+    /// from the cutover on.
+    async fn default_encryption(&self) -> Result<Option<String>, MigrationStartError> {
+        let kms = match self.values("encryption", "SSEAlgorithm").await?.first().map(String::as_str) {
+            None => return Ok(None),
+            Some("AES256") => None,
+            Some(_) => {
+                let key_id = self.values("encryption", "KMSMasterKeyID").await?.pop();
+                let bucket_key = self.values("encryption", "BucketKeyEnabled").await? == ["true"];
+                KmsKeyMap::of(&self.bucket).choice(&KmsChoice { key_id, bucket_key, ..KmsChoice::default() })
+            }
+        };
+        let document = encryption_document(kms.as_ref());
+        match kms {
+            Some(choice) => {
+                self.check_key(choice).await.map_err(|error| MigrationStartError::DefaultKey(error.to_string()))?;
+            }
+            None if self.local.master_name(None).is_err() => return Err(MigrationStartError::NoKeys),
+            None => {}
+        }
+        Ok(Some(document))
     }
 
     /// Copies the settings that had to wait until the migration was finished.
@@ -165,6 +185,22 @@ impl MigratingBucket {
 /// Whether the migration also copies the settings in [`WITH_SETTINGS`].
 pub(super) fn has_settings(record: &Migration) -> bool {
     record.notes.iter().any(|note| note == WITH_SETTINGS)
+}
+
+/// The configuration that encrypts new objects with SSE-KMS, or otherwise with SSE-S3.
+fn encryption_document(kms: Option<&KmsChoice>) -> String {
+    let mut default = format!("<SSEAlgorithm>{}</SSEAlgorithm>", if kms.is_some() { "aws:kms" } else { "AES256" });
+    if let Some(id) = kms.and_then(|choice| choice.key_id.as_deref()) {
+        default += "<KMSMasterKeyID>";
+        escape(&mut default, id);
+        default += "</KMSMasterKeyID>";
+    }
+    let has_bucket_key = kms.is_some_and(|choice| choice.bucket_key);
+    let bucket_key = if has_bucket_key { "<BucketKeyEnabled>true</BucketKeyEnabled>" } else { "" };
+    format!(
+        "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>{default}\
+         </ApplyServerSideEncryptionByDefault>{bucket_key}</Rule></ServerSideEncryptionConfiguration>"
+    )
 }
 
 fn unreadable(name: &'static str, error: RemoteRequestError) -> MigrationStartError {

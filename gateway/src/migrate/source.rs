@@ -4,7 +4,9 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::usage::Quota;
 use http::Method;
-use s3s::dto::{BucketLifecycleConfiguration, CORSConfiguration, PublicAccessBlockConfiguration, Tagging};
+use s3s::dto::{
+    BucketLifecycleConfiguration, CORSConfiguration, PublicAccessBlockConfiguration, Tagging, WebsiteConfiguration,
+};
 use s3s::xml::{Deserialize, Deserializer};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
@@ -15,6 +17,7 @@ use crate::s3::tags;
 use crate::store::remote::request::OutgoingRequest;
 use crate::store::remote::{Product, RemoteStore};
 use crate::store::{RemoteError, RemoteRequestError};
+use crate::website::validate;
 use crate::xml::stored;
 
 /// The settings of a source bucket, apart from those that every migration adopts.
@@ -73,6 +76,13 @@ impl BucketSettings {
         }
         settings.add("tags", read("tagging", "<Tag>").await?.as_deref().map(bucket_tags));
         settings.add("CORS rules", read("cors", "<CORSRule>").await?.as_deref().map(cors));
+        match read("website", "<WebsiteConfiguration").await {
+            Ok(text) => settings.add("website configuration", text.as_deref().map(website)),
+            Err(error) if error.is_outage() => return Err(error),
+            Err(error) => {
+                settings.notes.push(format!("not copied: the website configuration, if there is one: {error}"))
+            }
+        }
         if let Some(text) = read("lifecycle", "<Rule>").await? {
             settings.add_lifecycle(&text, day_ms);
         }
@@ -139,6 +149,12 @@ fn cors(text: &str) -> S3Result<BucketChange> {
     let rules: CORSConfiguration = parse(text)?;
     check_cors(&rules)?;
     Ok(BucketChange::Document(Document::Cors, Some(stored::write(&rules)?)))
+}
+
+fn website(text: &str) -> S3Result<BucketChange> {
+    let website: WebsiteConfiguration = parse(text)?;
+    validate::configuration(&website)?;
+    Ok(BucketChange::Document(Document::Website, Some(stored::write(&website)?)))
 }
 
 fn public_access(text: &str) -> Result<(&'static str, BucketChange), RemoteError> {

@@ -357,6 +357,7 @@ pub const UNSUPPORTED_KEYS: &[&str] = &["s3:tlsversion"];
 pub fn is_known_key(key: &str) -> bool {
     let tagged = |prefix: &str| key.strip_prefix(prefix).is_some_and(|tag| !tag.is_empty());
     match key.split_once(':') {
+        Some(("kms", _)) => false,
         _ if ConditionKey::parse(key).is_some() => true,
         Some(("s3", _)) => {
             KEYS.contains(&key)

@@ -1,6 +1,7 @@
 //! The policy model that the parser produces and the evaluator reads.
 
 use super::condition::Condition;
+use super::kms::KeyPattern;
 use super::pattern::Pattern;
 use super::principal::Principals;
 
@@ -51,11 +52,13 @@ pub struct Statement {
     pub actions: Scope<Pattern>,
     /// `None` in trust policies.
     pub resources: Option<Scope<Pattern>>,
+    /// Those of the resources that select master keys.
+    pub keys: Vec<KeyPattern>,
     /// All of them must hold.
     pub conditions: Vec<Condition>,
     /// ARNs of users and roles that were [rewritten](super::principal::canonical_arn), as written.
     pub respelled: Vec<String>,
-    /// Resources of S3 or IAM that no request ever names, as written.
+    /// Resources of S3, IAM or KMS that no request ever names, as written.
     pub unmatched: Vec<String>,
 }
 

@@ -3,6 +3,7 @@
 
 use super::condition::{Condition, ConditionFacts, NoFacts};
 use super::document::{Effect, Policy, Scope, Statement};
+use super::kms::is_key_action;
 use super::pattern::Pattern;
 use super::principal::{Caller, Principals};
 
@@ -18,7 +19,7 @@ pub const SHOW_BY_PREFIX: &str = "holdfast:ShowBucketByPrefix";
 pub struct AccessQuery<'a> {
     /// The action, such as `s3:GetObject`.
     pub action: &'a str,
-    /// The resource's ARN, such as `arn:aws:s3:::bucket/key`.
+    /// The resource's ARN, such as `arn:aws:s3:::bucket/key`. For a `kms:` action it is the key's name.
     pub resource: &'a str,
     pub caller: Caller<'a>,
     /// The values of the condition keys.
@@ -187,6 +188,11 @@ impl Statement {
     /// Whether its `Action` or `NotAction` covers `action`.
     pub fn covers_action(&self, action: &str) -> bool {
         let matches = |pattern: &Pattern| pattern.matches_any_case(action, &NoFacts) == Some(true);
+        // For the same reason as in `must_be_named`, only an action that starts with `kms:` grants a key.
+        if self.effect == Effect::Allow && is_key_action(action) {
+            let names_service = |pattern: &Pattern| !pattern.could_match("");
+            return matches!(&self.actions, Scope::Only(all) if all.iter().any(|it| matches(it) && names_service(it)));
+        }
         match (&self.actions, must_be_named(action, self.effect)) {
             (Scope::Only(listed), true) => listed.iter().any(|pattern| pattern.is_fixed() && matches(pattern)),
             (Scope::Only(listed), false) => listed.iter().any(matches),
@@ -197,6 +203,7 @@ impl Statement {
     fn covers_resource(&self, question: &AccessQuery<'_>) -> bool {
         match &self.resources {
             None => true,
+            Some(scope) if is_key_action(question.action) => self.covers_key(scope, question),
             Some(Scope::Only(listed)) => {
                 listed.iter().any(|resource| resource.matches(question.resource, question.facts).unwrap_or(false))
             }
@@ -206,6 +213,16 @@ impl Statement {
                 let unknown = self.effect == Effect::Allow;
                 !listed.iter().any(|resource| resource.matches(question.resource, question.facts).unwrap_or(unknown))
             }
+        }
+    }
+
+    /// A `NotResource` that excludes no key is about S3, and grants none.
+    fn covers_key(&self, resources: &Scope<Pattern>, question: &AccessQuery<'_>) -> bool {
+        let mut selected = self.keys.iter().map(|key| key.matches(question.resource, false, question.facts));
+        match (resources, self.effect) {
+            (Scope::Only(_), _) => selected.any(|found| found == Some(true)),
+            (Scope::AllBut(_), Effect::Allow) => !self.keys.is_empty() && selected.all(|found| found == Some(false)),
+            (Scope::AllBut(_), Effect::Deny) => selected.all(|found| found != Some(true)),
         }
     }
 }

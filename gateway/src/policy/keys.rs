@@ -8,7 +8,7 @@
 pub enum ConditionKey<'a> {
     /// Describes the caller or the connection, for every action.
     Global(GlobalKey),
-    /// Describes the request, for some actions only. The text is the tag key after the slash, or empty.
+    /// Describes the request, for some actions only. The text is the tag key or context key, or empty.
     Action(ActionKey, &'a str),
     /// A claim of the identity provider that authenticated the caller, such as `idp.example:sub`.
     Claim(&'a str, TokenClaim),
@@ -36,6 +36,9 @@ impl<'a> ConditionKey<'a> {
     pub fn parse(key: &'a str) -> Option<Self> {
         if let Some(global) = GlobalKey::ALL.iter().find(|known| known.name().eq_ignore_ascii_case(key)) {
             return Some(Self::Global(*global));
+        }
+        if let Some(entry) = key.strip_prefix("kms:encryptioncontext:") {
+            return (!entry.is_empty()).then_some(Self::Action(ActionKey::EncryptionContext, entry));
         }
         let (name, tag) = key.find('/').map_or((key, ""), |slash| key.split_at(slash + 1));
         if let Some(known) = ActionKey::ALL.iter().find(|known| known.name().eq_ignore_ascii_case(name)) {
@@ -66,7 +69,7 @@ macro_rules! keys {
             /// Every key of this kind.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
 
-            /// The name as AWS spells it. A name that ends in a slash is followed by a tag key.
+            /// The name as AWS spells it. A final slash is followed by a tag key, a final colon by a context key.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }
             }
@@ -106,12 +109,15 @@ keys! {
         BucketNamespace "s3:x-amz-bucket-namespace",
         BucketTag "aws:RequestTag/",
         BucketTagKeys "aws:TagKeys",
+        CallerAccount "kms:CallerAccount",
         ContentSha256 "s3:x-amz-content-sha256",
         CopySource "s3:x-amz-copy-source",
         CreatesObject "s3:ObjectCreationOperation",
         CustomerAlgorithm "s3:x-amz-server-side-encryption-customer-algorithm",
         Delimiter "s3:delimiter",
         Encryption "s3:x-amz-server-side-encryption",
+        EncryptionContext "kms:EncryptionContext:",
+        EncryptionContextKeys "kms:EncryptionContextKeys",
         ExistingTag "s3:ExistingObjectTag/",
         ExternalId "sts:ExternalId",
         GrantFullControl "s3:x-amz-grant-full-control",
@@ -141,6 +147,7 @@ keys! {
         SignatureVersion "s3:signatureversion",
         StorageClass "s3:x-amz-storage-class",
         VersionId "s3:versionid",
+        ViaService "kms:ViaService",
     }
 }
 
@@ -148,7 +155,11 @@ impl ActionKey {
     /// Whether the key can have a value when `action`, such as `s3:GetObject`, is authorized.
     pub fn applies_to(self, action: &str) -> bool {
         let Some((service, name)) = action.split_once(':') else { return false };
-        let own = if matches!(self, Self::ExternalId | Self::RoleSessionName) { "sts" } else { "s3" };
+        let own = match self {
+            Self::CallerAccount | Self::EncryptionContext | Self::EncryptionContextKeys | Self::ViaService => "kms",
+            Self::ExternalId | Self::RoleSessionName => "sts",
+            _ => "s3",
+        };
         service == own && self.actions().is_none_or(|actions| actions.contains(&name))
     }
 
@@ -175,6 +186,9 @@ impl ActionKey {
             | Self::BucketTagKeys
             | Self::LocationConstraint
             | Self::ObjectOwnership => &["CreateBucket"],
+            Self::CallerAccount | Self::EncryptionContext | Self::EncryptionContextKeys | Self::ViaService => {
+                &["Decrypt", "GenerateDataKey"]
+            }
             Self::CopySource
             | Self::CustomerAlgorithm
             | Self::Encryption

@@ -17,6 +17,7 @@ pub mod error;
 pub mod evaluate;
 mod json;
 pub mod keys;
+pub mod kms;
 mod parse;
 pub mod pattern;
 pub mod position;

@@ -5,6 +5,7 @@ use super::condition::{Condition, ConditionError, Operator, UNSUPPORTED_KEYS, fo
 use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
 use super::error::{MalformedPolicy, PolicyProblem};
 use super::json::Json;
+use super::kms::KeyPattern;
 use super::pattern::Pattern;
 use super::position::TextPosition;
 use super::principal::{Principals, canonical_arn};
@@ -48,6 +49,7 @@ impl Arns {
                 differs(partition, "aws") || differs(region, "") || differs(account, "")
             }
             Some([_, _, "iam", _, _, name]) => name.starts_with("role/") && name.matches('/').count() > 1,
+            Some([_, _, "kms", ..]) => Pattern::new(&text, true, true).is_ok_and(|it| KeyPattern::of(&it).is_none()),
             _ => false,
         };
         self.unmatched.extend(unmatched.then(|| text.clone()));
@@ -169,7 +171,8 @@ impl PolicyParser<'_> {
             return Err(wrong(path(name), PolicyProblem::UnknownElement));
         }
         let Arns { respelled, unmatched } = arns;
-        Ok(Statement { sid, effect, principals, actions, resources, conditions, respelled, unmatched })
+        let keys = resources.iter().flat_map(Scope::items).filter_map(KeyPattern::of).collect();
+        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, respelled, unmatched })
     }
 
     fn principals(

@@ -51,8 +51,18 @@ impl Pattern {
             });
         }
         steps.dedup_by(|next, before| *next == PatternToken::Many && *before == PatternToken::Many);
+        Ok(Self::of(steps))
+    }
+
+    fn of(steps: Vec<PatternToken>) -> Self {
         let variables = steps.iter().any(|step| matches!(step, PatternToken::Variable { .. }));
-        Ok(Self { steps, variables })
+        Self { steps, variables }
+    }
+
+    /// Splits it into at most `count` parts. A separator in the name of a variable does not count.
+    pub fn split(&self, count: usize, separator: char) -> Vec<Self> {
+        let parts = self.steps.splitn(count, |step| *step == PatternToken::Char(separator));
+        parts.map(|steps| Self::of(steps.to_vec())).collect()
     }
 
     /// Whether it has neither wildcards nor variables.

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use super::condition::{Condition, ConditionCheck, NoFacts, ValueTest};
 use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
 use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
+use super::kms::{DECRYPT, GENERATE_DATA_KEY};
 use super::pattern::Pattern;
 use super::principal::Principals;
 use crate::operation::{Operation, OperationSupport};
@@ -77,6 +78,9 @@ impl Issue {
                 "Name the users or roles in Principal, or allow the action in their own policies.".to_owned()
             }
             Self::AccountExempted => "Name each exempt user or role in NotPrincipal.".to_owned(),
+            Self::UnmatchedResource(resource) if resource.contains(":kms:") => {
+                "Write arn:aws:kms:*:*:key/NAME.".to_owned()
+            }
             Self::UnmatchedResource(_) => {
                 "Write arn:aws:s3:::BUCKET/KEY or arn:aws:iam::000000000000:role/NAME, without a path.".to_owned()
             }
@@ -88,7 +92,8 @@ impl Issue {
 pub fn enforced_actions() -> BTreeSet<&'static str> {
     let served = Operation::ALL.iter().filter(|operation| operation.row().fate != OperationSupport::Refused);
     let s3 = served.flat_map(|operation| operation.row().needs).map(|need| need.action);
-    s3.chain(["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "admin:Read", "admin:Write"]).collect()
+    let others = ["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "admin:Read", "admin:Write"];
+    s3.chain(others).chain([DECRYPT, GENERATE_DATA_KEY]).collect()
 }
 
 /// Reviews every statement of a policy.

@@ -15,6 +15,7 @@ use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavaila
 use crate::call::ObjectFingerprint;
 use crate::feed::FeedSource;
 use crate::replicate::Replicator;
+use crate::store::local::KeyUser;
 use crate::store::migrating::{MigratingBucket, MigrationError, VersionLocation};
 use crate::store::{Location, StoreError};
 
@@ -68,8 +69,8 @@ impl BucketSource for S3Service {
         version: Option<&str>,
     ) -> Result<Option<Object>, RecordUnavailable> {
         let bucket = self.confirmed(bucket).await.ok().flatten().ok_or(RecordUnavailable)?;
-        let objects =
-            self.stores.objects(bucket, RequestModes::default(), None).await.map_err(|_| RecordUnavailable)?;
+        let objects = self.stores.objects(bucket, RequestModes::default(), None, KeyUser::Cluster).await;
+        let objects = objects.map_err(|_| RecordUnavailable)?;
         match objects.describe(key, version).await {
             Ok(head) => Ok(Some(head.object)),
             Err(StoreError::Route(RouteError::NotRead(NotRead::Elsewhere))) => Err(RecordUnavailable),

@@ -14,6 +14,7 @@ use super::encryption::customer;
 use super::list::page_size;
 use super::request::{key, modes, version};
 use crate::error::of_route;
+use crate::store::local::KeyUser;
 
 /// The attributes that the client requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -81,7 +82,7 @@ pub async fn object(
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let get = GetObject {
         bucket: bucket.id,
-        key,
+        key: key.clone(),
         head: true,
         range: RangeSpec::All,
         condition: Default::default(),
@@ -89,7 +90,8 @@ pub async fn object(
         seq: None,
     };
     let got = s3.router.get(&bucket, modes, get).await.map_err(of_route)?;
-    s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    s3.check_checksum_access(&got.object, customer.as_ref(), user).await?;
     let object = &got.object;
     let checksum = object.checksum().filter(|_| wanted.checksum).map(|checksum| {
         let mut shown = Checksum::default();

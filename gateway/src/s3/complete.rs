@@ -11,12 +11,12 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind, Part, Upload};
 use holdfast_wire::request::{CompleteUpload, NotRead, Refusal, Write, WriteOutcome};
-use holdfast_wire::sealed::{Encryption, SealedBy};
+use holdfast_wire::sealed::Encryption;
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart};
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::{claimed_checksums, etag, set_checksum_and_kind, writable, written};
-use super::encryption::aes256;
+use super::encryption::encryption_headers;
 use super::lifecycle::ExpiryInputs;
 use super::list::Encoding;
 use super::multipart::{parse_kind, type_mismatch};
@@ -26,7 +26,7 @@ use crate::call::attributed;
 use crate::checksum::claim::ChecksumMismatch;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
-use crate::store::local::{LocalStore, unexpected};
+use crate::store::local::{KeyUser, LocalStore, authorize_decrypt, unexpected};
 
 /// Maximum number of parts in one upload.
 const PARTS_MAX: usize = 10_000;
@@ -145,10 +145,17 @@ async fn finish(
     key: ObjectKey,
     modes: RequestModes,
     asked: CompleteRequest,
+    extensions: http::Extensions,
 ) -> S3Result<(WriteResult, Option<Encryption>, Option<ExpiryInputs>)> {
     let (mut seal, mut expires) = (None, None);
     let (etag, checksum) = match store.all_parts(&bucket, &key, asked.upload).await {
         Ok((upload, stored)) => {
+            // As in S3, only a request that involves checksums needs the key.
+            let names_checksum = asked.checksum.is_some() || asked.parts.iter().any(|part| part.checksum.is_some());
+            if names_checksum || upload.checksum.is_some() {
+                let user = KeyUser::caller(&extensions, bucket.name.as_str(), key.as_str());
+                authorize_decrypt(user, upload.attributes.seal.as_ref())?;
+            }
             let planned = plan(&upload, &stored, &asked)?;
             // `asked_parts` has verified that the parts are in ascending order.
             let chosen = |part: &&Part| asked.parts.binary_search_by_key(&part.number, |asked| asked.number).is_ok();
@@ -201,7 +208,7 @@ pub async fn upload(
     };
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     // Run in a separate task, so that a client disconnect cannot cancel the work halfway.
-    let work = finish(s3.stores.local.clone(), bucket.clone(), key.clone(), modes, asked);
+    let work = finish(s3.stores.local.clone(), bucket.clone(), key.clone(), modes, asked, req.extensions.clone());
     let work = s3.tasks().spawn(context::within(context::current(), attributed(Actor::current(), work)));
     let (answer, seal, expires) = work
         .await
@@ -220,9 +227,7 @@ pub async fn upload(
         ..Default::default()
     };
     set_checksum_and_kind!(output, checksum);
-    if seal.is_some_and(|seal| matches!(seal.by, SealedBy::Ring(_))) {
-        output.server_side_encryption = Some(aes256());
-    }
+    encryption_headers!(output, seal.as_ref());
     Ok(written(output, *seq, answer.ack))
 }
 

@@ -1,15 +1,12 @@
-//! Bucket configurations that only gateways interpret, stored with the bucket as XML: default encryption, CORS and
-//! website.
+//! Bucket configurations that only gateways interpret, stored with the bucket as XML: default encryption and CORS.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use s3s::dto::{
     CORSConfiguration, DeleteBucketCorsInput, DeleteBucketCorsOutput, DeleteBucketEncryptionInput,
-    DeleteBucketEncryptionOutput, DeleteBucketWebsiteInput, DeleteBucketWebsiteOutput, GetBucketCorsInput,
-    GetBucketCorsOutput, GetBucketEncryptionInput, GetBucketEncryptionOutput, GetBucketWebsiteInput,
-    GetBucketWebsiteOutput, PutBucketCorsInput, PutBucketCorsOutput, PutBucketEncryptionInput,
-    PutBucketEncryptionOutput, PutBucketWebsiteInput, PutBucketWebsiteOutput, ServerSideEncryptionConfiguration,
-    WebsiteConfiguration,
+    DeleteBucketEncryptionOutput, GetBucketCorsInput, GetBucketCorsOutput, GetBucketEncryptionInput,
+    GetBucketEncryptionOutput, PutBucketCorsInput, PutBucketCorsOutput, PutBucketEncryptionInput,
+    PutBucketEncryptionOutput, ServerSideEncryptionConfiguration,
 };
 use s3s::xml::Deserialize;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
@@ -19,16 +16,14 @@ use super::S3Service;
 use super::request::not_implemented;
 use super::unconfigured::MissingConfiguration;
 use crate::error::of_route;
-use crate::store::local::no_keys;
+use crate::store::local::Wrapping;
 use crate::xml::stored::{read, write};
 
 /// Maximum number of rules in a CORS configuration.
 const CORS_RULES_MAX: usize = 100;
-/// Maximum number of routing rules in a website configuration.
-const ROUTING_RULES_MAX: usize = 50;
 
 impl S3Service {
-    async fn set_document(
+    pub(super) async fn set_document(
         &self,
         (name, expected_owner): (&str, Option<&str>),
         kind: Document,
@@ -44,7 +39,7 @@ impl S3Service {
         Ok(())
     }
 
-    async fn document<T: for<'xml> Deserialize<'xml>>(
+    pub(super) async fn document<T: for<'xml> Deserialize<'xml>>(
         &self,
         (name, expected_owner): (&str, Option<&str>),
         kind: Document,
@@ -138,9 +133,8 @@ pub async fn put_encryption(
                     "a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse"
                 ));
             }
-            "AES256" if s3.config.keys.is_none() => return Err(no_keys()),
-            "AES256" => {}
-            "aws:kms" | "aws:kms:dsse" => return Err(not_implemented("Encryption with KMS keys")),
+            "AES256" | "aws:kms" => {}
+            "aws:kms:dsse" => return Err(not_implemented("Encryption with aws:kms:dsse")),
             _ => return Err(s3_error!(MalformedXML)),
         }
     }
@@ -150,6 +144,10 @@ pub async fn put_encryption(
     }
     if rule.apply_server_side_encryption_by_default.is_none() && rule.blocked_encryption_types.is_none() {
         return Err(s3_error!(MalformedXML));
+    }
+    // As in S3, the key need not exist yet. Writes fail until it does.
+    if let Some(wrapping) = Wrapping::by_default(&configuration.rules) {
+        s3.stores.local.master_name(wrapping.kms())?;
     }
     s3.set_document(of!(req), Document::Encryption, Some(write(configuration)?)).await?;
     Ok(S3Response::new(PutBucketEncryptionOutput {}))
@@ -172,63 +170,9 @@ pub async fn delete_encryption(
     Ok(S3Response::new(DeleteBucketEncryptionOutput {}))
 }
 
-/// Stores the configuration so that GetBucketWebsite can return it. Holdfast does not serve websites.
-pub async fn put_website(
-    s3: &S3Service,
-    req: S3Request<PutBucketWebsiteInput>,
-) -> S3Result<S3Response<PutBucketWebsiteOutput>> {
-    check_website(&req.input.website_configuration)?;
-    s3.set_document(of!(req), Document::Website, Some(write(&req.input.website_configuration)?)).await?;
-    Ok(S3Response::new(PutBucketWebsiteOutput {}))
-}
-
-fn check_website(website: &WebsiteConfiguration) -> S3Result<()> {
-    let served =
-        website.index_document.is_some() || website.error_document.is_some() || website.routing_rules.is_some();
-    match (&website.redirect_all_requests_to, &website.index_document) {
-        (Some(redirect), None) if !served => match redirect.host_name.as_str() {
-            "" => Err(s3_error!(InvalidArgument, "RedirectAllRequestsTo must contain a HostName")),
-            _ => Ok(()),
-        },
-        (Some(_), _) => Err(s3_error!(
-            InvalidArgument,
-            "RedirectAllRequestsTo cannot be provided in conjunction with other configurations"
-        )),
-        (None, None) => Err(s3_error!(
-            InvalidArgument,
-            "A value for IndexDocument Suffix must be provided if RedirectAllRequestsTo is empty"
-        )),
-        (None, Some(index)) if index.suffix.is_empty() || index.suffix.contains('/') => {
-            Err(s3_error!(InvalidArgument, "The IndexDocument Suffix is not well formed"))
-        }
-        (None, Some(_)) if website.routing_rules.as_ref().is_some_and(|rules| rules.len() > ROUTING_RULES_MAX) => {
-            Err(s3_error!(InvalidRequest, "The number of routing rules must not exceed {ROUTING_RULES_MAX}"))
-        }
-        (None, Some(_)) => Ok(()),
-    }
-}
-
-pub async fn website(
-    s3: &S3Service,
-    req: S3Request<GetBucketWebsiteInput>,
-) -> S3Result<S3Response<GetBucketWebsiteOutput>> {
-    let website: WebsiteConfiguration = s3.document(of!(req), Document::Website, MissingConfiguration::Website).await?;
-    let WebsiteConfiguration { error_document, index_document, redirect_all_requests_to, routing_rules } = website;
-    let output = GetBucketWebsiteOutput { error_document, index_document, redirect_all_requests_to, routing_rules };
-    Ok(S3Response::new(output))
-}
-
-pub async fn delete_website(
-    s3: &S3Service,
-    req: S3Request<DeleteBucketWebsiteInput>,
-) -> S3Result<S3Response<DeleteBucketWebsiteOutput>> {
-    s3.set_document(of!(req), Document::Website, None).await?;
-    Ok(S3Response::new(DeleteBucketWebsiteOutput {}))
-}
-
 #[cfg(test)]
 mod tests {
-    use s3s::dto::{CORSRule, IndexDocument, RedirectAllRequestsTo};
+    use s3s::dto::CORSRule;
 
     use super::*;
 
@@ -267,20 +211,5 @@ mod tests {
         );
         assert_eq!(code(CORSRule { allowed_origins: vec![], ..rule("GET", "*") }), "MalformedXML");
         assert!(check_cors(&CORSConfiguration { cors_rules: vec![] }).is_err());
-    }
-
-    #[test]
-    fn a_website_has_an_index_or_redirects() {
-        let index = |suffix: &str| WebsiteConfiguration {
-            index_document: Some(IndexDocument { suffix: suffix.to_owned() }),
-            ..Default::default()
-        };
-        assert!(check_website(&index("index.html")).is_ok());
-        assert!(check_website(&index("a/b")).is_err() && check_website(&index("")).is_err());
-        assert!(check_website(&WebsiteConfiguration::default()).is_err());
-        let redirect = Some(RedirectAllRequestsTo { host_name: "example.com".to_owned(), protocol: None });
-        let all = WebsiteConfiguration { redirect_all_requests_to: redirect.clone(), ..Default::default() };
-        assert!(check_website(&all).is_ok());
-        assert!(check_website(&WebsiteConfiguration { redirect_all_requests_to: redirect, ..index("i") }).is_err());
     }
 }

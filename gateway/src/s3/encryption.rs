@@ -1,26 +1,32 @@
 //! Server-side encryption: parses the request headers, and sets those of the response.
 //!
-//! SSE-S3 wraps an object's data key with the cluster's key ring, and SSE-C with the key in the request. SSE-KMS is
-//! rejected, because Holdfast has no client for a key management service.
+//! SSE-S3 wraps an object's data key with the cluster's master key, SSE-KMS with a master key that the request or the
+//! bucket names, and SSE-C with the key in the request.
 
+use holdfast_wire::object::Object;
+use holdfast_wire::sealed::{KmsChoice, SealedBy};
 use http::{Extensions, StatusCode};
 use s3s::dto::ServerSideEncryption;
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::S3Service;
 use super::request::not_implemented;
+use super::{S3Service, encryption_context};
 use crate::call::Call;
 use crate::error::custom;
 use crate::seal::{CustomerKey, CustomerKeyError};
-use crate::store::local::RequestedEncryption;
+use crate::store::local::{KeyUser, RequestedEncryption, chosen_key, open_with_customer_key};
 
 /// The name of the only algorithm.
-const AES256: &str = "AES256";
+pub const AES256: &str = "AES256";
 
 /// The encryption headers of a request that creates an object.
 pub struct EncryptionHeaders<'a> {
+    pub bucket: &'a str,
+    /// The object's key.
+    pub object: &'a str,
     pub method: Option<&'a str>,
-    pub kms: bool,
+    pub key_id: Option<&'a str>,
+    pub context: Option<&'a str>,
     pub algorithm: Option<&'a str>,
     pub key: Option<&'a str>,
     pub md5: Option<&'a str>,
@@ -28,10 +34,13 @@ pub struct EncryptionHeaders<'a> {
 
 /// Takes [`EncryptionHeaders`] out of an input of PutObject, CopyObject or CreateMultipartUpload.
 macro_rules! new_object {
-    ($input:expr) => {
+    ($input:expr, $key:expr) => {
         $crate::s3::encryption::EncryptionHeaders {
+            bucket: &$input.bucket,
+            object: $key.as_str(),
             method: $input.server_side_encryption.as_ref().map(s3s::dto::ServerSideEncryption::as_str),
-            kms: $input.ssekms_key_id.is_some() || $input.ssekms_encryption_context.is_some(),
+            key_id: $input.ssekms_key_id.as_deref(),
+            context: $input.ssekms_encryption_context.as_deref(),
             algorithm: $input.sse_customer_algorithm.as_deref(),
             key: $input.sse_customer_key.as_deref(),
             md5: $input.sse_customer_key_md5.as_deref(),
@@ -67,28 +76,38 @@ macro_rules! source_customer {
     };
 }
 
-/// Sets the output fields that report how the object is encrypted.
+/// Sets the output fields that report how the object is encrypted. Those of SSE-C need the request's key.
 macro_rules! encryption_headers {
-    ($output:expr, $seal:expr, $customer:expr) => {
-        match ($seal.map(|seal| &seal.by), $customer) {
-            (Some(holdfast_wire::sealed::SealedBy::Ring(_)), _) => {
-                $output.server_side_encryption = Some($crate::s3::encryption::aes256());
+    ($output:expr, $seal:expr) => {
+        if let Some(seal) = $seal {
+            $output.server_side_encryption = $crate::s3::encryption::method(&seal.by);
+            if let Some(choice) = seal.by.kms() {
+                $output.ssekms_key_id = choice.key_id.clone().or_else(|| seal.by.master().map(|master| master.name));
+                $output.bucket_key_enabled = choice.bucket_key.then_some(true);
             }
-            (Some(holdfast_wire::sealed::SealedBy::Customer), Some(customer)) => {
-                let customer: &$crate::seal::CustomerKey = customer;
-                $output.sse_customer_algorithm = Some($crate::s3::encryption::aes256().as_str().to_owned());
-                $output.sse_customer_key_md5 = Some(customer.md5.clone());
-            }
-            (Some(holdfast_wire::sealed::SealedBy::Customer), None) | (None, _) => {}
         }
     };
+    ($output:expr, $seal:expr, $customer:expr) => {{
+        let seal: Option<&holdfast_wire::sealed::Encryption> = $seal;
+        let customer: Option<&$crate::seal::CustomerKey> = $customer;
+        $crate::s3::encryption::encryption_headers!($output, seal);
+        if let (Some(holdfast_wire::sealed::SealedBy::Customer), Some(customer)) = (seal.map(|seal| &seal.by), customer)
+        {
+            $output.sse_customer_algorithm = Some($crate::s3::encryption::AES256.to_owned());
+            $output.sse_customer_key_md5 = Some(customer.md5.clone());
+        }
+    }};
 }
 
 pub(super) use {customer, encryption_headers, new_object, source_customer};
 
-/// The encryption method that responses report.
-pub fn aes256() -> ServerSideEncryption {
-    ServerSideEncryption::from_static(AES256)
+/// The value of `x-amz-server-side-encryption` in responses. SSE-C has none.
+pub fn method(by: &SealedBy) -> Option<ServerSideEncryption> {
+    match by {
+        SealedBy::Ring(_) | SealedBy::Transit(_) => Some(ServerSideEncryption::from_static(AES256)),
+        SealedBy::Kms(_) => Some(ServerSideEncryption::from_static(ServerSideEncryption::AWS_KMS)),
+        SealedBy::Customer => None,
+    }
 }
 
 impl From<CustomerKeyError> for S3Error {
@@ -135,21 +154,35 @@ impl S3Service {
                 InvalidArgument,
                 "Server Side Encryption with Customer provided key is incompatible with the encryption method specified"
             )),
-            (Some(AES256), None) | (None, Some(_)) if headers.kms => Err(s3_error!(
+            (Some(AES256) | None, _) if headers.key_id.is_some() || headers.context.is_some() => Err(s3_error!(
                 InvalidArgument,
                 "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : \
                  aws:kms"
             )),
             (Some(AES256), None) => Ok(RequestedEncryption::Cluster),
-            (Some("aws:kms" | "aws:kms:dsse" | "aws:fsx"), None) => Err(not_implemented("Encryption with KMS keys")),
+            (Some(ServerSideEncryption::AWS_KMS), None) => {
+                let context =
+                    headers.context.map(|text| encryption_context::parse(text, headers.bucket, headers.object));
+                let (key_id, context) = (headers.key_id.and_then(chosen_key), context.transpose()?.unwrap_or_default());
+                Ok(RequestedEncryption::Kms(KmsChoice { key_id, context, bucket_key: false }))
+            }
+            (Some("aws:kms:dsse" | "aws:fsx"), None) => Err(not_implemented("Encryption with aws:kms:dsse or aws:fsx")),
             (Some(_), None) => Err(s3_error!(InvalidArgument, "The encryption method specified is not supported")),
             (None, Some(key)) => Ok(RequestedEncryption::Customer(Box::new(key))),
-            (None, None) if headers.kms => Err(s3_error!(
-                InvalidArgument,
-                "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : \
-                 aws:kms"
-            )),
             (None, None) => Ok(RequestedEncryption::BucketDefault),
+        }
+    }
+
+    /// Checks that a request may read the checksums of an object. SSE-KMS protects them like the data, as in S3.
+    pub(super) async fn check_checksum_access(
+        &self,
+        object: &Object,
+        customer: Option<&CustomerKey>,
+        user: KeyUser<'_>,
+    ) -> S3Result<()> {
+        match object.detail.seal.as_ref() {
+            Some(seal) if seal.by.kms().is_some() => self.stores.local.key_of(object, customer, user).await.map(drop),
+            seal => open_with_customer_key(seal, customer).map(drop),
         }
     }
 }

@@ -19,6 +19,7 @@ use super::{ResponseStatus, S3Service, condition, lifecycle, lock};
 use crate::call::{Call, CallerIdentity};
 use crate::header::{NONCURRENT_SINCE, http_date};
 use crate::seal;
+use crate::store::local::{KeyUser, open_with_customer_key};
 
 /// The content type that S3 returns if the uploader did not set one.
 const CONTENT_TYPE: &str = "binary/octet-stream";
@@ -87,10 +88,14 @@ macro_rules! object_output {
     }};
 }
 
+fn asks_for_checksum(mode: Option<&ChecksumMode>) -> bool {
+    mode.is_some_and(|mode| mode.as_str() == ChecksumMode::ENABLED)
+}
+
 /// Adds the checksum that covers exactly the returned bytes: the object's or one part's. Other ranges get none.
 macro_rules! add_checksum {
     ($output:expr, $object:expr, $asked:expr, $mode:expr) => {
-        if $mode.as_ref().is_some_and(|mode| mode.as_str() == ChecksumMode::ENABLED) {
+        if asks_for_checksum($mode.as_ref()) {
             let object: &Object = $object;
             match $asked {
                 RangeSpec::All => set_checksum_and_kind!($output, &object.checksum()),
@@ -190,7 +195,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
         scheduler::heavy();
     }
     as_authorized(&req.extensions, &got.object)?;
-    let opened = s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), name.as_str());
+    let opened = s3.stores.local.key_of(&got.object, customer.as_ref(), user).await?;
     let replication_status = s3.replication_status(&bucket, name.as_str(), &got.object, got.delivery).await;
     let mut output = object_output!(GetObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
     output.replication_status = replication_status;
@@ -225,7 +231,12 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     let get = GetObject { bucket: bucket.id, key, head: true, range, condition, version, seq: None };
     let (range, got) = s3.read(&req.headers, &bucket, modes, get).await.map_err(|error| error.told(&overrides))?;
     as_authorized(&req.extensions, &got.object)?;
-    s3.stores.local.key_of(&got.object, customer.as_ref()).await?;
+    if asks_for_checksum(input.checksum_mode.as_ref()) {
+        let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), name.as_str());
+        s3.check_checksum_access(&got.object, customer.as_ref(), user).await?;
+    } else {
+        open_with_customer_key(got.object.detail.seal.as_ref(), customer.as_ref())?;
+    }
     let replication_status = s3.replication_status(&bucket, name.as_str(), &got.object, got.delivery).await;
     let mut output = object_output!(HeadObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
     output.replication_status = replication_status;

@@ -149,6 +149,17 @@ impl S3Service {
         }
     }
 
+    /// Checks `kms:Decrypt` for a version that the source serves, whose response headers are `described`.
+    pub(super) fn authorize_source_read(
+        &self,
+        call: &Call,
+        target: &RemoteTarget,
+        described: &HeaderMap,
+    ) -> S3Result<()> {
+        let Location::Migrating(origin) = Location::of(&target.bucket) else { return Err(slow_down()) };
+        self.stores.migrating(target.bucket.clone(), origin).authorize_read(call, &key(target.key.clone())?, described)
+    }
+
     /// Completes an upload on the source, and copies the object.
     pub(super) async fn complete_on_source(
         self,

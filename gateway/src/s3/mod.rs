@@ -14,7 +14,8 @@ pub(crate) mod copy;
 pub(crate) mod delete;
 mod dispatch;
 pub(crate) mod document;
-mod encryption;
+pub(crate) mod encryption;
+mod encryption_context;
 pub(crate) mod get;
 pub(crate) mod grants;
 pub(crate) mod input;
@@ -44,6 +45,7 @@ pub(crate) mod unconfigured;
 pub(crate) mod uploads;
 pub(crate) mod version;
 pub(crate) mod versions;
+pub(crate) mod website;
 
 use std::sync::Arc;
 
@@ -78,7 +80,7 @@ pub struct S3Config {
     pub inline_max: u64,
     /// The root user, who sees every bucket.
     pub root_access_key: String,
-    /// The cluster's encryption keys. SSE-S3 is unavailable without them.
+    /// The cluster's encryption keys. SSE-S3 and SSE-KMS are unavailable without them.
     pub keys: Option<Arc<dyn KeyProvider>>,
     /// Whether SSE-C keys are accepted over plain HTTP.
     pub customer_keys_over_http: bool,

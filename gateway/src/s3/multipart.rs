@@ -20,7 +20,7 @@ use crate::checksum::claim::ChecksumClaim;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
 use crate::ownership::Ownership;
-use crate::store::local::unexpected;
+use crate::store::local::{KeyUser, unexpected};
 
 /// Validates the checksum algorithm and type of a CreateMultipartUpload request.
 fn named_checksum(
@@ -67,7 +67,7 @@ pub async fn create(
     let modes = modes(&req.headers)?;
     let key = key(std::mem::take(&mut input.key))?;
     let mut attributes = raw_attributes!(input).check()?;
-    let wanted = s3.wanted(&new_object!(input), &req.extensions)?;
+    let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
     let checksum = named_checksum(input.checksum_algorithm.as_ref(), input.checksum_type.as_ref())?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let requester = requester(&req.extensions);
@@ -76,7 +76,9 @@ pub async fn create(
     // With ACLs disabled, the owner field records who initiated the upload.
     let owner = if Ownership::of(&bucket).lists_count() { owner } else { requester.unwrap_or(owner) };
     attributes.acl = acl;
-    let seal = s3.stores.local.new_key(&bucket, wanted.borrowed()).await?.map(|new| new.seal);
+    let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let seal = s3.stores.local.new_key(&bucket, wanted.borrowed(), user).await?.map(|new| new.seal);
     attributes.seal.clone_from(&seal);
     let id = UploadId(s3.stores.local.random.next_u128());
     let upload = Upload { key: key.clone(), id, initiated_ms: 0, owner, attributes, checksum };
@@ -96,6 +98,7 @@ pub async fn create(
         ..Default::default()
     };
     encryption_headers!(output, seal.as_ref(), wanted.customer());
+    output.ssekms_encryption_context = input.ssekms_encryption_context.take();
     Ok(written(output, seq, answer.ack))
 }
 
@@ -137,7 +140,8 @@ pub async fn upload_part(
     let claim = claim_of_part(claim, &upload)?;
     let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
     let seal = upload.attributes.seal.as_ref();
-    let answer = s3.stores.local.put_part(&bucket, modes, &upload, number, customer.as_ref(), intake).await?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let answer = s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), user, intake).await?;
     let WriteOutcome::Stored { seq, etag: tag, checksum, .. } = &answer.outcome else {
         return Err(unexpected(&answer));
     };

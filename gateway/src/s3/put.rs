@@ -14,7 +14,7 @@ use super::{S3Service, condition};
 use crate::body::{Intake, IntakeError};
 use crate::checksum::claim::ChecksumClaim;
 use crate::store::BYTES_MAX;
-use crate::store::local::{NewObject, unexpected};
+use crate::store::local::{KeyUser, NewObject, unexpected};
 
 pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
     let input = &mut req.input;
@@ -24,7 +24,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
         return Err(not_implemented("Appending to objects"));
     }
     let mut attributes = raw_attributes!(input).check()?;
-    let wanted = s3.wanted(&new_object!(input), &req.extensions)?;
+    let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
     let condition = condition::of_write(input.if_match.as_ref(), input.if_none_match.as_ref());
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     s3.check_site_role(&bucket).await?;
@@ -36,7 +36,9 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
     let expires = ExpiryInputs::of(&bucket, intake.len, &attributes.tags);
     let new = NewObject { key: &key, condition, owner, attributes };
-    let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), intake).await?;
+    let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), user, intake).await?;
     let WriteOutcome::Stored { seq, etag: tag, modified_ms, checksum, version } = answer.outcome else {
         return Err(unexpected(&answer));
     };
@@ -48,6 +50,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     };
     set_checksum_and_kind!(output, &checksum);
     encryption_headers!(output, seal.as_ref(), wanted.customer());
+    output.ssekms_encryption_context = input.ssekms_encryption_context.take();
     Ok(written(output, seq, answer.ack))
 }
 

@@ -1,9 +1,10 @@
 //! RenameObject: a single log entry that moves no data. The source and destination keys must be in the same shard.
 
-use holdfast_cluster::router::RouteError;
+use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::condition::{ETags, ReadCondition};
 use holdfast_wire::id::{ObjectKey, RequestId};
-use holdfast_wire::request::{Refusal, RenameObject, Write, WriteOutcome};
+use holdfast_wire::request::{GetObject, RangeSpec, Refusal, RenameObject, Write, WriteOutcome};
 use s3s::dto::{ETagCondition, RenameObjectInput, RenameObjectOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 use sha2::{Digest, Sha256};
@@ -13,7 +14,10 @@ use super::request::{key, modes, requester};
 use super::{S3Service, condition};
 use crate::error::{custom, of_route};
 use crate::guard::copied;
-use crate::store::local::unexpected;
+use crate::store::local::{KeyUser, authorize_decrypt, unexpected};
+
+/// How often a rename is tried if its source may have been replaced after the access check.
+const ATTEMPTS: u128 = 3;
 
 fn source(text: &str, bucket: &Bucket) -> S3Result<ObjectKey> {
     let source = copied::renamed(text, bucket.name.as_str());
@@ -67,21 +71,59 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
     if input.client_token.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
         return Err(across_shards());
     }
-    let request = match input.client_token.as_deref() {
-        Some(token) => {
-            let caller = requester(&req.extensions).unwrap_or_default();
-            Some(once(token, &caller, &bucket, (&from_key, &key))?)
+    let token = req.input.client_token.as_deref();
+    let caller = requester(&req.extensions).unwrap_or_default();
+    let first = token.map(|token| once(token, &caller, &bucket, (&from_key, &key))).transpose()?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), from_key.as_str());
+    let checks_key = s3.config.keys.is_some() && !user.is_root();
+    let mut attempt = 0;
+    let answer = loop {
+        let mut from_condition = origin.clone();
+        if checks_key {
+            from_condition = authorized_source(s3, (&bucket, &from_key), user, from_condition).await?;
         }
-        None => None,
-    };
-    let rename =
-        RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition: target, from_condition: origin };
-    let answer = match s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await {
-        Err(RouteError::Refused(Refusal::WrongShard)) => return Err(across_shards()),
-        answer => answer.map_err(of_route)?,
+        let (key, from_key, condition) = (key.clone(), from_key.clone(), target.clone());
+        let rename = RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition, from_condition };
+        // A client's retry goes through the same IDs, and so arrives at the same outcome.
+        let request = first.map(|RequestId(id)| RequestId(id.wrapping_add(attempt)));
+        attempt += 1;
+        match s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await {
+            Err(RouteError::Refused(Refusal::Condition(_))) if checks_key && attempt < ATTEMPTS => {}
+            Err(RouteError::Refused(Refusal::WrongShard)) => return Err(across_shards()),
+            answer => break answer.map_err(of_route)?,
+        }
     };
     let WriteOutcome::Stored { seq, .. } = answer.outcome else { return Err(unexpected(&answer)) };
     Ok(written(RenameObjectOutput {}, seq, answer.ack))
+}
+
+/// Requires `kms:Decrypt` for an SSE-KMS source, because a policy may allow that under the new name only. Returns
+/// `condition` narrowed to the content that was checked, so that no other object can take its place.
+async fn authorized_source(
+    s3: &S3Service,
+    (bucket, key): (&Bucket, &ObjectKey),
+    user: KeyUser<'_>,
+    condition: ReadCondition,
+) -> S3Result<ReadCondition> {
+    let get = GetObject {
+        bucket: bucket.id,
+        key: key.clone(),
+        head: true,
+        range: RangeSpec::All,
+        condition: ReadCondition::default(),
+        version: None,
+        seq: None,
+    };
+    let source = match s3.router.get(bucket, RequestModes::default(), get).await {
+        Ok(got) => Some(got.object),
+        // The shard gives the error, or the outcome of an earlier request with the same token.
+        Err(RouteError::NotRead(_) | RouteError::Absent(_)) => None,
+        Err(error) => return Err(of_route(error)),
+    };
+    authorize_decrypt(user, source.as_ref().and_then(|source| source.detail.seal.as_ref()))?;
+    let checked = source.filter(|source| condition.judge(&source.summary).is_ok());
+    let if_match = Some(ETags::OneOf(checked.map(|source| source.summary.etag).into_iter().collect()));
+    Ok(ReadCondition { if_match, ..condition })
 }
 
 fn across_shards() -> s3s::S3Error {

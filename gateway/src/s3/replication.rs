@@ -149,6 +149,15 @@ impl S3Service {
                     || self.replication_rules.of(bucket).is_some_and(|rules| selects(&rules, &link, key, object))
             })
         };
+        // The feed passes over such an object, so its shard reports it as delivered.
+        let is_skipped = || {
+            let rules = self.replication_rules.of(bucket);
+            ReplicationLink::of(bucket).is_some_and(|link| !link.role.is_paired())
+                && rules
+                    .is_some_and(|all| all.rule_for(key, &object.detail.tags).is_some_and(|rule| rule.skips(object)))
+        };
+        let is_failed = delivery.state != DeliveryState::Replica && is_skipped();
+        let delivery = if is_failed { VersionDelivery { state: DeliveryState::Failed, ..delivery } } else { delivery };
         status(delivery, bucket.revision, is_selected).map(ReplicationStatus::from_static)
     }
 

@@ -183,6 +183,11 @@ pub struct RawAttributes {
 impl RawAttributes {
     /// Validates the attributes and converts them to the stored form.
     pub fn check(self) -> S3Result<Attributes> {
+        self.headers
+            .website_redirect_location
+            .as_deref()
+            .map(crate::website::validate::redirect_location)
+            .transpose()?;
         let content_encoding = content_encoding(self.headers.content_encoding);
         let content_type = self.headers.content_type.map(|kind| kind.trim().to_owned());
         Ok(Attributes {

@@ -14,6 +14,7 @@ use super::request::{key, upload_id};
 use crate::checksum;
 use crate::error::of_route;
 use crate::ownership::Ownership;
+use crate::store::local::{KeyUser, authorize_decrypt};
 
 /// Appended to a prefix, this sorts after every key under it, except keys that continue with this same character.
 const LAST_CHARACTER: char = char::MAX;
@@ -122,6 +123,8 @@ pub async fn parts(s3: &S3Service, req: S3Request<ListPartsInput>) -> S3Result<S
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let limit_u32 = u32::try_from(limit).unwrap_or(0);
     let (upload, parts, more) = s3.router.list_parts(&bucket, &key, id, after, limit_u32).await.map_err(of_route)?;
+    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    authorize_decrypt(user, upload.attributes.seal.as_ref())?;
     let more = more && limit > 0;
     let next = parts.last().map_or(after, |part| part.number);
     let parts = parts.iter().map(|part| {

@@ -14,7 +14,7 @@ use crate::s3::unconfigured::{MissingConfiguration, absent};
 use crate::s3::{
     ProxiedResponse, S3Service, acl, attributes, bucket, complete, copy, delete, document, get, lifecycle, list, lock,
     multipart, notification, policy, post, put, rename, replication, stubs, tagging, unconfigured, uploads, version,
-    versions,
+    versions, website,
 };
 
 /// Implements [`S3Access`] and [`S3`] from one list, so that no operation can be served without being authorized.
@@ -132,9 +132,9 @@ operations! {
     put_bucket_encryption(PutBucketEncryptionInput) -> PutBucketEncryptionOutput = document::put_encryption;
     get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput = document::encryption;
     delete_bucket_encryption(DeleteBucketEncryptionInput) -> DeleteBucketEncryptionOutput = document::delete_encryption;
-    put_bucket_website(PutBucketWebsiteInput) -> PutBucketWebsiteOutput = document::put_website;
-    get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput = document::website;
-    delete_bucket_website(DeleteBucketWebsiteInput) -> DeleteBucketWebsiteOutput = document::delete_website;
+    put_bucket_website(PutBucketWebsiteInput) -> PutBucketWebsiteOutput = website::put;
+    get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput = website::get;
+    delete_bucket_website(DeleteBucketWebsiteInput) -> DeleteBucketWebsiteOutput = website::delete;
 
     get_bucket_versioning(GetBucketVersioningInput) -> GetBucketVersioningOutput = version::of_bucket;
     put_bucket_versioning(PutBucketVersioningInput) -> PutBucketVersioningOutput = version::put_bucket;

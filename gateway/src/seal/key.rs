@@ -9,7 +9,7 @@ use ring::hmac;
 use zeroize::Zeroizing;
 
 /// The length of every key in bytes.
-pub(super) const KEY_LEN: usize = 32;
+pub const KEY_LEN: usize = 32;
 /// The length of a wrapped key in bytes: nonce, key and tag.
 const WRAPPED_LEN: usize = aead::NONCE_LEN + KEY_LEN + 16;
 /// Binds a wrapped key to this use.
@@ -23,7 +23,7 @@ const TAG: &[u8] = b"holdfast entity tag 1";
 pub struct DecryptError;
 
 /// A key that wraps others.
-pub(super) struct WrappingKey(LessSafeKey);
+pub struct WrappingKey(LessSafeKey);
 
 impl WrappingKey {
     pub fn new(bytes: &[u8; KEY_LEN]) -> Self {
@@ -59,22 +59,31 @@ impl DataKey {
     }
 
     pub(super) fn wrap(&self, by: &WrappingKey, random: &dyn Random) -> Vec<u8> {
+        self.wrap_bound(by, WRAP, random)
+    }
+
+    /// Wraps the key so that it can only be unwrapped with the same `aad`.
+    pub(crate) fn wrap_bound(&self, by: &WrappingKey, aad: &[u8], random: &dyn Random) -> Vec<u8> {
         let mut nonce = [0; aead::NONCE_LEN];
         random.fill(&mut nonce);
         let mut wrapped = Vec::with_capacity(WRAPPED_LEN);
         wrapped.extend_from_slice(&nonce);
         wrapped.extend_from_slice(&self.0[..]);
         let nonce = Nonce::assume_unique_for_key(nonce);
-        let tag = by.0.seal_in_place_separate_tag(nonce, Aad::from(WRAP), &mut wrapped[aead::NONCE_LEN..]);
+        let tag = by.0.seal_in_place_separate_tag(nonce, Aad::from(aad), &mut wrapped[aead::NONCE_LEN..]);
         wrapped.extend_from_slice(tag.expect("32 bytes are within the AES-GCM length limit").as_ref());
         wrapped
     }
 
     pub(super) fn unwrap(wrapped: &[u8], by: &WrappingKey) -> Result<Self, DecryptError> {
+        Self::unwrap_bound(wrapped, by, WRAP)
+    }
+
+    pub(crate) fn unwrap_bound(wrapped: &[u8], by: &WrappingKey, aad: &[u8]) -> Result<Self, DecryptError> {
         let (nonce, sealed) = wrapped.split_at_checked(aead::NONCE_LEN).ok_or(DecryptError)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).map_err(|_| DecryptError)?;
         let mut sealed = Zeroizing::new(sealed.to_vec());
-        let opened = by.0.open_in_place(nonce, Aad::from(WRAP), &mut sealed).map_err(|_| DecryptError)?;
+        let opened = by.0.open_in_place(nonce, Aad::from(aad), &mut sealed).map_err(|_| DecryptError)?;
         Ok(Self(Zeroizing::new(<[u8; KEY_LEN]>::try_from(&*opened).map_err(|_| DecryptError)?)))
     }
 

@@ -8,13 +8,17 @@
 
 use std::fmt;
 
+use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
+use holdfast_wire::sealed::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 use holdfast_wire::seam::Random;
 use zeroize::Zeroizing;
 
+use super::binding::Binding;
 use super::key::{DataKey, DecryptError, KEY_LEN, WrappingKey};
+use super::key_id::key_name;
+use super::provider::{KeyProvider, KeyProviderError};
 
 /// The maximum length of a key's name.
 const NAME_MAX: usize = 32;
@@ -84,16 +88,71 @@ impl KeyRing {
         &self.0[0].0
     }
 
+    /// The names of all keys, the newest first.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(name, _)| name.as_str())
+    }
+
     /// Wraps an object's data key with the newest key.
     pub fn seal(&self, key: &DataKey, salt: Salt, random: &dyn Random) -> Encryption {
         let (name, newest) = &self.0[0];
         Encryption { by: SealedBy::Ring(name.clone()), wrapped: key.wrap(newest, random), salt }
     }
 
-    /// Unwraps an object's data key; `None` if the ring does not contain the key `name`.
+    /// Unwraps an SSE-S3 object's data key; `None` if the ring does not contain the key `name`.
     pub fn open(&self, name: &str, seal: &Encryption) -> Option<Result<DataKey, DecryptError>> {
-        let (_, key) = self.0.iter().find(|(known, _)| known == name)?;
-        Some(DataKey::unwrap(&seal.wrapped, key))
+        Some(DataKey::unwrap(&seal.wrapped, self.key(name)?))
+    }
+
+    fn key(&self, name: &str) -> Option<&WrappingKey> {
+        self.0.iter().find(|(known, _)| known == name).map(|(_, key)| key)
+    }
+
+    fn chosen_name<'a>(&'a self, kms: Option<&'a KmsChoice>) -> Result<&'a str, KeyProviderError> {
+        match kms.and_then(|choice| choice.key_id.as_deref()) {
+            Some(id) => key_name(id),
+            None => Ok(self.newest()),
+        }
+    }
+}
+
+/// The provider of a cluster without a KMS. The names of the keys serve as SSE-KMS key IDs.
+#[async_trait]
+impl KeyProvider for KeyRing {
+    fn master_name(&self, kms: Option<&KmsChoice>) -> Result<String, KeyProviderError> {
+        self.chosen_name(kms).map(str::to_owned)
+    }
+
+    async fn wrap(
+        &self,
+        kms: Option<&KmsChoice>,
+        key: &DataKey,
+        salt: Salt,
+        random: &dyn Random,
+    ) -> Result<Encryption, KeyProviderError> {
+        let Some(choice) = kms else { return Ok(self.seal(key, salt, random)) };
+        let name = self.chosen_name(kms)?;
+        let master = self.key(name).ok_or_else(|| KeyProviderError::NotInRing(name.to_owned()))?;
+        let wrapped = key.wrap_bound(master, Binding::new(name, kms).as_bytes(), random);
+        let seal = KmsSeal { choice: choice.clone(), master: KmsMaster::Ring(name.to_owned()) };
+        Ok(Encryption { by: SealedBy::Kms(Box::new(seal)), wrapped, salt })
+    }
+
+    async fn unwrap(&self, seal: &Encryption) -> Result<DataKey, KeyProviderError> {
+        let missing = |name: &str| KeyProviderError::NotInRing(name.to_owned());
+        let no_kms = || KeyProviderError::Unavailable("the kms-url setting is missing on this gateway".to_owned());
+        match &seal.by {
+            SealedBy::Ring(name) => Ok(self.open(name, seal).ok_or_else(|| missing(name))??),
+            SealedBy::Customer => Err(DecryptError.into()),
+            SealedBy::Transit(_) => Err(no_kms()),
+            SealedBy::Kms(kms) => match &kms.master {
+                KmsMaster::Ring(name) => {
+                    let master = self.key(name).ok_or_else(|| missing(name))?;
+                    Ok(DataKey::unwrap_bound(&seal.wrapped, master, Binding::new(name, Some(&kms.choice)).as_bytes())?)
+                }
+                KmsMaster::Transit(_) => Err(no_kms()),
+            },
+        }
     }
 }
 
@@ -121,6 +180,29 @@ mod tests {
         assert!(before.open("new", &seal).is_none());
         assert_eq!(after.open("new", &seal).unwrap().unwrap_err(), DecryptError);
         assert!(!format!("{after:?}").contains("AAEC"));
+    }
+
+    #[tokio::test]
+    async fn ring_names_are_key_ids_and_the_context_is_bound() {
+        let ring = KeyRing::parse(&format!("new:{B},old:{A}")).unwrap();
+        let key = DataKey::draw(&OsRandom);
+        let choice = |id: &str| KmsChoice {
+            key_id: Some(id.to_owned()),
+            context: [("team".to_owned(), "a".to_owned())].into(),
+            bucket_key: false,
+        };
+        assert_eq!(ring.master_name(Some(&KmsChoice::default())).unwrap(), "new");
+        let unknown = ring.wrap(Some(&choice("other")), &key, Salt(1), &OsRandom).await;
+        assert_eq!(unknown, Err(KeyProviderError::NotInRing("other".to_owned())));
+
+        let mut seal = ring.wrap(Some(&choice("alias/old")), &key, Salt(1), &OsRandom).await.unwrap();
+        assert_eq!(seal.by.master().unwrap().name, "old");
+        assert_eq!(ring.unwrap(&seal).await.unwrap().expose(), key.expose());
+        let as_sse_s3 = Encryption { by: SealedBy::Ring("old".to_owned()), ..seal.clone() };
+        assert_eq!(ring.unwrap(&as_sse_s3).await.unwrap_err(), KeyProviderError::Decrypt(DecryptError));
+        let SealedBy::Kms(kms) = &mut seal.by else { panic!("the method must be SSE-KMS") };
+        kms.choice.context.clear();
+        assert_eq!(ring.unwrap(&seal).await.unwrap_err(), KeyProviderError::Decrypt(DecryptError));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! key ring (file, Secret) ──┐
-//!                           ├─wraps─▶ object's own key ──HMAC(salt)─▶ segment's key ──AES-256-GCM─▶ chunks
+//! bucket key (KMS) ─────────┼─wraps─▶ object's own key ──HMAC(salt)─▶ segment's key ──AES-256-GCM─▶ chunks
 //! customer's key (request) ─┘         (60 bytes in the record)         (one request's bytes)
 //! ```
 //! Every object has its own random data key, which is stored wrapped in its record ([`holdfast_wire::sealed`]). Each
@@ -12,14 +12,19 @@
 //!
 //! Cost: one copy and one pass of AES-GCM over the bytes (several GB/s per core with AES instructions).
 
+mod binding;
 mod customer;
 mod key;
+mod key_id;
 mod keyring;
 mod provider;
 mod stream;
 
+pub(crate) use binding::Binding;
 pub use customer::{CustomerKey, CustomerKeyError};
 pub use key::{DataKey, DecryptError, SegmentKey};
+pub(crate) use key::{KEY_LEN, WrappingKey};
+pub use key_id::key_name;
 pub use keyring::{KeyRing, KeyRingError};
 pub use provider::{KeyProvider, KeyProviderError};
 pub use stream::{open, seal, seal_stream};

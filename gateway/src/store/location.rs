@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::error::StoreError;
-use super::local::{LocalBucket, LocalStore};
+use super::local::{KeyUser, LocalBucket, LocalStore};
 use super::migrating::{MigratingBucket, MigratingObjects, MigrationCache};
 use super::object::{ObjectIndex, ObjectStore};
 use super::remote::{RemoteObjects, RemoteRegistry, RemoteStore};
@@ -79,8 +79,9 @@ impl Stores {
         bucket: Arc<Bucket>,
         modes: RequestModes,
         customer: Option<&'a CustomerKey>,
+        user: KeyUser<'a>,
     ) -> Result<Box<dyn ObjectStore + 'a>, StoreError> {
-        let local = LocalBucket { store: &self.local, bucket: bucket.clone(), modes, customer };
+        let local = LocalBucket { store: &self.local, bucket: bucket.clone(), modes, customer, user };
         Ok(match Location::of(&bucket) {
             Location::Local => Box::new(local),
             Location::Remote(at) => Box::new(RemoteObjects::new(self.remote(&at.remote).await?, at.bucket)),
@@ -92,7 +93,8 @@ impl Stores {
     pub(crate) fn index(&self, bucket: Arc<Bucket>) -> Result<Box<dyn ObjectIndex + '_>, StoreError> {
         match Location::of(&bucket) {
             Location::Local => {
-                Ok(Box::new(LocalBucket { store: &self.local, bucket, modes: RequestModes::default(), customer: None }))
+                let (store, modes) = (&self.local, RequestModes::default());
+                Ok(Box::new(LocalBucket { store, bucket, modes, customer: None, user: KeyUser::Cluster }))
             }
             Location::Migrating(origin) => Ok(Box::new(self.migrating(bucket, origin))),
             // The migration was aborted after the request was dispatched.

@@ -11,6 +11,7 @@
 
 mod cutover;
 mod error;
+mod key_map;
 pub(crate) mod local;
 mod location;
 pub(crate) mod migrating;
@@ -24,6 +25,7 @@ pub(crate) use self::cutover::RegisteredWrite;
 pub use s3s::S3ErrorCode;
 
 pub use self::error::StoreError;
+pub use self::key_map::{KmsKeyMap, ParseKeyMapError};
 pub use self::location::Stores;
 pub(crate) use self::location::{LEASE, Location};
 pub use self::object::{

@@ -8,11 +8,12 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{ObjectKey, VersionId};
 use holdfast_wire::object::{Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Object};
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListVersions, VersionPage};
-use holdfast_wire::sealed::SealedBy;
+use holdfast_wire::sealed::{KmsChoice, SealedBy};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::error::StoreError;
 use crate::body::Intake;
+use crate::checksum;
 
 /// The largest object of one request, and the largest part: 5 GiB.
 pub const BYTES_MAX: u64 = 5 << 30;
@@ -72,17 +73,45 @@ pub struct ObjectHead {
     /// Only a local object has a sequence number, an owner and pieces.
     pub object: Object,
     pub encryption: ServerEncryption,
+    /// The key and context, as far as the store reveals them. They count only with SSE-KMS.
+    pub kms: KmsChoice,
 }
 
 impl ObjectHead {
     /// Describes a version of this cluster.
     pub fn local(key: &str, version: Option<String>, object: Object) -> Self {
-        let encryption = match object.detail.seal.as_ref().map(|seal| &seal.by) {
+        let by = object.detail.seal.as_ref().map(|seal| &seal.by);
+        let kms = by.and_then(SealedBy::kms).cloned().unwrap_or_default();
+        let encryption = match by {
             None => ServerEncryption::None,
-            Some(SealedBy::Ring(_)) => ServerEncryption::Managed,
+            Some(SealedBy::Ring(_) | SealedBy::Transit(_)) => ServerEncryption::Managed,
+            Some(SealedBy::Kms(_)) => ServerEncryption::Kms,
             Some(SealedBy::Customer) => ServerEncryption::Customer,
         };
-        Self { key: key.to_owned(), version, object, encryption }
+        Self { key: key.to_owned(), version, object, encryption, kms }
+    }
+
+    /// The key and context, if the method is SSE-KMS.
+    pub fn kms(&self) -> Option<&KmsChoice> {
+        (self.encryption == ServerEncryption::Kms).then_some(&self.kms)
+    }
+
+    /// The request headers that encrypt a copy. SSE-C becomes SSE-S3, because its key is not known.
+    pub fn encryption_headers(&self) -> Vec<(String, String)> {
+        let header = |suffix: &str, value: String| (format!("x-amz-server-side-encryption{suffix}"), value);
+        let Some(KmsChoice { key_id, context, bucket_key }) = self.kms() else {
+            return Vec::from_iter(
+                (self.encryption != ServerEncryption::None).then(|| header("", "AES256".to_owned())),
+            );
+        };
+        let context = serde_json::to_vec(context).ok().filter(|_| !context.is_empty());
+        let headers = [
+            Some(header("", "aws:kms".to_owned())),
+            key_id.clone().map(|id| header("-aws-kms-key-id", id)),
+            context.map(|json| header("-context", checksum::encode(&json))),
+            bucket_key.then(|| header("-bucket-key-enabled", "true".to_owned())),
+        ];
+        headers.into_iter().flatten().collect()
     }
 
     pub fn whole(&self) -> ByteRange {

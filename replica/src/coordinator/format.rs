@@ -1,6 +1,11 @@
 //! Checks that every process of the cluster reads a format version before anything is stored in it.
 
+use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::NodeInfo;
+use holdfast_wire::id::GroupId;
+use holdfast_wire::kms_format;
+use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
+use tokio::time::Instant;
 
 use super::Coordinator;
 
@@ -29,5 +34,23 @@ pub fn read_by_all(coordinator: &Coordinator, form: u8) -> Result<(), FormatUpgr
     match coordinator.member.layout().nodes.iter().find(silent) {
         Some(node) => Err(FormatUpgradeBlocked::Silent(node.name.clone())),
         None => Ok(()),
+    }
+}
+
+/// Has the root leader raise the format version for keys in a KMS, unless this node is at that version already. Returns
+/// the reason if that is not possible yet.
+pub async fn raise_for_kms(coordinator: &Coordinator, deadline: Instant) -> Result<Option<String>, CallError> {
+    if coordinator.format.form() >= u32::from(kms_format::FORMAT) {
+        return Ok(None);
+    }
+    let request = Request::Root(RootRequest::RaiseKmsFormat);
+    match coordinator.member.router().ask_leader(GroupId::ROOT, &request, deadline).await {
+        Ok(Response::Done) => Ok(None),
+        Ok(Response::RootRefused(RootRefusal::KmsTooEarly(reason))) => Ok(Some(reason)),
+        Ok(_) => Err(CallError::Malformed { reason: "unexpected response type".to_owned() }),
+        // The root leader runs a release that does not know the request.
+        Err(CallError::Malformed { .. }) => Ok(Some(FormatUpgradeBlocked::Connected.to_string())),
+        // Whatever happened to this request, the write that caused it was not applied.
+        Err(error) => Err(CallError::unavailable(error)),
     }
 }

@@ -7,6 +7,7 @@ use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{self, FeedRefusal};
 use holdfast_wire::id::{BucketId, BucketName, GroupId, RequestId};
+use holdfast_wire::kms_format;
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
@@ -24,6 +25,11 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
     // No ids can be assigned until the first layout is in the log.
     if coordinator.member.group(GroupId::ROOT)?.index().cluster().is_none() {
         return Err(CallError::Unavailable { reason: "the root group is still bootstrapping".to_owned() });
+    }
+    if request.needs_kms_format()
+        && let Some(blocked) = upgrade_needed(coordinator, kms_format::FORMAT)?
+    {
+        return Ok(Response::RootRefused(RootRefusal::KmsTooEarly(blocked.to_string())));
     }
     match request {
         RootRequest::Bucket { name } => {
@@ -65,6 +71,11 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
                 && let Some(blocked) = upgrade_needed(coordinator, feed::FORMAT)?
             {
                 return Ok(Response::RootRefused(RootRefusal::Feed(FeedRefusal::TooEarly(blocked.to_string()))));
+            }
+            if matches!(change, BucketChange::Document(Document::KeyMap, _))
+                && let Some(refused) = refuse_before_upgrade(coordinator, 3)?
+            {
+                return Ok(refused);
             }
             let quota = matches!(change, BucketChange::Quota(_));
             let command = RootCommand::ChangeBucket { name, change };
@@ -170,6 +181,9 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         RootRequest::SetErasure { request, enabled } => erasure::switch(coordinator, request, enabled, deadline).await,
         RootRequest::SetReplicas { request, replicas } => {
             erasure::set_replicas(coordinator, request, replicas, deadline).await
+        }
+        RootRequest::RaiseKmsFormat => {
+            respond(coordinator, propose(&coordinator.member, None, RootCommand::RaiseKmsFormat, deadline).await?)
         }
         RootRequest::RemoveNode { request, node } => {
             living_nodes_upgraded(&coordinator.member).map_err(CallError::unavailable)?;

@@ -21,6 +21,7 @@ use holdfast_wire::feed::{self, Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
 use holdfast_wire::identity::IdentityChange;
+use holdfast_wire::kms_format::{self, is_kms_default};
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
@@ -220,6 +221,7 @@ impl Command {
             Placement::Nested { .. } => 2,
         };
         match self {
+            _ if self.needs_kms_format() => kms_format::FORMAT,
             Self::AbortUploads { .. }
             | Self::ClearMarks
             | Self::Write(Write::Replicate(_) | Write::Differs(_))
@@ -227,7 +229,8 @@ impl Command {
             Self::Seat(_)
             | Self::Code { .. }
             | Self::Root(RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. }) => erasure::FORMAT,
-            Self::InstallBucket(bucket) if Era::is_used_by(bucket) => 3,
+            Self::InstallBucket(bucket) if Era::is_used_by(bucket) || bucket.document(Document::KeyMap).is_some() => 3,
+            Self::Root(RootCommand::ChangeBucket { change: BucketChange::Document(Document::KeyMap, _), .. }) => 3,
             Self::Root(RootCommand::CreateBucket { documents, .. })
                 if documents.iter().any(|(kind, _)| *kind == Document::Link) =>
             {
@@ -255,6 +258,20 @@ impl Command {
             | Self::DropSplit { .. }
             | Self::Split { .. } => 2,
             _ => 1,
+        }
+    }
+
+    fn needs_kms_format(&self) -> bool {
+        match self {
+            Self::Write(write) => write.needs_kms_format(),
+            Self::InstallBucket(bucket) => is_kms_default(Document::Encryption, bucket.document(Document::Encryption)),
+            Self::Root(RootCommand::CreateBucket { documents, .. }) => {
+                documents.iter().any(|(kind, text)| is_kms_default(*kind, Some(text)))
+            }
+            Self::Root(RootCommand::ChangeBucket { change, .. }) => change.needs_kms_format(),
+            Self::Root(RootCommand::ChangeMove(change)) => change.needs_kms_format(),
+            Self::Root(RootCommand::RaiseKmsFormat) => true,
+            _ => false,
         }
     }
 
@@ -362,6 +379,8 @@ pub enum RootCommand {
     SetErasure { enabled: bool },
     /// Raises the replication factor. The shard map does not change.
     SetReplicas { replicas: u8 },
+    /// Changes nothing but the format version.
+    RaiseKmsFormat,
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -30,6 +30,7 @@ mod replication;
 mod requests;
 mod resident;
 mod rows;
+mod seals;
 mod snapshot;
 mod split;
 mod tally;
@@ -74,6 +75,7 @@ pub use page::UploadPage;
 pub use reader::IndexReader;
 pub use reconcile::reconcile_buckets;
 pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
+pub use seals::CensusScan;
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{is_in_force, middle};
 

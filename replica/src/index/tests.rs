@@ -23,6 +23,7 @@ mod moving;
 mod objects;
 mod quotas;
 mod replication;
+mod rewrap;
 mod root;
 mod split;
 mod support;

@@ -1,6 +1,7 @@
 //! Handles the requests of gateways and of other nodes.
 
 mod backup;
+mod census;
 mod feed;
 mod peer;
 mod read;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::error::CallError;
+use holdfast_wire::key_report::KeyReports;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
@@ -61,6 +63,8 @@ pub struct Handler {
     pub workers: Workers,
     /// The audit records that gateways have published.
     pub audit: Mutex<RecentAuditEntries>,
+    /// What gateways have reported about their encryption keys.
+    pub key_reports: Mutex<KeyReports>,
 }
 
 /// Handles one request from a gateway.

@@ -11,6 +11,7 @@ use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
 use holdfast_wire::error::CallError;
+use holdfast_wire::key_report::{KEYS_FIND, KEYS_PUBLISH};
 use holdfast_wire::scrub::{SCRUB, SCRUB_LOST};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
@@ -75,6 +76,16 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         AUDIT_FIND => async move {
             let found = handler.audit.lock().find(&decode(&head)?);
             Ok((encode(&found), Body::empty()))
+        }
+        .boxed(),
+        KEYS_PUBLISH => async move {
+            handler.key_reports.lock().add(decode(&head)?, Instant::now());
+            Ok((encode(&()), Body::empty()))
+        }
+        .boxed(),
+        KEYS_FIND => async move {
+            let reports = handler.key_reports.lock().current(Instant::now());
+            Ok((encode(&reports), Body::empty()))
         }
         .boxed(),
         SCRUB => async move {

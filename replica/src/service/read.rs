@@ -20,11 +20,12 @@ use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
 use tokio::time::Instant;
 
-use super::Handler;
+use super::{Handler, census};
 use crate::blob::assemble;
 use crate::custody;
 use crate::custody::read::ReadableBlob;
 use crate::group::RaftGroup;
+use crate::index::CensusScan;
 
 /// Handles a read request.
 pub async fn read(handler: &Handler, request: ReadRequest, deadline: Instant) -> ServiceResponse {
@@ -49,10 +50,10 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::ListVersions(list) => Some(list.bucket),
         Read::ListUploads(list) => Some(list.bucket),
         Read::ListParts { bucket, .. } | Read::Due { bucket, .. } | Read::KeyStates { bucket, .. } => Some(*bucket),
-        Read::KeyView { bucket, .. } => Some(*bucket),
+        Read::KeyView { bucket, .. } | Read::Seals { bucket, .. } => Some(*bucket),
         Read::Records(list) => Some(list.bucket),
         Read::Deleted(list) => Some(list.bucket),
-        Read::Usage { bucket } => *bucket,
+        Read::Usage { bucket } | Read::Census { bucket } => *bucket,
     }
 }
 
@@ -153,6 +154,13 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
         Read::Deleted(list) => {
             let page = reader.deleted(&list).map_err(CallError::unavailable)?;
             done(Response::Deleted(Box::new(page)))
+        }
+        Read::Seals { bucket, after } => {
+            done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))
+        }
+        Read::Census { bucket } => {
+            let scan = CensusScan::new(reader, bucket).map_err(CallError::unavailable)?;
+            Ok((Response::Done, census::body(scan)))
         }
         Read::Due { bucket, limit } => {
             let Some(home) = index.bucket(bucket) else { return done(Response::NotRead(NotRead::NoSuchBucket)) };

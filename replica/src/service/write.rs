@@ -13,7 +13,7 @@ use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteReques
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::coordinator::quota;
+use crate::coordinator::{format, quota};
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
 use crate::custody::holders;
 use crate::group::RaftGroup;
@@ -37,6 +37,11 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     let mut ack = request.ack.unwrap_or_else(|| bucket.ack());
     if PlantedBug::OneReplica.is_planted() {
         ack = AckMode::Leader;
+    }
+    if write.needs_kms_format()
+        && let Some(reason) = Box::pin(format::raise_for_kms(&handler.coordinator, deadline)).await?
+    {
+        return Ok(Response::Written { outcome: WriteOutcome::Refused(Refusal::TooEarly(reason)), ack });
     }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
     if let Some(NewBody::Inline(bytes)) = write.new_body()

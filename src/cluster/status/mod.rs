@@ -7,10 +7,12 @@ mod facts;
 pub mod feeds;
 pub mod history;
 mod identity;
+mod keys;
 pub mod load;
 pub mod placement;
 pub mod replication;
 pub mod storage;
+mod websites;
 mod zones;
 
 use holdfast_cluster::membership::REPORT_AFTER;

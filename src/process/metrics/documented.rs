@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_cluster::router::RouterMetrics;
+use holdfast_gateway::kms::KmsStatus;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_wire::metrics::MetricsRegistry;
 
@@ -31,6 +32,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         replication::collect(page, &replication::ReplicationSample::default(), 0)?;
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
+        kms::collect(page, &KmsStatus::default(), 0)?;
         remote::remotes(page, &[], &[])?;
         remote::migrations(page, &[])?;
         holdfast_gateway::metrics::collect(page, &GatewayMetrics::default())

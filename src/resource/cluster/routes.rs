@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_wire::configuration::Document;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::split::SplitRequest;
 use http::Method;
@@ -137,7 +138,9 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
     if with_clusters || admin.cluster.has_used_erasure() {
         admin.cluster.refresh_storage().await;
     }
+    let key_reports = admin.cluster.key_reports().await.unwrap_or_default();
     let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
+    status.diagnose_keys(&key_reports);
     if !with_clusters && !with_feeds {
         return Ok(status);
     }
@@ -147,6 +150,9 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
         async { if with_clusters { timeout_at(deadline, load::clusters(&admin)).await.ok()?.ok() } else { None } };
     let reminder = async {
         let buckets = timeout_at(deadline, admin.buckets()).await.ok()?.ok()?;
+        let sites = buckets.iter().filter(|bucket| bucket.document(Document::Website).is_some());
+        let sites: Vec<_> = sites.map(|bucket| bucket.name.as_str()).collect();
+        status.diagnose_websites(&sites, &key_reports);
         if with_feeds {
             feeds::add_to(&mut status, &admin, &buckets).await;
         }

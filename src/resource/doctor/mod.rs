@@ -1,8 +1,9 @@
-//! Preflight checks of the machine, for a node that is running or about to start. The only change that they make is a
-//! temporary file of 4 KiB, which measures fsync latency.
+//! Preflight checks of the machine, for a node that is running or about to start. They write only a temporary file of
+//! 4 KiB, which measures fsync latency. If a KMS is configured, they sign in to it.
 
 mod certificates;
 pub mod command;
+mod kms;
 mod limits;
 
 use std::path::Path;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use holdfast_replica::file::{Files, OpenMode};
 use holdfast_replica::index::engine::{RedisInfo, look};
-use holdfast_wire::seam::{Clock, Net};
+use holdfast_wire::seam::{Clock, Net, Seams};
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
@@ -82,12 +83,15 @@ pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, 
         (true, &config.ops_listen),
         // The default console port is allowed to be in use.
         (config.console.chosen, &config.console.listen),
+        (true, &config.website.listen),
         (config.role.has_replica(), &config.peer_listen),
     ];
     for (_, address) in listens.iter().filter(|(used, address)| *used && !address.is_empty()) {
         found.push(port(&*net, address).await);
     }
     found.extend(certificates::examine(config, &sources));
+    let seams = Seams { net, clock: sources.clock.clone(), ..Seams::real() };
+    found.extend(kms::examine(config, &seams, sources).await);
     found.extend(limits::examine(config, &*files));
     found
 }

@@ -19,7 +19,7 @@ pub struct ExplainCommand {
     /// IAM action, such as s3:GetObject
     #[arg(long)]
     action: String,
-    /// Resource, as arn:aws:s3:::BUCKET/KEY or BUCKET/KEY
+    /// Resource, as arn:aws:s3:::BUCKET/KEY or BUCKET/KEY; for a kms: action, a key ID
     #[arg(long, value_name = "ARN")]
     resource: String,
     /// Value of a condition key, such as aws:SourceIp=10.0.0.1; may be repeated

@@ -13,12 +13,14 @@ use holdfast_gateway::auth::directory::PolicyCompiler;
 use holdfast_gateway::auth::facts::CallerContext;
 use holdfast_gateway::auth::required::{RequiredAction, ResourceRef};
 use holdfast_gateway::auth::rights::{decide_without_bucket, plain_params};
-use holdfast_gateway::auth::{BucketSource, RecordUnavailable, records};
+use holdfast_gateway::auth::{BucketSource, RecordUnavailable, key_use, records};
 use holdfast_gateway::call::{CallerIdentity, Provenance};
 use holdfast_gateway::policy::condition::fold;
 use holdfast_gateway::policy::keys::ConditionKey;
+use holdfast_gateway::policy::kms::is_key_action;
 use holdfast_gateway::policy::principal::canonical_arn;
 use holdfast_gateway::policy::{Decision, Policy, StatementSource, action};
+use holdfast_gateway::seal::key_name;
 use holdfast_gateway::sts::role_name;
 use holdfast_gateway::sts::trust::{ASSUME_ROLE, RoleAssumption};
 use holdfast_wire::bucket::Bucket;
@@ -149,6 +151,14 @@ impl Explainer<'_> {
                 decided => decided,
             };
             decided.map_or(Decision::NotAllowed, |(decision, _)| decision)
+        } else if is_key_action(&action) {
+            let name = key_name(&request.resource).map_err(|error| AdminError::invalid(error.to_string()))?;
+            let decision = key_use::decide_without_object(&context, &action, name);
+            let is_ungranted = matches!(decision, Decision::NotAllowed | Decision::NotInSession);
+            if is_ungranted && !matches!(who, CallerIdentity::Anonymous) {
+                caveat = "; only the default key, used without a key ID, needs no grant";
+            }
+            decision
         } else if let Some(name) = role_name(&request.resource).filter(|_| action.eq_ignore_ascii_case(ASSUME_ROLE)) {
             let missing = || AdminError::NoSuch { kind: EntityKind::Role, name: name.to_owned() };
             let role = PolicyCompiler::new(self.identities).role(name).ok_or_else(missing)?;
@@ -282,7 +292,9 @@ mod tests {
     fn the_statement_that_decides_is_named() {
         let policy = r#"{"Version":"2012-10-17","Statement":[
             {"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::${aws:username}-*"},
-            {"Sid":"keep","Effect":"Deny","Action":"s3:Delete*","Resource":"*"}]}"#;
+            {"Sid":"keep","Effect":"Deny","Action":"s3:Delete*","Resource":"*"},
+            {"Effect":"Allow","Action":"kms:Decrypt","Resource":"arn:aws:kms:*:*:key/${aws:username}",
+             "Condition":{"StringEquals":{"kms:ViaService":"s3.r.amazonaws.com"}}}]}"#;
         let policies: BTreeSet<String> = ["own".to_owned()].into();
         let key = |enabled| AccessKey {
             user: "ann".into(),
@@ -324,6 +336,8 @@ mod tests {
         assert_eq!(request(Some("AK"), "s3:GetObject", "bob-data/k", 1).why, "no policy allows the action");
         assert_eq!(request(Some("AK"), "s3:GetObject", "ann-data/k", 100).why, "the key has expired");
         assert_eq!(request(Some("OFF"), "s3:GetObject", "ann-data/k", 1).why, "the key or its user is disabled");
+        assert_eq!(request(Some("AK"), "kms:Decrypt", "alias/ann", 1).why, "allowed by statement 2 of policy own");
+        assert_eq!(request(Some("AK"), "kms:Decrypt", "bob", 1).decision, "denied");
         assert_eq!(request(None, "s3:GetObject", "ann-data/k", 1).who, "anonymous");
         assert_eq!(request(Some("ROOT"), "s3:Anything", "*", 1).decision, "allowed");
     }

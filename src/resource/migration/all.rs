@@ -14,6 +14,7 @@ use crate::command::api::encode;
 pub(super) struct StoreMigration {
     pub remote: String,
     pub owner: Option<String>,
+    pub kms_keys: Option<String>,
     pub dry_run: bool,
     /// Whether to finish the buckets that have no differences.
     pub finish: bool,
@@ -50,8 +51,9 @@ impl StoreMigration {
             let start = async {
                 bucket.settings = client.get(&format!("{source}/{}/settings", encode(&name))).await?;
                 if !self.dry_run {
-                    let (from, owner) = (Some(self.remote.clone()), self.owner.clone());
-                    let request = StartMigrationRequest { from, existing: None, owner, settings: true };
+                    let (from, owner, kms_keys) =
+                        (Some(self.remote.clone()), self.owner.clone(), self.kms_keys.clone());
+                    let request = StartMigrationRequest { from, existing: None, owner, settings: true, kms_keys };
                     bucket.migration = Some(client.request(&path(&name), &request).await?);
                 }
                 Ok::<_, ClientError>(())

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use holdfast_gateway::store::KmsKeyMap;
 use holdfast_wire::id::BucketName;
 use tokio::time::{Instant, sleep};
 
@@ -51,6 +52,9 @@ pub struct MigrateCommand {
     /// User who owns the bucket in this cluster [default: the root key]
     #[arg(long, value_name = "USER", requires = "from")]
     owner: Option<String>,
+    /// Replace SSE-KMS keys of the source, separated by commas; OLD may be *, and NEW may be AES256 for SSE-S3
+    #[arg(long, value_name = "OLD=NEW")]
+    kms_key: Option<KmsKeyMap>,
     /// Return immediately; the migration continues in the cluster
     #[arg(long)]
     no_wait: bool,
@@ -91,9 +95,11 @@ enum MigrateAction {
 
 impl Run for MigrateCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let Self { action, bucket, all, dry_run, finish, from, existing, owner, no_wait, api } = self;
+        let Self { action, bucket, all, dry_run, finish, from, existing, owner, kms_key, no_wait, api } = self;
+        let kms_keys = kms_key.map(|map| map.to_string());
         if all {
-            let migration = StoreMigration { remote: from.unwrap_or_default(), owner, dry_run, finish, wait: !no_wait };
+            let remote = from.unwrap_or_default();
+            let migration = StoreMigration { remote, owner, kms_keys, dry_run, finish, wait: !no_wait };
             return api.run(async |ApiConnection { client, output }| {
                 let report = migration.run(client).await?;
                 output.print(&report, |report| report.text())?;
@@ -112,7 +118,8 @@ impl Run for MigrateCommand {
             let path = format!("/v1/buckets/{}/move", bucket.parse::<BucketName>().map_err(usage_error)?);
             let mut view = match action {
                 None => {
-                    client.request(&path, &StartMigrationRequest { from, existing, owner, settings: false }).await?
+                    let request = StartMigrationRequest { from, existing, owner, settings: false, kms_keys };
+                    client.request(&path, &request).await?
                 }
                 Some(MigrateAction::Status { .. }) => client.get(&path).await?,
                 Some(MigrateAction::Finish { accept: file, .. }) => {

@@ -10,7 +10,9 @@ use std::collections::BTreeMap;
 
 use holdfast_gateway::migrate::settings::{WITH_SETTINGS, WITHOUT_LAST_SETTINGS};
 use holdfast_gateway::migrate::source::CopyTime;
+use holdfast_gateway::store::KmsKeyMap;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::moving::{Migration, MigrationChange, MigrationFindings, MigrationStage};
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
@@ -50,6 +52,10 @@ pub struct StartMigrationRequest {
     /// With `from`: also copy the policy, tags and CORS rules, and at the finish the lifecycle rules and the quota.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub settings: bool,
+    /// Replaces SSE-KMS keys of the source, as `OLD=NEW` separated by commas. `OLD` may be `*`, and `NEW` may be
+    /// `aws:kms` for the default key or `AES256` for SSE-S3. A running migration keeps its map if this is absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kms_keys: Option<String>,
 }
 
 /// A request to complete a migration.
@@ -142,6 +148,8 @@ pub async fn show(admin: &Admin, name: &str) -> Result<MigrationView, AdminError
 
 /// Starts a migration unless one is running. If the last comparison found differences, it is repeated.
 pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> Result<MigrationView, AdminError> {
+    let kms_keys = spec.kms_keys.as_deref().map(str::parse::<KmsKeyMap>).transpose();
+    let kms_keys = kms_keys.map_err(|error| InvalidInput::Body(error.to_string()))?;
     if let Some(remote) = &spec.from {
         let owner = spec.owner.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
         let at = RemoteBucket { remote: remote.clone(), bucket: spec.existing.as_deref().unwrap_or(name).to_owned() };
@@ -156,9 +164,10 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
                 admin.change_bucket(name, change).await?;
             }
         }
-    } else if *spec != StartMigrationRequest::default() {
+    } else if spec.existing.is_some() || spec.owner.is_some() || spec.settings {
         return Err(InvalidInput::Body("`existing`, `owner` and `settings` need `from`".to_owned()).into());
     }
+    set_key_map(admin, name, kms_keys).await?;
     let (id, all) = (admin.seams.random.next_u64(), admin.buckets().await?);
     let begin = |bucket: &Bucket, last: Option<Migration>| match last
         .filter(|last| last.origin.stage != MigrationStage::Aborted)
@@ -177,6 +186,20 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
         }
     };
     update(admin, name, begin).await
+}
+
+/// Stores the map with the bucket, where every gateway that ingests a version finds it. A new migration does not
+/// inherit the map of an aborted one.
+async fn set_key_map(admin: &Admin, name: &str, map: Option<KmsKeyMap>) -> Result<(), AdminError> {
+    let (bucket, text) = (admin.bucket(name).await?, map.map(|map| map.to_string()));
+    let applies = match MigrationStage::of(&bucket) {
+        None => RemoteBucket::of(&bucket).is_some(),
+        Some(stage) => text.is_some() && !stage.has_ended(),
+    };
+    if applies && bucket.document(Document::KeyMap) != text.as_deref() {
+        admin.change_bucket(name, BucketChange::Document(Document::KeyMap, text)).await?;
+    }
+    Ok(())
 }
 
 fn check_unshared(all: &[Bucket], name: &str, at: &RemoteBucket) -> Result<(), MigrationStateError> {

@@ -1,13 +1,14 @@
 //! The benchmarks. [`load`] generates requests for a [`subject`], [`meter`] measures its processes and [`report`]
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
 //! ([`compare`]), other stores ([`peers`]), more data ([`scale`]), caches ([`cache`]), notifications
-//! ([`events`]), fragments ([`erasure`]) and a second site ([`replication`]).
+//! ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
 
 pub mod cache;
 pub mod compare;
 pub mod erasure;
 pub mod events;
 pub mod floor;
+pub mod kms;
 pub mod least;
 pub mod load;
 pub mod meter;

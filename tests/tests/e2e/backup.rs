@@ -210,10 +210,11 @@ async fn encrypted_objects_come_back_with_their_keys_alone() {
         let mut s3 = client(cluster, 0);
         s3.call(Call::bucket(Method::PUT, "sealed")).await?;
         let mut objects = Objects::new();
-        for (key, len) in [("small", 1000), ("large", 400_000)] {
+        let sse_s3 = [("small", 1000, "AES256"), ("large", 400_000, "AES256")];
+        for (key, len, method) in sse_s3.into_iter().chain([("kms", 100_000, "aws:kms")]) {
             let body = Bytes::from(Rng::new(len).bytes(len as usize));
             let call = Call::object(Method::PUT, "sealed", key).body(body.clone());
-            let reply = s3.call(call.header("x-amz-server-side-encryption", "AES256")).await?;
+            let reply = s3.call(call.header("x-amz-server-side-encryption", method)).await?;
             assert_eq!(reply.status, 200, "{}", reply.text());
             objects.insert(("sealed", key.to_owned()), body);
         }
@@ -246,6 +247,8 @@ async fn encrypted_objects_come_back_with_their_keys_alone() {
             let mut s3 = client(cluster, 0);
             if opens {
                 check(&mut s3, &objects).await?;
+                let reply = s3.call(Call::object(Method::HEAD, "sealed", "kms")).await?;
+                assert_eq!(reply.header("x-amz-server-side-encryption-aws-kms-key-id"), Some("old"));
             } else {
                 for (_, key) in objects.keys() {
                     let reply = s3.call(Call::object(Method::GET, "sealed", key)).await?;

@@ -134,7 +134,7 @@ const TABLE: &[Row] = &[
     row(&[], "SERVER --tls-cert certs/a.key --tls-key certs/a.key", 2, "no certificate in PEM form"),
     row(&[], "SERVER --tls-cert certs/a.crt --tls-key certs/a.crt", 2, "no private key in PEM form"),
     row(&[], "SERVER --oidc-client console", 2, "oidc_issuer is required"),
-    row(&[], "SERVER --tls-plain everything", 2, "expected s3, admin, ops or console"),
+    row(&[], "SERVER --tls-plain everything", 2, "expected s3, admin, ops, console or website"),
     row(&[], "certs init certs", 2, "never overwritten"),
     row(&[], "certs issue directory n1", 2, "ca.key"),
     row(&[], "certs init elsewhere --name ../x", 2, "../x"),

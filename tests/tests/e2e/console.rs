@@ -375,6 +375,11 @@ async fn people_sign_in_by_key_provider_and_proxy() {
 }
 
 #[tokio::test]
+async fn people_publish_and_visit_a_website() {
+    on_dev("website.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test]
 #[ignore = "`make test-long` runs it: writing the keys takes minutes"]
 async fn first_rows_of_100_000_keys_come_at_once() {
     let checked = on_dev("check.py", &["--keys", "100000", "first_rows_come_at_once"]).await;

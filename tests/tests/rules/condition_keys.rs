@@ -28,8 +28,10 @@ fn is_same(listed: &str, key: ActionKey) -> bool {
 fn each_action_has_the_condition_keys_of_the_reference() {
     let reference: Value = serde_json::from_str(REFERENCE).unwrap();
     let mut differences = Vec::new();
-    let is_of_aws = |action: &&str| !action.starts_with("admin:") && *action != "s3:ListenBucketNotification";
-    for action in enforced_actions().into_iter().filter(is_of_aws) {
+    let is_in_extract = |action: &&str| {
+        (action.starts_with("s3:") || action.starts_with("sts:")) && *action != "s3:ListenBucketNotification"
+    };
+    for action in enforced_actions().into_iter().filter(is_in_extract) {
         let listed = reference["actions"][action].as_str().unwrap_or_else(|| panic!("AWS has no action {action}"));
         let listed: Vec<&str> = listed.split_whitespace().collect();
         // Session tags are refused as parameters, and the claims of identity providers are not action keys.

@@ -7,7 +7,7 @@ use super::ReadPoint;
 use crate::id::{BucketId, ObjectKey, Seq, VersionId};
 use crate::lock::ObjectLock;
 use crate::object::{Object, Summary};
-use crate::sealed::SealedBy;
+use crate::sealed::{KmsMaster, SealedBy};
 
 /// Some versions of a key, all from one view of its shard. Delete markers count as versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,13 +67,17 @@ pub struct VersionDelivery {
 }
 
 impl Object {
-    /// The record without what differs between two sites: where the data is stored, how an SSE-S3 key is wrapped, and
-    /// when the version became noncurrent.
+    /// The record without what differs between two sites: where the data is stored, which master key wraps the data
+    /// key, and when the version became noncurrent. The key ID and context of SSE-KMS are the same at both sites.
     pub fn portable(&self) -> Self {
         let mut object = self.clone();
         (object.detail.pieces, object.detail.noncurrent_ms) = (Vec::new(), None);
         if let Some(seal) = object.detail.seal.as_mut().filter(|seal| seal.by != SealedBy::Customer) {
-            (seal.by, seal.wrapped) = (SealedBy::Ring(String::new()), Vec::new());
+            seal.wrapped = Vec::new();
+            match &mut seal.by {
+                SealedBy::Kms(kms) => kms.master = KmsMaster::Ring(String::new()),
+                by => *by = SealedBy::Ring(String::new()),
+            }
         }
         object
     }
@@ -90,5 +94,31 @@ impl Object {
             (Some(_), []) => crate::sealed::stored_len(self.summary.size),
             (Some(_), parts) => parts.iter().map(|part| crate::sealed::stored_len(part.size)).sum(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sealed::{BucketKey, Encryption, KmsChoice, KmsSeal, Salt};
+
+    #[test]
+    fn a_digest_covers_the_key_id_but_not_the_master_key() {
+        let digest = |by, byte| {
+            let mut object = Object::default();
+            object.detail.seal = Some(Encryption { by, wrapped: vec![byte], salt: Salt(1) });
+            object.digest()
+        };
+        let kms = |id: &str, master| {
+            let choice = KmsChoice { key_id: Some(id.to_owned()), ..KmsChoice::default() };
+            SealedBy::Kms(Box::new(KmsSeal { choice, master }))
+        };
+        let transit = || BucketKey { master: "hr".to_owned(), version: 2, ciphertext: "vault:v2:x".to_owned() };
+        let sse_s3 = digest(SealedBy::Ring("a".to_owned()), 1);
+        assert_eq!(sse_s3, digest(SealedBy::Transit(Box::new(transit())), 2));
+        let hr = digest(kms("hr", KmsMaster::Ring("hr".to_owned())), 1);
+        assert_eq!(hr, digest(kms("hr", KmsMaster::Transit(transit())), 2));
+        assert_ne!(hr, digest(kms("web", KmsMaster::Transit(transit())), 1));
+        assert_ne!(hr, sse_s3);
     }
 }

@@ -44,7 +44,8 @@ pub enum ReplicaStep {
 /// A version as the standby is to store it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaVersion {
-    /// The record. Its pieces are ignored, and an SSE-S3 key must be wrapped for the standby unless `content` is `Known`.
+    /// The record. Its pieces are ignored. An SSE-S3 or SSE-KMS data key must be wrapped for the standby. If `content`
+    /// is `Known`, it is left out, except in response to [`ReplicaRefusal::NeedsKey`].
     pub object: Object,
     pub content: ReplicaContent,
     /// Whether to replace the data if the standby has the version already. Otherwise only tags, ACL and lock change.
@@ -100,6 +101,9 @@ pub enum ReplicaRefusal {
     NeedsContent,
     #[error("the data does not have the size of the version")]
     WrongSize,
+    /// The standby's gateway must wrap the data key that the standby has with the version's new key.
+    #[error("the standby has the version under another key")]
+    NeedsKey,
 }
 
 /// Adds changes to the feed that only replication reads.

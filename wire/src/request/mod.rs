@@ -20,6 +20,7 @@ use crate::identity::Identities;
 use crate::moving::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::replication::{KeyView, RecordPage, ReplicationProgress, VersionDelivery};
+use crate::rewrap::SealPage;
 use crate::usage::BucketUsage;
 
 pub use crate::trailing::TrailingField;
@@ -175,4 +176,6 @@ pub enum Response {
     Replications(Vec<ReplicationProgress>),
     /// To [`RootRequest::Erasure`].
     Erasure(ErasureSetting),
+    /// To [`Read::Seals`].
+    Seals(SealPage),
 }

@@ -74,6 +74,18 @@ pub enum Read {
     KeyView { bucket: BucketId, key: ObjectKey, named: Vec<VersionId> },
     /// A page of versions with the digests of their records.
     Records(ListRecords),
+    /// A page of a bucket's wrapped data keys.
+    Seals {
+        bucket: BucketId,
+        /// [`SealPage::next`](crate::rewrap::SealPage::next) of the previous page; empty at the start.
+        after: Vec<u8>,
+    },
+    /// Counts records by master key. The response is `Done`, and its body ends with a
+    /// [`Census`](crate::rewrap::Census).
+    Census {
+        /// The bucket; `None`: all.
+        bucket: Option<BucketId>,
+    },
 }
 
 /// Reads an object.

@@ -147,6 +147,9 @@ pub enum RootRequest {
         request: RequestId,
         replicas: u8,
     },
+    /// Raises the cluster's format version to [`kms_format::FORMAT`](crate::kms_format::FORMAT), which excludes older
+    /// releases for good. A shard sends it before its first write that needs that version.
+    RaiseKmsFormat,
 }
 
 /// The reason why the root group rejects a request.
@@ -190,6 +193,9 @@ pub enum RootRefusal {
     Replication(ReplicationRefusal),
     #[error(transparent)]
     Erasure(ErasureRefusal),
+    /// A process of the cluster may be too old for keys in a KMS, for this reason. Never stored.
+    #[error("{0}")]
+    KmsTooEarly(String),
 }
 
 /// The reason why a bucket's state does not allow a configuration change.

@@ -14,6 +14,7 @@ use crate::lock::{ObjectLock, Retention};
 use crate::moving::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::replication::{KeyDifferences, ReplicaRefusal, ReplicaWrite};
+use crate::rewrap::Rewrap;
 use crate::sealed::Salt;
 use crate::split::Split;
 use crate::trailing::TrailingField;
@@ -74,6 +75,8 @@ pub enum Write {
     Replicate(Box<ReplicaWrite>),
     /// Records the findings of a replication pass.
     Differs(KeyDifferences),
+    /// Replaces wrapped data keys.
+    Rewrap(Rewrap),
 }
 
 impl Write {
@@ -94,6 +97,7 @@ impl Write {
             Self::Bring(bring) => bring.bucket,
             Self::Replicate(replica) => replica.bucket,
             Self::Differs(differences) => differences.bucket,
+            Self::Rewrap(rewrap) => rewrap.bucket,
         }
     }
 
@@ -109,7 +113,7 @@ impl Write {
             Self::Undelete(undelete) => Some(&undelete.key),
             Self::Bring(bring) => Some(&bring.key),
             Self::Replicate(replica) => replica.version().map(|_| &replica.key),
-            Self::Differs(_) => None,
+            Self::Differs(_) | Self::Rewrap(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
     }
@@ -121,7 +125,7 @@ impl Write {
             Self::PutPart(part) => Some(&part.body),
             Self::Bring(bring) => bring.body(),
             Self::Replicate(replica) => replica.body(),
-            Self::Differs(_) => None,
+            Self::Differs(_) | Self::Rewrap(_) => None,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::CompleteUpload(_) | Self::Undelete(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
@@ -134,7 +138,7 @@ impl Write {
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
-            Self::Replicate(_) | Self::Differs(_) => true,
+            Self::Replicate(_) | Self::Differs(_) | Self::Rewrap(_) => true,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Bring(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }
@@ -304,7 +308,8 @@ pub enum WriteOutcome {
         /// Its version id, where the bucket has versions.
         version: Option<VersionId>,
     },
-    /// The outcome of a delete, with one result per key in request order, or of an abort, with one result.
+    /// The outcome of a delete, with one result per key in request order, of a rewrap, with one result per swap, or of
+    /// an abort, with one result.
     Deleted {
         /// The write's version number.
         seq: Seq,
@@ -407,6 +412,9 @@ pub enum Refusal {
     Fenced,
     #[error(transparent)]
     Replica(ReplicaRefusal),
+    /// A process of the cluster may be too old to read the write, for this reason. Never stored.
+    #[error("{0}")]
+    TooEarly(String),
 }
 
 impl WriteOutcome {

@@ -6,7 +6,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
 use s3s::{S3Result, s3_error};
 
-use super::{AccessChecker, denied, explain, refuse, token};
+use super::{AccessChecker, denied, reject, token};
 use crate::auth::directory::Fingerprint;
 use crate::auth::facts::CallerContext;
 use crate::auth::required::{RequiredAction, ResourceRef, required};
@@ -58,9 +58,7 @@ impl StandingAccess {
         for required in required(call.operation, intent, Some(&bucket)).ok_or_else(|| denied("Access Denied"))? {
             let (decision, _) = checker.decide(&context, &required, &intent.params, Some(&bucket)).await?;
             if !decision.is_allowed() {
-                let message = explain(&who, &required, &decision);
-                refuse(call, &required, decision);
-                return Err(denied(message));
+                return Err(reject(call, &who, required.action, required.place.arn(), decision));
             }
         }
         let writers = RequiredAction::new(SEE_WRITERS, ResourceRef::from(&intent.target));

@@ -26,7 +26,9 @@ impl PassStep {
             let was_read = match &comparison {
                 Ok(StoreComparison::Equal) => true,
                 Ok(StoreComparison::Differs(difference, _)) => difference.damaged,
-                Ok(StoreComparison::NotWanted | StoreComparison::Missing(_)) | Err(_) => false,
+                Ok(StoreComparison::NotWanted | StoreComparison::Skipped | StoreComparison::Missing(_)) | Err(_) => {
+                    false
+                }
             };
             if was_read && findings::is_sampled(&self.pass, &object) {
                 page.bytes_read += object.summary.size;
@@ -106,6 +108,10 @@ impl PassStep {
 fn finding_of(object: &ListedRecord, comparison: Result<StoreComparison, ReplicationError>) -> Option<PassFinding> {
     let (difference, what) = match comparison {
         Ok(StoreComparison::NotWanted | StoreComparison::Equal) => return None,
+        Ok(StoreComparison::Skipped) => {
+            let predicate = "is not replicated: it uses SSE-KMS, and its rule does not enable SseKmsEncryptedObjects";
+            return Some(PassFinding { difference: None, ..PassFinding::new(object, predicate) });
+        }
         Ok(StoreComparison::Missing(difference)) => (difference, "the object is missing at the destination"),
         Ok(StoreComparison::Differs(difference, what)) => (difference, what),
         // The sender parks the key if it fails too. It replaces no data that is marked as a copy of this version.

@@ -134,7 +134,7 @@ pub struct SentVersion {
     pub content: SentContent,
     /// Whether the standby is to replace data that it has.
     pub damaged: bool,
-    /// The data key of an SSE-S3 object, unless `content` is `Known`.
+    /// The data key of an SSE-S3 or SSE-KMS object, unless `content` is `Known`.
     pub data_key: Option<PlainDataKey>,
 }
 

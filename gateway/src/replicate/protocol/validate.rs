@@ -120,7 +120,8 @@ fn record(object: &Object, era: Era) -> Result<(), Invalid> {
         &detail.checksum,
     ];
     let of_parts = detail.parts.iter().filter_map(|part| part.checksum.as_ref()).map(|checksum| &checksum.value);
-    let mut values = optional.into_iter().flatten().chain([&summary.etag]).chain(of_parts);
+    let key_id = detail.seal.as_ref().and_then(|seal| seal.by.kms()?.key_id.as_ref());
+    let mut values = optional.into_iter().flatten().chain([&summary.etag]).chain(of_parts).chain(key_id);
     require(values.all(|value| HeaderValue::from_bytes(value.as_bytes()).is_ok()), Invalid::Header)
 }
 

@@ -19,6 +19,8 @@ const RULES_MAX: usize = 1000;
 const ID_MAX: usize = 255;
 /// The maximum length of a prefix, in bytes.
 const PREFIX_MAX: usize = 1024;
+/// The maximum length of a key ID, in bytes.
+const KEY_ID_MAX: usize = 2048;
 
 pub fn rules(configuration: ReplicationConfiguration) -> S3Result<ReplicationRules> {
     let given = configuration.rules;
@@ -86,6 +88,7 @@ fn status(text: Option<&str>) -> S3Result<Option<bool>> {
 
 fn rule(given: ReplicationRule) -> S3Result<SelectionRule> {
     check_offered(&given)?;
+    let (kms_objects, replica_key) = kms(&given)?;
     let markers = given.delete_marker_replication.as_ref().and_then(|markers| markers.status.as_ref());
     let delete_markers = status(markers.map(|status| status.as_str()))?;
     let has_filter = given.filter.is_some();
@@ -121,6 +124,8 @@ fn rule(given: ReplicationRule) -> S3Result<SelectionRule> {
         delete_markers,
         existing_objects: status(existing)?.unwrap_or(true),
         storage_class: storage_class(&given.destination)?,
+        kms_objects,
+        replica_key,
     })
 }
 
@@ -155,19 +160,32 @@ fn storage_class(destination: &Destination) -> S3Result<Option<String>> {
     }
 }
 
+/// Returns whether SSE-KMS objects are sent, and the key for their copies. Only the destination can check that key.
+fn kms(rule: &ReplicationRule) -> S3Result<(bool, Option<String>)> {
+    let criteria = rule.source_selection_criteria.as_ref();
+    let objects = criteria.and_then(|criteria| criteria.sse_kms_encrypted_objects.as_ref());
+    let selected = status(objects.map(|objects| objects.status.as_str()))?;
+    let key = rule.destination.encryption_configuration.as_ref().and_then(|kms| kms.replica_kms_key_id.as_deref());
+    match key.filter(|key| !key.is_empty()) {
+        Some(_) if selected.is_none() => {
+            Err(s3_error!(InvalidRequest, "SseKmsEncryptedObjects must be specified if ReplicaKmsKeyID is present"))
+        }
+        Some(key) if key.len() > KEY_ID_MAX || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            Err(s3_error!(InvalidArgument, "ReplicaKmsKeyID is not a valid key ID"))
+        }
+        key => Ok((selected == Some(true), key.map(str::to_owned))),
+    }
+}
+
 /// Rejects the features that are not offered, unless they are disabled.
 fn check_offered(rule: &ReplicationRule) -> S3Result<()> {
     let (destination, criteria) = (&rule.destination, rule.source_selection_criteria.as_ref());
     let modifications = criteria.and_then(|criteria| criteria.replica_modifications.as_ref());
-    let kms_objects = criteria.and_then(|criteria| criteria.sse_kms_encrypted_objects.as_ref());
-    let kms_key = destination.encryption_configuration.as_ref().and_then(|kms| kms.replica_kms_key_id.as_deref());
     let enabled = |text: Option<&str>| status(text).map(|status| status == Some(true));
     let features = [
         ("ReplicationTime", enabled(destination.replication_time.as_ref().map(|time| time.status.as_str()))?),
         ("The Metrics element", enabled(destination.metrics.as_ref().map(|metrics| metrics.status.as_str()))?),
         ("AccessControlTranslation", destination.access_control_translation.is_some()),
-        ("ReplicaKmsKeyID", kms_key.is_some_and(|key| !key.is_empty())),
-        ("SseKmsEncryptedObjects", enabled(kms_objects.map(|objects| objects.status.as_str()))?),
         ("ReplicaModifications", enabled(modifications.map(|changes| changes.status.as_str()))?),
     ];
     features.into_iter().find(|(_, requested)| *requested).map_or(Ok(()), |(name, _)| Err(not_implemented(name)))

@@ -8,6 +8,7 @@ mod document;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::feed::{Change, ChangeKind};
+use holdfast_wire::object::Object;
 use holdfast_wire::replication::ReplicationLink;
 use s3s::xml::{Deserialize, Deserializer};
 use s3s::{S3Result, s3_error};
@@ -37,6 +38,10 @@ pub(crate) struct SelectionRule {
     existing_objects: bool,
     /// The storage class of the copies; `None` keeps that of each object.
     pub storage_class: Option<String>,
+    /// Whether SSE-KMS objects are sent.
+    kms_objects: bool,
+    /// The destination's key for their copies; `None` keeps the key ID of each object.
+    pub replica_key: Option<String>,
 }
 
 impl ReplicationRules {
@@ -51,7 +56,7 @@ impl ReplicationRules {
         bucket.document(Document::Replication).map(Self::parse).transpose()
     }
 
-    /// The configuration that selects all objects, including existing ones, and delete markers.
+    /// The configuration that selects all objects, including existing and SSE-KMS ones, and delete markers.
     pub fn everything(destination: &str) -> String {
         let mut arn = ARN_PREFIX.to_owned();
         escape(&mut arn, destination);
@@ -60,6 +65,8 @@ impl ReplicationRules {
              <Status>Enabled</Status><Filter><Prefix></Prefix></Filter>\
              <DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>\
              <ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication>\
+             <SourceSelectionCriteria><SseKmsEncryptedObjects><Status>Enabled</Status></SseKmsEncryptedObjects>\
+             </SourceSelectionCriteria>\
              <Destination><Bucket>{arn}</Bucket></Destination></Rule></ReplicationConfiguration>"
         )
     }
@@ -77,6 +84,7 @@ impl ReplicationRules {
                 && rule.tags.is_empty()
                 && rule.delete_markers != Some(false)
                 && rule.existing_objects
+                && rule.replica_key.is_none()
                 && rule.storage_class.as_ref().is_none_or(|class| class == "STANDARD")
         })
     }
@@ -123,6 +131,11 @@ impl ReplicationRules {
 }
 
 impl SelectionRule {
+    /// Whether the rule leaves an object out because it is encrypted with SSE-KMS.
+    pub fn skips(&self, object: &Object) -> bool {
+        !self.kms_objects && object.detail.seal.as_ref().is_some_and(|seal| seal.by.kms().is_some())
+    }
+
     /// Whether the rule applies to an object that was written at this time.
     pub fn reaches_back_to(&self, modified_ms: u64, link: &ReplicationLink) -> bool {
         self.existing_objects || modified_ms >= link.since_ms

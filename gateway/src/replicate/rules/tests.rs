@@ -138,15 +138,12 @@ fn what_is_not_offered_is_a_501_that_names_it_unless_it_is_disabled() {
     let in_destination = |more: &str| plain.replace("</Bucket>", &format!("</Bucket>{more}"));
     let on = |name: &str, more: &str| format!("<{name}><Status>Enabled</Status>{more}</{name}>");
     let criterion = |name| in_rule(&format!("<SourceSelectionCriteria>{}</SourceSelectionCriteria>", on(name, "")));
-    let kms = "<EncryptionConfiguration><ReplicaKmsKeyID>k</ReplicaKmsKeyID></EncryptionConfiguration>";
     let owner = "<AccessControlTranslation><Owner>Destination</Owner></AccessControlTranslation>";
     for (name, rules, can_be_disabled) in [
         ("ReplicationTime", in_destination(&on("ReplicationTime", "<Time><Minutes>15</Minutes></Time>")), true),
         ("Metrics", in_destination(&on("Metrics", "")), true),
         ("ReplicaModifications", criterion("ReplicaModifications"), true),
-        ("SseKmsEncryptedObjects", criterion("SseKmsEncryptedObjects"), true),
         ("DeleteReplication", in_rule(&on("DeleteReplication", "")), true),
-        ("ReplicaKmsKeyID", in_destination(kms), false),
         ("AccessControlTranslation", in_destination(owner), false),
         ("Filter/Or", rule(1, "<Or></Or>", "Enabled", ""), false),
         ("more than one", [plain.clone(), rule(2, "", "Enabled", "").replace("copy", "other")].concat(), false),
@@ -158,6 +155,25 @@ fn what_is_not_offered_is_a_501_that_names_it_unless_it_is_disabled() {
             assert_eq!(received(&disabled), Ok(parsed(&plain)), "{name}");
         }
     }
+}
+
+#[test]
+fn sse_kms_objects_are_taken_only_on_request() {
+    let objects = "<SseKmsEncryptedObjects><Status>Enabled</Status></SseKmsEncryptedObjects>";
+    let plain = rule(1, "", "Enabled", "");
+    let with_kms = rule(1, "", "Enabled", &format!("<SourceSelectionCriteria>{objects}</SourceSelectionCriteria>"));
+    let with_key = |rules: &str, key: &str| {
+        let key =
+            format!("<EncryptionConfiguration><ReplicaKmsKeyID>{key}</ReplicaKmsKeyID></EncryptionConfiguration>");
+        received(&rules.replace("</Bucket>", &format!("</Bucket>{key}")))
+    };
+    let takes = |rules: ReplicationRules| rules.rule_for("a", &[]).unwrap().kms_objects;
+    let everything = ReplicationRules::parse(&ReplicationRules::everything("copy")).unwrap();
+    assert_eq!([parsed(&plain), parsed(&with_kms), everything].map(takes), [false, true, true]);
+    let keyed = with_key(&with_kms, "k").unwrap();
+    assert_eq!(keyed.rule_for("a", &[]).unwrap().replica_key.as_deref(), Some("k"));
+    assert!(!keyed.takes_everything(), "a standby keeps the key ID");
+    assert_eq!([with_key(&plain, "k"), with_key(&with_kms, "a b")].map(|rules| rules.unwrap_err().0), [400; 2]);
 }
 
 #[test]

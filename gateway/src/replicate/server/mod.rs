@@ -9,6 +9,7 @@
 
 mod caller;
 mod error;
+mod keys;
 mod write;
 
 use std::sync::Arc;

@@ -9,19 +9,16 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::moving::STAGING;
-use holdfast_wire::object::{Attributes, NewBody, Object, Upload};
-use holdfast_wire::replication::{ReplicaContent, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteId};
+use holdfast_wire::object::{Attributes, NewBody, Upload};
+use holdfast_wire::replication::{ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteId};
 use holdfast_wire::request::{PutPart, Refusal, Write};
 use holdfast_wire::seam::scheduler;
+use tokio::time::Instant;
 
 use super::error::PartnerCallError;
 use crate::replicate::Replicator;
 use crate::replicate::protocol::frame::IncomingData;
-use crate::replicate::protocol::{
-    PartnerRefusal, PartnerResponse, PlainDataKey, SentContent, SentStep, SentVersion, StagedVersion, StepRequest,
-};
-use crate::seal::DataKey;
-use crate::store::local::Wrapping;
+use crate::replicate::protocol::{PartnerResponse, SentContent, SentStep, SentVersion, StagedVersion, StepRequest};
 
 impl Replicator {
     pub(super) async fn apply_step(
@@ -37,7 +34,16 @@ impl Replicator {
             data.finish().await?;
             return Err(refusal.into());
         }
+        let began = Instant::now();
         let (body, blob) = self.receive(bucket, &key, data).await?;
+        if let Some(SentVersion { object, content: SentContent::Attached, .. }) = step.version_mut()
+            && let Err(refusal) = self.renew_key(object, began).await
+        {
+            if let Some(blob) = blob {
+                self.stores.local.reclaim(bucket, &key, blob.id);
+            }
+            return Err(refusal.into());
+        }
         let version = |SentVersion { object, content, damaged, .. }| {
             let content = match content {
                 SentContent::Known => ReplicaContent::Known,
@@ -51,15 +57,25 @@ impl Replicator {
             SentStep::Older(sent) => ReplicaStep::Older(version(sent)),
             SentStep::Absent(id) => ReplicaStep::Absent(id),
         };
-        let write = ReplicaWrite { bucket: bucket.id, key: key.clone(), from, as_of, read_ms, step };
-        let written = self.router().replicate(bucket, write, blob.map(|blob| blob.name_by)).await;
+        let mut write = ReplicaWrite { bucket: bucket.id, key: key.clone(), from, as_of, read_ms, step };
+        let written = self.router().replicate(bucket, write.clone(), blob.map(|blob| blob.name_by)).await;
         // A node keeps the blob if an earlier write of this step has referenced it.
         if let Some(blob) =
             blob.filter(|_| written.as_ref().is_err_and(|error| !matches!(error, RouteError::Unknown(_))))
         {
             self.stores.local.reclaim(bucket, &key, blob.id);
         }
-        written?;
+        let needs_key = matches!(written, Err(RouteError::Refused(Refusal::Replica(ReplicaRefusal::NeedsKey))));
+        match &mut write.step {
+            ReplicaStep::Newest(Some(version)) | ReplicaStep::Older(version) if needs_key => {
+                self.rewrap_own_key(bucket, &key, &mut version.object).await?;
+                version.content = ReplicaContent::Known;
+                self.router().replicate(bucket, write, None).await?;
+            }
+            ReplicaStep::Newest(_) | ReplicaStep::Older(_) | ReplicaStep::Absent(_) => {
+                written?;
+            }
+        }
         Ok(PartnerResponse::Done)
     }
 
@@ -109,18 +125,6 @@ impl Replicator {
             Ok(_) | Err(RouteError::Refused(Refusal::NoSuchUpload)) => Ok(PartnerResponse::Done),
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Wraps the data key of an SSE-S3 object for this cluster, and removes any references to the primary's data.
-    async fn localize(&self, object: &mut Object, data_key: Option<PlainDataKey>) -> Result<(), PartnerRefusal> {
-        object.detail.pieces.clear();
-        let (Some(seal), Some(plain)) = (&mut object.detail.seal, data_key) else { return Ok(()) };
-        let wrapped = self.stores.local.wrap(&Wrapping::Cluster, &DataKey::of(&plain.0), seal.salt).await;
-        *seal = wrapped.map_err(|_| {
-            let reason = "the object is encrypted with SSE-S3, and the standby's cluster has no usable encryption-keys";
-            PartnerRefusal::Other(reason.to_owned())
-        })?;
-        Ok(())
     }
 
     /// Receives and verifies data: a little into memory, more onto the disks of a quorum.

@@ -23,6 +23,7 @@ use self::staging::StagedUpload;
 use super::partner::{Partner, PartnerRefusal, done};
 use super::protocol::{PartnerCall, PlainDataKey, SentContent, SentVersion, StagedVersion, StepRequest};
 use super::{ReplicationError, Replicator};
+use crate::store::local::KeyUser;
 use crate::store::{ByteRange, RemoteError, RemoteRequestError, StoreError};
 
 /// The maximum number of views that one change reads. Each of its two versions may need one more after staging.
@@ -189,17 +190,17 @@ impl KeySender<'_> {
         done(self.partner.send(call, range.len, data.ok_or(StoreError::Replaced)?).await?).map(|()| range.len)
     }
 
-    /// Unwraps the data key of an SSE-S3 object.
+    /// Unwraps the data key of an SSE-S3 or SSE-KMS object.
     async fn data_key(&self, object: &Object) -> Result<Option<PlainDataKey>, ReplicationError> {
         if object.detail.seal.as_ref().is_none_or(|seal| seal.by == SealedBy::Customer) {
             return Ok(None);
         }
         if !self.partner.is_confidential() {
             return Err(ReplicationError::Unsendable(
-                "the object is encrypted with SSE-S3, and its key is only sent to an https endpoint",
+                "the object is encrypted with SSE-S3 or SSE-KMS, and its key is only sent to an https endpoint",
             ));
         }
-        let key = self.replicator.stores.local.key_of(object, None).await.map_err(StoreError::Local)?;
-        Ok(key.map(|key| PlainDataKey(*key.expose())))
+        let key = self.replicator.stores.local.key_of(object, None, KeyUser::Cluster).await;
+        Ok(key.map_err(StoreError::Local)?.map(|key| PlainDataKey(*key.expose())))
     }
 }

@@ -24,6 +24,8 @@ use crate::store::{ObjectHead, ObjectStore, RemoteRequestError, ServerEncryption
 pub enum StoreComparison {
     /// The key has no current object that a rule selects.
     NotWanted,
+    /// A rule selects the object, but not SSE-KMS objects.
+    Skipped,
     Equal,
     Missing(Difference),
     /// The text says what differs.
@@ -63,6 +65,9 @@ impl Replicator {
             rule.is_some_and(|rule| rule.reaches_back_to(object.summary.modified_ms, link))
         });
         let Some(object) = selected else { return Ok(StoreComparison::NotWanted) };
+        if rules.rule_for(key, &object.detail.tags).is_some_and(|rule| rule.skips(&object)) {
+            return Ok(StoreComparison::Skipped);
+        }
         let difference =
             Difference { version: object.summary.version(), modified_ms: object.summary.modified_ms, damaged: false };
         let (version, destination) =
@@ -71,6 +76,10 @@ impl Replicator {
         let Some(mut there) = there else { return Ok(StoreComparison::Missing(difference)) };
         if mark::relation(self.site_id(bucket)?, &version.head, &there) != CopyRelation::Same {
             return Ok(StoreComparison::Differs(difference, "the destination has another object"));
+        }
+        if version.head.kms().is_some() && there.kms().is_none() {
+            let difference = Difference { damaged: true, ..difference };
+            return Ok(StoreComparison::Differs(difference, "the copy is not encrypted with SSE-KMS"));
         }
         if read_data {
             match has_same_data(&version, &destination, &there).await {

@@ -57,7 +57,7 @@ pub enum CopyRelation {
     Other,
 }
 
-/// Describes the copy of a version: it has the mark, the rule's storage class, and the locks that still hold.
+/// Describes the copy of a version: it has the mark, the rule's storage class and key, and the locks that still hold.
 pub fn copy_of(site: SiteId, here: &ObjectHead, rule: &SelectionRule, now_ms: u64) -> ObjectHead {
     let (Summary { seq, etag, .. }, mut copy) = (&here.object.summary, here.clone());
     let (summary, detail) = (&mut copy.object.summary, &mut copy.object.detail);
@@ -69,6 +69,9 @@ pub fn copy_of(site: SiteId, here: &ObjectHead, rule: &SelectionRule, now_ms: u6
     };
     if let Some(class) = &rule.storage_class {
         summary.storage_class = Some(class.clone()).filter(|class| class != "STANDARD");
+    }
+    if let Some(key) = &rule.replica_key {
+        copy.kms.key_id = Some(key.clone());
     }
     copy
 }

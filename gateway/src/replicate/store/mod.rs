@@ -89,7 +89,7 @@ impl Replicator {
         kind: ChangeKind,
     ) -> Result<u64, ReplicationError> {
         let (site, here, destination) = (self.site_id(bucket)?, &version.head, self.destination_objects(at).await?);
-        if let Some(reason) = obstacle(&destination, here).await? {
+        if let Some(reason) = obstacle(&destination, &copy).await? {
             return if policy == UploadPolicy::Never { Ok(0) } else { Err(ReplicationError::Unsendable(reason)) };
         }
         let source = version.described_as(copy);
@@ -149,12 +149,16 @@ async fn obstacle(destination: &RemoteObjects, head: &ObjectHead) -> Result<Opti
     if !can_store(destination, &head.key).await? {
         return Ok(Some("the destination would read this key as a different one"));
     }
+    let sink =
+        RemoteSink { store: &destination.store, bucket: &destination.bucket, only_if_absent: false, digest_from: None };
     Ok(match head.encryption {
         ServerEncryption::Customer => Some("an object with a customer-provided key (SSE-C) can only go to a standby"),
         ServerEncryption::Managed | ServerEncryption::Kms if !destination.store.endpoint().is_confidential() => {
             Some("an encrypted object is only sent to a remote with an https endpoint")
         }
-        ServerEncryption::None | ServerEncryption::Managed | ServerEncryption::Kms => None,
+        ServerEncryption::Kms => (!sink.applies_kms(head).await?)
+            .then_some("the destination ignores SSE-KMS, and would store the object unencrypted"),
+        ServerEncryption::None | ServerEncryption::Managed => None,
     })
 }
 

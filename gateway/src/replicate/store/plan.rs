@@ -74,6 +74,9 @@ pub fn step<'a>(
     // A renamed object keeps its time, but is not an existing object.
     let is_written = matches!(change.kind, ChangeKind::Put | ChangeKind::Copied | ChangeKind::Completed);
     let is_selected = is_written || rule.reaches_back_to(object.summary.modified_ms, link);
+    if rule.skips(object) {
+        return None;
+    }
     Some(StoreStep::Version { object, rule, upload: if is_selected { upload } else { UploadPolicy::Never } })
 }
 

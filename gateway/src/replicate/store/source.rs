@@ -8,7 +8,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::object::Object;
 use holdfast_wire::request::NotRead;
 
-use crate::store::local::{LocalBucket, LocalStore};
+use crate::store::local::{KeyUser, LocalBucket, LocalStore};
 use crate::store::migrating::STRONG;
 use crate::store::{ByteRange, ByteStream, ObjectHead, ObjectStore, StoreError};
 
@@ -20,7 +20,8 @@ pub struct ViewedVersion<'a> {
 
 impl<'a> ViewedVersion<'a> {
     pub fn new(store: &'a LocalStore, bucket: &Bucket, key: &str, object: Object) -> Self {
-        let local = LocalBucket { store, bucket: Arc::new(bucket.clone()), modes: STRONG, customer: None };
+        let bucket = Arc::new(bucket.clone());
+        let local = LocalBucket { store, bucket, modes: STRONG, customer: None, user: KeyUser::Cluster };
         Self { local, head: ObjectHead::local(key, Some(object.summary.version().to_string()), object) }
     }
 

@@ -27,13 +27,13 @@ use crate::error::of_route;
 use crate::s3s::intent::source_name;
 use crate::seal;
 use crate::store::BYTES_MAX;
-use crate::store::local::{NewObject, Wrapping, unexpected};
+use crate::store::local::{KeyUser, NewObject, Wrapping, unexpected};
 
 pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Result<S3Response<CopyObjectOutput>> {
     let input = &mut req.input;
     let modes = modes(&req.headers)?;
     let key = key(std::mem::take(&mut input.key))?;
-    let wanted = s3.wanted(&new_object!(input), &req.extensions)?;
+    let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
     let source_customer = source_customer!(s3, req)?;
     let input = &mut req.input;
     let directives =
@@ -53,8 +53,11 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
         input.copy_source_if_unmodified_since.as_ref(),
     );
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
+    let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;
     let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
-    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref()).await?;
+    let reader = KeyUser::caller(&req.extensions, &name.bucket, &name.key);
+    let writer = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
     let said = acl_request!(object input);
     let (owner, acl) = s3.new_owner(&bucket, requester(&req.extensions).as_deref(), &said).await?;
     // Copying an older version of an object onto its key restores it.
@@ -70,8 +73,11 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
                 "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
             ));
         }
-        let source_key = s3.stores.local.key_of(source, source_customer.as_ref()).await?;
-        if itself && !directives.changes(source) && !wanted.is_explicit() {
+        let source_key = s3.stores.local.key_of(source, source_customer.as_ref(), reader).await?;
+        let wrapping = Wrapping::of(&bucket, wanted.borrowed())?;
+        // A copy in place is the usual way to apply a bucket's KMS key to an existing object.
+        let encrypts = wanted.is_explicit() || matches!(wrapping, Some(Wrapping::Kms(_)));
+        if itself && !directives.changes(source) && !encrypts {
             return Err(s3_error!(
                 InvalidRequest,
                 "This copy request is illegal because it is trying to copy an object to itself without changing the \
@@ -80,8 +86,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
         }
         let mut attributes = directives.resolve(source);
         attributes.acl.clone_from(&acl);
-        let wrapping = Wrapping::of(&bucket, wanted.borrowed())?;
-        let again = rewrapped(s3, source, source_key.as_ref(), wrapping.as_ref()).await?;
+        let again = rewrapped(s3, source, source_key.as_ref(), wrapping.as_ref(), writer).await?;
         let kept = source.summary.checksum.map(|(algorithm, _)| algorithm);
         let stays = algorithm.is_none_or(|algorithm| kept == Some(algorithm));
         let expires = ExpiryInputs::of(&bucket, source.summary.size, &attributes.tags);
@@ -107,7 +112,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
         } else {
             let Some(body) = from.read(&head, head.whole(), algorithm.or(kept)).await? else { continue };
             let new = NewObject { key: &key, condition: target_condition.clone(), owner: owner.clone(), attributes };
-            let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), body).await?;
+            let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), writer, body).await?;
             applied = seal;
             answer
         };
@@ -116,6 +121,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
             response.output.expiration = expires.told(&bucket, key.as_str(), *modified_ms);
         }
         encryption_headers!(response.output, applied.as_ref(), wanted.customer());
+        response.output.ssekms_encryption_context = input.ssekms_encryption_context.take();
         return Ok(response);
     }
     Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
@@ -127,11 +133,12 @@ async fn rewrapped(
     source: &Object,
     key: Option<&seal::DataKey>,
     wrapping: Option<&Wrapping<'_>>,
+    writer: KeyUser<'_>,
 ) -> S3Result<Result<Option<Encryption>, NeedsByteCopy>> {
     match (source.detail.seal.as_ref().zip(key), wrapping) {
         (None, None) => Ok(Ok(None)),
         (Some((seal, key)), Some(wrapping)) if wrapping.is_like(&seal.by) => {
-            s3.stores.local.wrap(wrapping, key, seal.salt).await.map(|seal| Ok(Some(seal)))
+            s3.stores.local.wrap(wrapping, key, seal.salt, writer).await.map(|seal| Ok(Some(seal)))
         }
         _ => Ok(Err(NeedsByteCopy)),
     }

@@ -17,7 +17,7 @@ use crate::s3::read::as_authorized;
 use crate::s3::request::{key, modes, part_number, upload_id};
 use crate::s3::{S3Service, condition};
 use crate::s3s::intent::source_name;
-use crate::store::local::unexpected;
+use crate::store::local::{KeyUser, unexpected};
 use crate::store::{BYTES_MAX, ByteRange, ObjectHead};
 
 /// Parses `x-amz-copy-source-range`, which must be `bytes=first-last`.
@@ -67,7 +67,9 @@ pub async fn object(
     );
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
-    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref()).await?;
+    let reader = KeyUser::caller(&req.extensions, &name.bucket, &name.key);
+    let writer = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
     let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
     let algorithm = upload.checksum.map_or(DEFAULT, |(algorithm, _)| algorithm);
     for _ in 0..ATTEMPTS {
@@ -82,7 +84,7 @@ pub async fn object(
                 "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
             ));
         }
-        let source_key = s3.stores.local.key_of(source, source_customer.as_ref()).await?;
+        let source_key = s3.stores.local.key_of(source, source_customer.as_ref(), reader).await?;
         let plain = source_key.is_none() && upload.attributes.seal.is_none();
         if plain && whole_and_near(s3, (&from, source), (&bucket, &key), bytes, upload.checksum.map(|(of, _)| of)) {
             let copy = CopyPart {
@@ -100,7 +102,8 @@ pub async fn object(
             }
         }
         let Some(body) = from.read(&head, range, Some(algorithm)).await? else { continue };
-        let answer = s3.stores.local.put_part(&bucket, modes, &upload, number, customer.as_ref(), body).await?;
+        let answer =
+            s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
         let mut response = part_copied(&answer, version_id(&from.bucket, &source.summary))?;
         encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
         return Ok(response);

@@ -15,6 +15,7 @@ use crate::call::ObjectName;
 use crate::s3::S3Service;
 use crate::s3::request::{key, version};
 use crate::seal::CustomerKey;
+use crate::store::local::KeyUser;
 use crate::store::{ByteRange, Location, ObjectHead, ObjectStore, StoreError, transfer};
 
 /// How often a copy starts over because its source was replaced.
@@ -37,6 +38,7 @@ impl<'a> CopySource<'a> {
         expected_owner: Option<&str>,
         modes: RequestModes,
         customer: Option<&'a CustomerKey>,
+        reader: KeyUser<'a>,
     ) -> S3Result<Self> {
         let (key, bucket) = (key(name.key.clone())?, s3.confirmed(&name.bucket).await?);
         let location = bucket.as_deref().map_or(Location::Local, Location::of);
@@ -44,7 +46,7 @@ impl<'a> CopySource<'a> {
             version(name.version.as_deref())?;
         }
         let bucket = s3.known(bucket.ok_or(RouteError::NoSuchBucket), expected_owner)?;
-        let objects = s3.stores.objects(bucket.clone(), modes, customer).await?;
+        let objects = s3.stores.objects(bucket.clone(), modes, customer, reader).await?;
         Ok(Self { bucket, key, id: name.version.clone(), is_local: !matches!(location, Location::Remote(_)), objects })
     }
 

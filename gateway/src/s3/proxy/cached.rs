@@ -12,9 +12,10 @@ use s3s::dto::Range;
 
 use crate::cache::{BodyCache, BodyIdentity, CacheKey, CacheableBody};
 use crate::s3::get::range_spec;
+use crate::store::remote::description::ObjectDescription;
 use crate::store::remote::request::OutgoingRequest;
 use crate::store::remote::{RemoteStore, download};
-use crate::store::{ByteRange, ByteStream, RemoteError, RemoteRequestError};
+use crate::store::{ByteRange, ByteStream, RemoteError, RemoteRequestError, ServerEncryption};
 
 const CUSTOMERS_KEY: &str = "x-amz-server-side-encryption-customer-algorithm";
 
@@ -77,11 +78,12 @@ impl CacheableGet {
         Ok(Some((head, Some((bytes, span.len)))))
     }
 
-    /// Identifies the body that a response describes, if that is unambiguous.
+    /// Identifies the body that a response describes, if that is unambiguous and it may be cached.
     pub fn object(&self, head: &Parts, span: ByteRange) -> Option<CacheableBody> {
         let value = |name: header::HeaderName| head.headers.get(name).map(HeaderValue::as_bytes);
         let etag = value(header::ETAG).filter(|etag| !etag.starts_with(b"W/"))?;
-        if head.headers.contains_key(CUSTOMERS_KEY) {
+        // The cache would hold plaintext, and a HEAD does not show whether the remote's KMS still allows reading it.
+        if matches!(ObjectDescription(&head.headers).encryption(), ServerEncryption::Kms | ServerEncryption::Customer) {
             return None;
         }
         let len = match value(header::CONTENT_RANGE) {

@@ -16,6 +16,7 @@ use crate::s3::input::RoutedInput;
 use crate::s3::read::authorized_for;
 use crate::s3::request::{modes, raw_attributes};
 use crate::s3::{S3Service, condition};
+use crate::store::local::KeyUser;
 use crate::store::remote::description::ObjectDescription;
 use crate::store::remote::request::OutgoingRequest;
 use crate::store::remote::{RemoteStore, response, upload};
@@ -70,7 +71,8 @@ impl CrossStoreCopy {
         let (headers, modes) = (&call.head.headers, modes(&call.head.headers)?);
         let owner = headers.get("x-amz-source-expected-bucket-owner").and_then(|owner| owner.to_str().ok());
         let from = call.permit()?.intent().source.as_ref().ok_or_else(|| s3_error!(AccessDenied))?;
-        let from = CopySource::open(s3, from, owner, modes, None).await?;
+        let reader = KeyUser::Caller { call, bucket: &from.bucket, key: &from.key };
+        let from = CopySource::open(s3, from, owner, modes, None, reader).await?;
         let head = from.head(&self.condition).await?;
         authorized_for(call, &head.object)?;
         let body = from.read(&head, range_in(&head, self.range)?, None).await?.ok_or_else(slow_down)?;

@@ -80,6 +80,13 @@ impl S3Service {
         if let Some(copy) = &target.copy {
             return copy.copy(self, call, &store, outgoing).boxed().await;
         }
+        // The source decrypts for this cluster's access key, so the caller's own permission is checked here.
+        let reads_through = matches!(target.purpose, RemotePurpose::ReadThrough { .. });
+        if reads_through && call.operation == Operation::GetObjectAttributes {
+            let mut lookup = OutgoingRequest { method: Method::HEAD, ..outgoing.clone() };
+            lookup.query.retain(|(name, _)| name == "versionId");
+            self.authorize_source_read(call, target, &store.read_object(&lookup).await?.head.headers)?;
+        }
         match call.operation {
             Operation::GetObject | Operation::HeadObject => {
                 let subject = call.based_on();
@@ -95,6 +102,14 @@ impl S3Service {
                     }
                     _ => store.read_object(&outgoing).await.map(|answer| bare(&answer.head)).map_err(S3Error::from),
                 };
+                let decrypts = call.operation == Operation::GetObject || headers.contains_key("x-amz-checksum-mode");
+                if reads_through
+                    && decrypts
+                    && let Ok(response) = &answer
+                    && response.status().is_success()
+                {
+                    self.authorize_source_read(call, target, response.headers())?;
+                }
                 match (answer, subject) {
                     // The object was created or replaced after authorization, so the client has to retry.
                     (Ok(_), Some(DecisionSubject(None))) => Err(slow_down()),

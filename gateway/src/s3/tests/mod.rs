@@ -2,6 +2,7 @@
 
 mod cached;
 mod forms;
+mod kms;
 mod lists;
 mod notification;
 mod operations;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_cluster::membership::{Dial, Membership};
 use holdfast_cluster::router::{Router, RouterOptions};
+use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::Seams;
 use holdfast_wire::service::Service;
@@ -26,8 +28,13 @@ use tokio_util::task::TaskTracker;
 
 use super::replica::{OWNER, Replica};
 use super::{ResponseDocument, ResponseStatus, S3Config, S3Service};
+use crate::auth::keys::{RootKey, SigningSecret};
+use crate::auth::{AccessChecker, Keyring};
 use crate::cache::BodyCache;
+use crate::call::{Call, CallerIdentity, ClientOrigin, Intent, ObjectName, SignedHead};
 use crate::checksum::{encode, of};
+use crate::guard::request_id::RequestIds;
+use crate::operation::Operation;
 use crate::seal::KeyRing;
 
 const MIB: usize = 1 << 20;
@@ -97,15 +104,26 @@ impl Gateway {
     }
 
     async fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Reply {
-        let body = body.into();
-        let mut request = Request::builder().method(method).uri(path).header("host", "s3.test");
-        if !body.is_empty() || method == "PUT" || method == "POST" {
-            request = request.header("content-length", body.len());
-        }
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
-        let request = request.body(s3s::Body::from(body)).unwrap();
+        self.reply(build_request(method, path, headers, body.into())).await
+    }
+
+    /// Sends a request of the root user over a secure connection.
+    async fn as_root(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Reply {
+        let (mut parts, body) = build_request(method, path, headers, body.into()).into_parts();
+        let origin = ClientOrigin { address: std::net::IpAddr::from([127, 0, 0, 1]), secure: true };
+        let id = RequestIds::new(Seams::real().random.as_ref()).next();
+        // For a local bucket, the operation and the intent only decide whether the request is forwarded.
+        let call = Call::new(id, Operation::PutObject, origin, SignedHead::of(&parts));
+        let intent = Intent { target: ObjectName::new("bucket", "d/k"), ..Intent::default() };
+        let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
+        let keyring = Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None);
+        call.identify(CallerIdentity::Root { access_key: "AKROOT".into() });
+        AccessChecker::new(Arc::new(keyring), None, String::new()).authorize(&call, intent).await.unwrap();
+        parts.extensions.insert(Arc::new(call));
+        self.reply(Request::from_parts(parts, body)).await
+    }
+
+    async fn reply(&self, request: Request<s3s::Body>) -> Reply {
         let answer = tokio::time::timeout(Duration::from_secs(20), self.protocol.call(request)).await.unwrap().unwrap();
         let (parts, body) = answer.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
@@ -128,6 +146,17 @@ impl Gateway {
     async fn get(&self, key: &str, headers: &[(&str, &str)]) -> Reply {
         self.send("GET", &format!("/bucket/{key}"), headers, "").await
     }
+}
+
+fn build_request(method: &str, path: &str, headers: &[(&str, &str)], body: Bytes) -> Request<s3s::Body> {
+    let mut request = Request::builder().method(method).uri(path).header("host", "s3.test");
+    if !body.is_empty() || method == "PUT" || method == "POST" {
+        request = request.header("content-length", body.len());
+    }
+    for (name, value) in headers {
+        request = request.header(*name, *value);
+    }
+    request.body(s3s::Body::from(body)).unwrap()
 }
 
 fn pattern(len: usize) -> Bytes {

@@ -264,7 +264,7 @@ impl Tables {
             }
             Write::Bring(_) => unreachable!("no bucket moves here"),
             Write::Replicate(_) | Write::Differs(_) => unreachable!("no bucket is replicated here"),
-            Write::Undelete(_) => unreachable!("no gateway asks this"),
+            Write::Undelete(_) | Write::Rewrap(_) => unreachable!("no gateway asks this"),
         }
     }
 
@@ -362,6 +362,7 @@ impl Tables {
             }
             Read::KeyStates { .. } => unreachable!("no bucket moves here"),
             Read::KeyView { .. } | Read::Records(_) => unreachable!("no bucket is replicated here"),
+            Read::Seals { .. } | Read::Census { .. } => unreachable!("no S3 request reads these"),
             Read::Usage { .. } | Read::Due { .. } | Read::Deleted(_) => unreachable!("no gateway asks this"),
         }
     }

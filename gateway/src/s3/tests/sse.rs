@@ -1,14 +1,6 @@
 //! Server-side encryption: what the replica stores, and who can read it back.
 
-use holdfast_wire::handshake::ClusterSecret;
-
 use super::*;
-use crate::auth::keys::{RootKey, SigningSecret};
-use crate::auth::{AccessChecker, Keyring};
-use crate::call::{Call, ClientOrigin, SignedHead};
-use crate::call::{CallerIdentity, Intent, ObjectName};
-use crate::guard::request_id::RequestIds;
-use crate::operation::Operation;
 
 const KEY_A: [(&str, &str); 3] = [
     ("x-amz-server-side-encryption-customer-algorithm", "AES256"),
@@ -107,7 +99,9 @@ async fn headers_that_do_not_fit_together_are_refused() {
         (vec![algorithm, (KEY_A[1].0, "c2hvcnQ="), sum], "InvalidArgument"),
         (vec![(KEY_A[0].0, "AES128"), key, sum], "InvalidEncryptionAlgorithmError"),
         (vec![algorithm, key, sum, SSE], "InvalidArgument"),
-        (vec![(SSE.0, "aws:kms")], "NotImplemented"),
+        (vec![(SSE.0, "aws:kms:dsse")], "NotImplemented"),
+        (vec![algorithm, key, sum, (SSE.0, "aws:kms")], "InvalidArgument"),
+        (vec![("x-amz-server-side-encryption-aws-kms-key-id", "a-key")], "InvalidArgument"),
         (vec![(SSE.0, "aes:kms")], "InvalidArgument"),
         (vec![SSE, ("x-amz-server-side-encryption-aws-kms-key-id", "a-key")], "InvalidArgument"),
     ] {
@@ -122,23 +116,7 @@ async fn customers_keys_need_a_secure_connection_unless_configured() {
     let mine = customer("mine");
     let put = gateway.put("d/k", &borrowed(&mine), "x").await;
     assert_eq!(put.element("Code"), "InvalidRequest");
-    let mut request = Request::put("/bucket/d/k").header("host", "s3.test").header("content-length", 1);
-    for (name, value) in &mine {
-        request = request.header(*name, value);
-    }
-    let request = request.body(s3s::Body::from(Bytes::from_static(b"x"))).unwrap();
-    let address = std::net::IpAddr::from([127, 0, 0, 1]);
-    let (parts, body) = request.into_parts();
-    let id = RequestIds::new(Seams::real().random.as_ref()).next();
-    let call = Call::new(id, Operation::PutObject, ClientOrigin { address, secure: true }, SignedHead::of(&parts));
-    let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
-    let keyring = Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None);
-    call.identify(CallerIdentity::Root { access_key: "AKROOT".into() });
-    let intent = Intent { target: ObjectName::new("bucket", "d/k"), ..Intent::default() };
-    AccessChecker::new(Arc::new(keyring), None, String::new()).authorize(&call, intent).await.unwrap();
-    let mut request = Request::from_parts(parts, body);
-    request.extensions_mut().insert(Arc::new(call));
-    assert_eq!(gateway.protocol.call(request).await.unwrap().status(), StatusCode::OK);
+    assert_eq!(gateway.as_root("PUT", "/bucket/d/k", &borrowed(&mine), "x").await.status, StatusCode::OK);
 }
 
 #[tokio::test]
@@ -146,6 +124,9 @@ async fn without_keys_of_the_cluster_it_is_refused_rather_than_pretended() {
     let gateway = Gateway::start_with(|config| config.keys = None).await;
     assert_eq!(gateway.put("d/k", &[SSE], "x").await.element("Code"), "NotImplemented");
     let put = gateway.send("PUT", "/bucket?encryption", &[], DEFAULT).await;
+    assert_eq!(put.element("Code"), "NotImplemented");
+    assert_eq!(gateway.put("d/k", &[(SSE.0, "aws:kms")], "x").await.element("Code"), "NotImplemented");
+    let put = gateway.send("PUT", "/bucket?encryption", &[], DEFAULT.replace("AES256", "aws:kms")).await;
     assert_eq!(put.element("Code"), "NotImplemented");
 }
 
@@ -177,8 +158,8 @@ async fn a_buckets_default_encrypts_and_can_block_customers_keys() {
     assert!(gateway.put("d/k", &[], "x").await.header(SSE.0).is_empty());
     let get = gateway.send("GET", "/bucket?encryption", &[], "").await;
     assert_eq!(get.element("Code"), "ServerSideEncryptionConfigurationNotFoundError");
-    let kms = DEFAULT.replace("AES256", "aws:kms");
-    assert_eq!(gateway.send("PUT", "/bucket?encryption", &[], kms).await.element("Code"), "NotImplemented");
+    let dsse = DEFAULT.replace("AES256", "aws:kms:dsse");
+    assert_eq!(gateway.send("PUT", "/bucket?encryption", &[], dsse).await.element("Code"), "NotImplemented");
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use holdfast_wire::id::VersionId;
 use holdfast_wire::request::{GetObject, ListObjects, ListPage, ListVersions, NotRead, RangeSpec, VersionPage};
 use holdfast_wire::sealed::spans;
 
-use super::LocalStore;
+use super::{KeyUser, LocalStore};
 use crate::seal::{self, CustomerKey};
 use crate::store::error::StoreError;
 use crate::store::object::{ByteRange, ByteStream, ObjectHead, ObjectIndex, ObjectStore};
@@ -21,6 +21,8 @@ pub struct LocalBucket<'a> {
     pub modes: RequestModes,
     /// The SSE-C key of the objects that are read.
     pub customer: Option<&'a CustomerKey>,
+    /// The party for which objects are decrypted.
+    pub user: KeyUser<'a>,
 }
 
 impl LocalBucket<'_> {
@@ -47,7 +49,7 @@ impl ObjectStore for LocalBucket<'_> {
     }
 
     async fn get(&self, head: &ObjectHead, range: ByteRange) -> Result<ByteStream, StoreError> {
-        let key = self.store.key_of(&head.object, self.customer).await?;
+        let key = self.store.key_of(&head.object, self.customer, self.user).await?;
         let range = match range == head.whole() {
             true => RangeSpec::All,
             false => RangeSpec::FromTo { first: range.first, last: range.first + range.len - 1 },

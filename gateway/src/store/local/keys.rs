@@ -1,84 +1,22 @@
-//! The data keys of objects. SSE-S3 wraps them with the cluster's key provider, and SSE-C with the key in the request.
+//! The data keys of objects. SSE-S3 and SSE-KMS wrap them with the cluster's key provider, and SSE-C with the key in
+//! the request.
+
+use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::configuration::Document;
 use holdfast_wire::object::Object;
-use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
-use s3s::dto::ServerSideEncryptionConfiguration;
-use s3s::{S3Error, S3Result, s3_error};
+use holdfast_wire::sealed::{Encryption, KmsChoice, Salt, SealedBy};
+use http::StatusCode;
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use tokio::time::Instant;
 
-use super::LocalStore;
-use crate::seal::{CustomerKey, DataKey, DecryptError, KeyProviderError, SegmentKey};
-use crate::xml::stored;
+use super::{KeyUser, LocalStore, RequestedEncryption, Wrapping};
+use crate::auth::key_use::KeyAction;
+use crate::error::{custom, retry_later};
+use crate::seal::{CustomerKey, DataKey, DecryptError, KeyProvider, KeyProviderError, SegmentKey};
 
-/// The encryption that is requested for a new object. `K` is an SSE-C key, or a reference to one.
-#[derive(Clone, Copy)]
-pub enum RequestedEncryption<K = Box<CustomerKey>> {
-    BucketDefault,
-    /// SSE-S3.
-    Cluster,
-    /// SSE-C.
-    Customer(K),
-}
-
-impl RequestedEncryption {
-    pub fn borrowed(&self) -> RequestedEncryption<&CustomerKey> {
-        match self {
-            Self::BucketDefault => RequestedEncryption::BucketDefault,
-            Self::Cluster => RequestedEncryption::Cluster,
-            Self::Customer(key) => RequestedEncryption::Customer(key),
-        }
-    }
-
-    pub fn customer(&self) -> Option<&CustomerKey> {
-        match self {
-            Self::Customer(key) => Some(key),
-            Self::BucketDefault | Self::Cluster => None,
-        }
-    }
-
-    /// Whether the request specifies an encryption method.
-    pub fn is_explicit(&self) -> bool {
-        !matches!(self, Self::BucketDefault)
-    }
-}
-
-/// The key that wraps a new object's data key.
-pub enum Wrapping<'a> {
-    Cluster,
-    Customer(&'a CustomerKey),
-}
-
-impl<'a> Wrapping<'a> {
-    /// Applies the bucket's encryption configuration to a request; `None` means unencrypted.
-    pub fn of(bucket: &Bucket, requested: RequestedEncryption<&'a CustomerKey>) -> S3Result<Option<Self>> {
-        let configuration =
-            bucket.document(Document::Encryption).map(stored::read::<ServerSideEncryptionConfiguration>);
-        let rules = configuration.transpose()?.map(|configuration| configuration.rules).unwrap_or_default();
-        let mut blocked =
-            rules.iter().filter_map(|rule| rule.blocked_encryption_types.as_ref()?.encryption_type.as_ref());
-        match requested {
-            RequestedEncryption::Customer(key) => {
-                match blocked.any(|types| types.iter().any(|kind| kind.as_str() == "SSE-C")) {
-                    true => {
-                        Err(s3_error!(AccessDenied, "The bucket blocks encryption with customer-provided keys (SSE-C)"))
-                    }
-                    false => Ok(Some(Self::Customer(key))),
-                }
-            }
-            RequestedEncryption::Cluster => Ok(Some(Self::Cluster)),
-            RequestedEncryption::BucketDefault => Ok(rules
-                .iter()
-                .any(|rule| rule.apply_server_side_encryption_by_default.is_some())
-                .then_some(Self::Cluster)),
-        }
-    }
-
-    /// Whether `by` is the same kind of encryption (SSE-S3 or SSE-C).
-    pub fn is_like(&self, by: &SealedBy) -> bool {
-        matches!((self, by), (Self::Cluster, SealedBy::Ring(_)) | (Self::Customer(_), SealedBy::Customer))
-    }
-}
+/// The age at which a wrapped data key is [renewed](LocalStore::renew) before it is committed.
+const RENEW_AFTER: Duration = Duration::from_secs(1);
 
 /// The key for the data of one write: a whole object or a part.
 pub struct NewObjectKey {
@@ -102,17 +40,28 @@ impl NewObjectKey {
 }
 
 impl LocalStore {
-    pub async fn wrap(&self, wrapping: &Wrapping<'_>, key: &DataKey, salt: Salt) -> S3Result<Encryption> {
-        match wrapping {
-            Wrapping::Customer(customer) => Ok(customer.seal(key, salt, self.random.as_ref())),
-            Wrapping::Cluster => {
-                let wrapped = self.keys.as_ref().ok_or_else(no_keys)?.wrap(key, salt, self.random.as_ref()).await;
-                wrapped.map_err(|error| {
-                    tracing::error!(%error, "cannot encrypt an object: failed to wrap its data key");
-                    s3_error!(InternalError, "The data key of the object could not be encrypted")
-                })
+    /// Wraps a data key. SSE-KMS requires `kms:GenerateDataKey`.
+    pub async fn wrap(
+        &self,
+        wrapping: &Wrapping<'_>,
+        key: &DataKey,
+        salt: Salt,
+        user: KeyUser<'_>,
+    ) -> S3Result<Encryption> {
+        let kms = match wrapping {
+            Wrapping::Customer(customer) => return Ok(customer.seal(key, salt, self.random.as_ref())),
+            Wrapping::Cluster => None,
+            Wrapping::Kms(choice) => {
+                user.authorize(KeyAction::GenerateDataKey, &self.master_name(Some(choice))?, choice)?;
+                Some(choice)
             }
-        }
+        };
+        self.provider()?.wrap(kms, key, salt, self.random.as_ref()).await.map_err(|error| not_wrapped(error, kms))
+    }
+
+    /// The name of the master key for SSE-KMS with this choice, or for SSE-S3. It makes no request to the KMS.
+    pub fn master_name(&self, kms: Option<&KmsChoice>) -> S3Result<String> {
+        self.provider()?.master_name(kms).map_err(|error| not_wrapped(error, kms))
     }
 
     /// Generates a data key for a new object, if it is to be encrypted.
@@ -120,74 +69,167 @@ impl LocalStore {
         &self,
         bucket: &Bucket,
         requested: RequestedEncryption<&CustomerKey>,
+        user: KeyUser<'_>,
     ) -> S3Result<Option<NewObjectKey>> {
         let Some(wrapping) = Wrapping::of(bucket, requested)? else { return Ok(None) };
         let key = DataKey::draw(self.random.as_ref());
-        let seal = self.wrap(&wrapping, &key, Salt(self.random.next_u128())).await?;
+        let seal = self.wrap(&wrapping, &key, Salt(self.random.next_u128()), user).await?;
         Ok(Some(NewObjectKey { key, seal }))
     }
 
-    /// Returns the key for a new part of an upload, if the upload is encrypted.
+    /// Wraps a data key again if a key in the KMS wrapped it at `wrapped_at`, and that is no longer recent. Call it
+    /// between receiving a body and committing it: otherwise a slow upload could store a version of the master key
+    /// that was reported as no longer needed in the meantime. The key ring does not change while a process runs.
+    pub async fn renew(&self, seal: Option<&mut Encryption>, wrapped_at: Instant) -> S3Result<()> {
+        let Some(seal) = seal.filter(|_| wrapped_at.elapsed() > RENEW_AFTER) else { return Ok(()) };
+        if seal.by.master().is_some_and(|master| master.version.is_some()) {
+            let key = self.provider()?.unwrap(seal).await.map_err(not_unwrapped)?;
+            let wrapping = seal.by.kms().cloned().map_or(Wrapping::Cluster, Wrapping::Kms);
+            *seal = self.wrap(&wrapping, &key, seal.salt, KeyUser::Cluster).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the key for a new part of an upload, if the upload is encrypted. SSE-KMS requires `kms:GenerateDataKey`
+    /// and `kms:Decrypt`, as in S3.
     pub(super) async fn part_key(
         &self,
         seal: Option<&Encryption>,
         customer: Option<&CustomerKey>,
+        user: KeyUser<'_>,
     ) -> S3Result<Option<NewObjectKey>> {
+        authorize(user, KeyAction::GenerateDataKey, seal)?;
         let salted = |seal: &Encryption| Encryption { salt: Salt(self.random.next_u128()), ..seal.clone() };
-        Ok(self.unwrap(seal, customer).await?.zip(seal).map(|(key, seal)| NewObjectKey { key, seal: salted(seal) }))
+        let key = self.unwrap(seal, customer, user).await?;
+        Ok(key.zip(seal).map(|(key, seal)| NewObjectKey { key, seal: salted(seal) }))
     }
 
-    /// Returns the data key of an object; `None` if it is not encrypted.
-    pub async fn key_of(&self, object: &Object, customer: Option<&CustomerKey>) -> S3Result<Option<DataKey>> {
-        self.unwrap(object.detail.seal.as_ref(), customer).await
+    /// Returns the data key of an object; `None` if it is not encrypted. SSE-KMS requires `kms:Decrypt`.
+    pub async fn key_of(
+        &self,
+        object: &Object,
+        customer: Option<&CustomerKey>,
+        user: KeyUser<'_>,
+    ) -> S3Result<Option<DataKey>> {
+        self.unwrap(object.detail.seal.as_ref(), customer, user).await
     }
 
-    /// Unwraps the data key, if there is one. An SSE-C key for any other object is an error, because the client expects
-    /// a different object.
-    async fn unwrap(&self, seal: Option<&Encryption>, customer: Option<&CustomerKey>) -> S3Result<Option<DataKey>> {
-        let (seal, name) = match (seal.map(|seal| (seal, &seal.by)), customer) {
-            (None, None) => return Ok(None),
-            (Some((seal, SealedBy::Ring(name))), None) => (seal, name),
-            (Some((seal, SealedBy::Customer)), Some(customer)) => {
-                return customer.open(seal).map(Some).map_err(|DecryptError| {
-                    s3_error!(
-                        InvalidRequest,
-                        "The provided encryption parameters did not match the ones used originally."
-                    )
-                });
-            }
-            (Some((_, SealedBy::Customer)), None) => {
-                return Err(s3_error!(
-                    InvalidRequest,
-                    "The object was stored using a form of Server Side Encryption. The correct parameters must be \
-                     provided to retrieve the object."
-                ));
-            }
-            (None | Some((_, SealedBy::Ring(_))), Some(_)) => {
-                return Err(s3_error!(InvalidRequest, "The encryption parameters are not applicable to this object."));
-            }
+    /// Unwraps the data key of an object or an upload, if there is one. SSE-KMS requires `kms:Decrypt`.
+    pub async fn unwrap(
+        &self,
+        seal: Option<&Encryption>,
+        customer: Option<&CustomerKey>,
+        user: KeyUser<'_>,
+    ) -> S3Result<Option<DataKey>> {
+        if let Some(key) = open_with_customer_key(seal, customer)? {
+            return Ok(Some(key));
+        }
+        let Some(seal) = seal else { return Ok(None) };
+        authorize(user, KeyAction::Decrypt, Some(seal))?;
+        let unwrapped = match (&self.keys, seal.by.master()) {
+            (Some(keys), _) => keys.unwrap(seal).await,
+            (None, Some(master)) if master.version.is_none() => Err(KeyProviderError::NotInRing(master.name)),
+            (None, _) => Err(KeyProviderError::Unavailable("no KMS is configured".to_owned())),
         };
-        let unwrapped = match &self.keys {
-            Some(keys) => keys.unwrap(name, seal).await,
-            None => Err(KeyProviderError::UnknownKey),
-        };
-        unwrapped.map(Some).map_err(|error| match error {
-            KeyProviderError::Decrypt(error) => {
-                tracing::error!(key = name, %error, "cannot decrypt an object: failed to unwrap its data key");
-                s3_error!(InternalError, "The data key of the object could not be decrypted")
-            }
-            KeyProviderError::UnknownKey => {
-                tracing::error!(key = name, "cannot decrypt an object: its key is not in the key ring");
-                s3_error!(InternalError, "The object is encrypted with a key that is not in the key ring")
-            }
-        })
+        unwrapped.map(Some).map_err(not_unwrapped)
+    }
+
+    fn provider(&self) -> S3Result<&dyn KeyProvider> {
+        self.keys.as_deref().ok_or_else(no_keys)
     }
 }
 
-/// The error for an SSE-S3 request to a cluster that has no encryption keys.
-pub fn no_keys() -> S3Error {
+/// Checks the SSE-C key of a request, and returns the data key of an SSE-C object. It needs no master key. An SSE-C key
+/// for any other object is an error, because the client expects a different object.
+pub fn open_with_customer_key(seal: Option<&Encryption>, customer: Option<&CustomerKey>) -> S3Result<Option<DataKey>> {
+    match (seal.filter(|seal| seal.by == SealedBy::Customer), customer) {
+        (None, None) => Ok(None),
+        (Some(seal), Some(customer)) => customer.open(seal).map(Some).map_err(|DecryptError| {
+            s3_error!(InvalidRequest, "The provided encryption parameters did not match the ones used originally.")
+        }),
+        (Some(_), None) => Err(s3_error!(
+            InvalidRequest,
+            "The object was stored using a form of Server Side Encryption. The correct parameters must be provided to \
+             retrieve the object."
+        )),
+        (None, Some(_)) => {
+            Err(s3_error!(InvalidRequest, "The encryption parameters are not applicable to this object."))
+        }
+    }
+}
+
+/// Requires `kms:Decrypt` if an object or upload uses SSE-KMS. It makes no request to the KMS.
+pub fn authorize_decrypt(user: KeyUser<'_>, seal: Option<&Encryption>) -> S3Result<()> {
+    authorize(user, KeyAction::Decrypt, seal)
+}
+
+/// Checks a permission on the master key of an SSE-KMS object or upload. The other methods need none.
+fn authorize(user: KeyUser<'_>, action: KeyAction, seal: Option<&Encryption>) -> S3Result<()> {
+    match seal.and_then(|seal| Some((seal.by.kms()?, seal.by.master()?))) {
+        Some((choice, master)) => user.authorize(action, &master.name, choice),
+        None => Ok(()),
+    }
+}
+
+/// The error for an SSE-S3 or SSE-KMS request to a cluster that has no key for it.
+fn no_keys() -> S3Error {
     s3_error!(
         NotImplemented,
         "Server-side encryption on a cluster without the encryption-keys setting is not implemented"
     )
+}
+
+/// The error for a write whose data key could not be wrapped.
+fn not_wrapped(error: KeyProviderError, kms: Option<&KmsChoice>) -> S3Error {
+    match error {
+        KeyProviderError::NoDefaultKey if kms.is_none() => no_keys(),
+        KeyProviderError::NoDefaultKey => s3_error!(
+            InvalidArgument,
+            "Encryption with aws:kms requires a key ID, because the cluster has no kms-default-key setting."
+        ),
+        KeyProviderError::InvalidKeyId(key) | KeyProviderError::NotInRing(key) | KeyProviderError::NotInKms(key) => {
+            key_not_found(&key)
+        }
+        KeyProviderError::Disabled { key, reason } => key_disabled(&key, &reason),
+        KeyProviderError::Unavailable(reason) => kms_unavailable(&reason),
+        KeyProviderError::Decrypt(error) => {
+            tracing::error!(%error, "cannot encrypt an object: failed to wrap its data key");
+            s3_error!(InternalError, "The data key of the object could not be encrypted")
+        }
+    }
+}
+
+/// The error for a stored data key that could not be unwrapped.
+fn not_unwrapped(error: KeyProviderError) -> S3Error {
+    match error {
+        KeyProviderError::NotInRing(key) => {
+            tracing::error!(key, "cannot decrypt an object: its key is not in the key ring");
+            s3_error!(InternalError, "The object is encrypted with a key that is not in the key ring")
+        }
+        KeyProviderError::NotInKms(key) => key_not_found(&key),
+        KeyProviderError::Disabled { key, reason } => key_disabled(&key, &reason),
+        KeyProviderError::Unavailable(reason) => kms_unavailable(&reason),
+        error @ (KeyProviderError::InvalidKeyId(_) | KeyProviderError::NoDefaultKey | KeyProviderError::Decrypt(_)) => {
+            tracing::error!(%error, "cannot decrypt an object: failed to unwrap its data key");
+            s3_error!(InternalError, "The data key of the object could not be decrypted")
+        }
+    }
+}
+
+fn key_not_found(key: &str) -> S3Error {
+    custom("KMS.NotFoundException", StatusCode::BAD_REQUEST, format!("The key {key:?} does not exist."))
+}
+
+/// The reason describes the KMS, so only operators may learn it.
+fn key_disabled(key: &str, reason: &str) -> S3Error {
+    tracing::debug!(key, reason, "the KMS refused to use a key; returned KMS.DisabledException");
+    custom("KMS.DisabledException", StatusCode::BAD_REQUEST, format!("The key {key:?} is disabled."))
+}
+
+/// The reason describes the KMS, so only operators may learn it.
+fn kms_unavailable(reason: &str) -> S3Error {
+    tracing::debug!(reason, "the KMS is unavailable; returned ServiceUnavailable");
+    let mut error = retry_later("The key management service (KMS) is unavailable. Please try again.");
+    error.set_code(S3ErrorCode::ServiceUnavailable);
+    error
 }

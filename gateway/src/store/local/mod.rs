@@ -2,8 +2,10 @@
 
 mod bucket;
 mod cached;
+mod key_user;
 mod keys;
 mod sink;
+mod wrapping;
 mod write;
 
 use std::sync::Arc;
@@ -13,8 +15,10 @@ use holdfast_wire::seam::Random;
 use tokio_util::task::TaskTracker;
 
 pub use self::bucket::LocalBucket;
-pub use self::keys::{RequestedEncryption, Wrapping, no_keys};
+pub use self::key_user::KeyUser;
+pub use self::keys::{authorize_decrypt, open_with_customer_key};
 pub use self::sink::LocalSink;
+pub use self::wrapping::{RequestedEncryption, Wrapping, chosen_key};
 pub use self::write::{NewObject, unexpected};
 use crate::cache::BodyCache;
 use crate::seal::KeyProvider;
@@ -25,7 +29,7 @@ pub struct LocalStore {
     pub router: Router,
     /// Generates upload IDs, data keys and salts.
     pub random: Arc<dyn Random>,
-    /// SSE-S3 is unavailable without it.
+    /// SSE-S3 and SSE-KMS are unavailable without it.
     pub keys: Option<Arc<dyn KeyProvider>>,
     /// Bodies up to this many bytes are stored inline in the log; larger ones become blobs.
     pub inline_max: u64,

@@ -9,11 +9,11 @@ use holdfast_wire::object::{Checksum, Upload};
 use holdfast_wire::request::{CompleteUpload, Write, WriteOutcome};
 use holdfast_wire::sealed::SealedBy;
 
-use super::LocalStore;
-use super::keys::RequestedEncryption;
 use super::write::{NewObject, unexpected};
+use super::{KeyUser, LocalStore, RequestedEncryption};
 use crate::body::Intake;
 use crate::seal::CustomerKey;
+use crate::store::KmsKeyMap;
 use crate::store::error::StoreError;
 use crate::store::object::{ObjectHead, ObjectSink, PartPlan, ServerEncryption, StoredPart};
 
@@ -27,21 +27,24 @@ pub struct LocalSink<'a> {
 }
 
 impl LocalSink<'_> {
-    /// An encrypted object stays encrypted. The client's key is used only if the source has used it, so that a reader
-    /// cannot lock others out.
+    /// An encrypted object stays encrypted, and SSE-KMS keeps its key unless the bucket's migration maps it. The
+    /// client's key is used only if the source has used it, so that a reader cannot lock others out.
     pub fn encryption(&self, head: &ObjectHead) -> RequestedEncryption<&CustomerKey> {
         match (head.encryption, &self.customer) {
             (ServerEncryption::Customer, Some(customer)) => RequestedEncryption::Customer(customer),
             (ServerEncryption::None, _) => RequestedEncryption::BucketDefault,
-            (ServerEncryption::Managed | ServerEncryption::Kms | ServerEncryption::Customer, _) => {
-                RequestedEncryption::Cluster
-            }
+            (ServerEncryption::Kms, _) => match KmsKeyMap::of(self.bucket).choice(&head.kms) {
+                Some(choice) => RequestedEncryption::Kms(choice),
+                None => RequestedEncryption::Cluster,
+            },
+            (ServerEncryption::Managed | ServerEncryption::Customer, _) => RequestedEncryption::Cluster,
         }
     }
 
     /// Creates `upload` with a new data key. If it already exists, it keeps its key.
     pub async fn begin(&self, head: &ObjectHead, mut upload: Upload) -> Result<Upload, StoreError> {
-        upload.attributes.seal = self.store.new_key(self.bucket, self.encryption(head)).await?.map(|new| new.seal);
+        let new = self.store.new_key(self.bucket, self.encryption(head), KeyUser::Cluster).await?;
+        upload.attributes.seal = new.map(|new| new.seal);
         self.write(Write::CreateUpload { bucket: self.bucket.id, upload: upload.clone() }).await?;
         Ok(upload)
     }
@@ -61,7 +64,8 @@ impl ObjectSink for LocalSink<'_> {
     async fn put(&self, head: &ObjectHead, body: Intake) -> Result<WriteOutcome, StoreError> {
         let (condition, owner) = (self.condition.clone(), self.bucket.owner.clone());
         let new = NewObject { key: self.key, condition, owner, attributes: head.attributes() };
-        Ok(self.store.put(self.bucket, RequestModes::default(), new, self.encryption(head), body).await?.0.outcome)
+        let (modes, encryption) = (RequestModes::default(), self.encryption(head));
+        Ok(self.store.put(self.bucket, modes, new, encryption, KeyUser::Cluster, body).await?.0.outcome)
     }
 
     async fn create_upload(&self, head: &ObjectHead, plan: &PartPlan) -> Result<(Upload, Vec<StoredPart>), StoreError> {
@@ -74,7 +78,8 @@ impl ObjectSink for LocalSink<'_> {
     async fn put_part(&self, upload: &Upload, number: u16, body: Intake) -> Result<StoredPart, StoreError> {
         let uses_key = upload.attributes.seal.as_ref().is_some_and(|seal| seal.by == SealedBy::Customer);
         let (size, customer) = (body.len, self.customer.as_ref().filter(|_| uses_key));
-        let written = self.store.put_part(self.bucket, RequestModes::default(), upload, number, customer, body).await?;
+        let (modes, part) = (RequestModes::default(), (upload, number));
+        let written = self.store.put_part(self.bucket, modes, part, customer, KeyUser::Cluster, body).await?;
         match written.outcome {
             WriteOutcome::Stored { etag, checksum, .. } => Ok(StoredPart { number, size, etag, checksum }),
             WriteOutcome::Deleted { .. } | WriteOutcome::Refused(_) => Err(unexpected(&written).into()),

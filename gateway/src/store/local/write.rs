@@ -11,8 +11,8 @@ use holdfast_wire::sealed::{Encryption, stored_len};
 use holdfast_wire::seam::scheduler;
 use tokio::time::Instant;
 
-use super::LocalStore;
-use super::keys::{NewObjectKey, RequestedEncryption};
+use super::keys::NewObjectKey;
+use super::{KeyUser, LocalStore, RequestedEncryption};
 use crate::body::{Intake, ReceivedBody};
 use crate::seal::{self, CustomerKey};
 use crate::store::error::StoreError;
@@ -40,17 +40,18 @@ pub fn unexpected(answer: &WriteResult) -> s3s::S3Error {
 }
 
 impl LocalStore {
-    /// Writes an object. Also returns how it was encrypted.
+    /// Writes an object. Also returns how it was encrypted. The key is obtained before the body is read.
     pub async fn put(
         &self,
         bucket: &Bucket,
         modes: RequestModes,
         NewObject { key, condition, owner, mut attributes }: NewObject<'_>,
         encryption: RequestedEncryption<&CustomerKey>,
+        user: KeyUser<'_>,
         body: Intake,
     ) -> Result<(WriteResult, Option<Encryption>), StoreError> {
-        let new = self.new_key(bucket, encryption).await?;
-        let IngestedBody { body, received, name_by } = self.receive(bucket, key, body, new.as_ref()).await?;
+        let mut new = self.new_key(bucket, encryption, user).await?;
+        let IngestedBody { body, received, name_by } = self.receive_object(bucket, key, body, new.as_mut()).await?;
         let (etag, seal) = (NewObjectKey::etag(new.as_ref(), received.etag), new.map(|new| new.seal));
         attributes.seal.clone_from(&seal);
         let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
@@ -62,12 +63,12 @@ impl LocalStore {
         &self,
         bucket: &Bucket,
         modes: RequestModes,
-        upload: &Upload,
-        number: u16,
+        (upload, number): (&Upload, u16),
         customer: Option<&CustomerKey>,
+        user: KeyUser<'_>,
         body: Intake,
     ) -> Result<WriteResult, StoreError> {
-        let (key, new) = (&upload.key, self.part_key(upload.attributes.seal.as_ref(), customer).await?);
+        let (key, new) = (&upload.key, self.part_key(upload.attributes.seal.as_ref(), customer, user).await?);
         let IngestedBody { body, received, name_by } = self.receive(bucket, key, body, new.as_ref()).await?;
         let (etag, salt) = (NewObjectKey::etag(new.as_ref(), received.etag), new.map(|new| new.seal.salt));
         let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
@@ -99,6 +100,24 @@ impl LocalStore {
                 return Ok((upload, all));
             }
         }
+    }
+
+    /// [Receives](Self::receive) the body of a whole object, and [renews](Self::renew) its new key.
+    pub async fn receive_object(
+        &self,
+        bucket: &Bucket,
+        key: &ObjectKey,
+        intake: Intake,
+        new: Option<&mut NewObjectKey>,
+    ) -> Result<IngestedBody, StoreError> {
+        let began = Instant::now();
+        let ingested = self.receive(bucket, key, intake, new.as_deref()).await?;
+        let renewed = self.renew(new.map(|new| &mut new.seal), began).await;
+        if let (Err(_), Some(blob)) = (&renewed, blob_of(&ingested.body)) {
+            self.reclaim(bucket, key, blob);
+        }
+        renewed?;
+        Ok(ingested)
     }
 
     /// Receives a body: a small one into memory, a large one onto the disks of a quorum. On success, its length and

@@ -1,12 +1,15 @@
 //! The errors of a migrating bucket. A failure of the source never becomes a 404, because the object may exist there.
 
 use holdfast_cluster::router::RouteError;
+use holdfast_wire::sealed::KmsChoice;
 use http::StatusCode;
 use s3s::S3Error;
 
 use crate::body::IntakeError;
 use crate::error::{custom, of_route, slow_down};
 use crate::store::{RemoteError, RemoteRequestError, StoreError};
+
+const KEY_NOT_FOUND: &str = "KMS.NotFoundException";
 
 #[derive(Debug, thiserror::Error)]
 pub enum MigrationError {
@@ -22,9 +25,20 @@ pub enum MigrationError {
     Changed,
     #[error("keys with . or .. between slashes cannot be fetched")]
     DotSegments,
+    /// This cluster lacks the SSE-KMS key. The text is a sentence that names it.
+    #[error("{0} Create it in this cluster, or select another with `holdfast migrate BUCKET --kms-key OLD=NEW`")]
+    MissingKey(String),
     /// The gateway's record of the bucket is out of date.
     #[error("the migration has ended")]
     Stale,
+}
+
+impl MigrationError {
+    /// The error of a cluster that has neither a key ring nor a KMS.
+    pub(super) fn no_keys(choice: &KmsChoice) -> Self {
+        let key = choice.key_id.as_ref().map_or("The default key".to_owned(), |id| format!("The key {id:?}"));
+        Self::MissingKey(format!("{key} does not exist, because this cluster has no kms-url and no encryption-keys."))
+    }
 }
 
 impl From<RemoteRequestError> for MigrationError {
@@ -49,6 +63,9 @@ impl From<StoreError> for MigrationError {
             StoreError::Corrupt | StoreError::Body(IntakeError::Mismatch(_)) => Self::Corrupt,
             StoreError::Body(_) => RemoteError::Broken("an object ended early".to_owned()).into(),
             StoreError::Replaced => Self::Changed,
+            StoreError::Local(error) if error.code().as_str() == KEY_NOT_FOUND => {
+                Self::MissingKey(error.message().unwrap_or_default().to_owned())
+            }
             StoreError::Route(_) | StoreError::Local(_) | StoreError::Sdk { .. } | StoreError::Cancelled => {
                 Self::Local(error.into())
             }
@@ -62,6 +79,7 @@ impl From<MigrationError> for S3Error {
             MigrationError::Remote(error) => error.into(),
             MigrationError::Local(error) => error,
             MigrationError::Stale => slow_down(),
+            MigrationError::MissingKey(message) => custom(KEY_NOT_FOUND, StatusCode::BAD_REQUEST, message),
             MigrationError::Refused(_)
             | MigrationError::Corrupt
             | MigrationError::Changed

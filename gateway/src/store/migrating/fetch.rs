@@ -16,7 +16,7 @@ use super::{MigratingBucket, MigrationError};
 use crate::body::Intake;
 use crate::error::slow_down;
 use crate::seal::CustomerKey;
-use crate::store::local::LocalSink;
+use crate::store::local::{KeyUser, LocalSink, RequestedEncryption};
 use crate::store::remote::history::KeyHistory;
 use crate::store::remote::request::has_dot_segments;
 use crate::store::remote::{Product, RemoteObjects};
@@ -86,6 +86,9 @@ impl MigratingBucket {
             self.cache.unverified.lock().entry(self.origin.id).or_insert_with(|| key.clone());
         }
         let (mut object, content) = copied.stored;
+        if object.detail.seal.as_ref().is_some_and(|seal| seal.by.kms().is_some()) {
+            self.cache.with_kms.lock().entry(self.origin.id).or_insert_with(|| key.clone());
+        }
         let renames = source.store.product() == Product::Holdfast;
         object.detail.noncurrent_ms = object.detail.noncurrent_ms.or(replaced_ms.filter(|_| !renames));
         Ok((object, content))
@@ -102,6 +105,11 @@ struct IngestSink<'a> {
 
 impl IngestSink<'_> {
     fn check(&self, head: &ObjectHead) -> Result<(), StoreError> {
+        if self.local.store.keys.is_none()
+            && let RequestedEncryption::Kms(choice) = self.local.encryption(head)
+        {
+            return Err(MigrationError::no_keys(&choice).into());
+        }
         let Summary { size, etag, .. } = &head.object.summary;
         if (size, etag) == (&self.listed.size, &self.listed.etag) { Ok(()) } else { Err(StoreError::Replaced) }
     }
@@ -125,8 +133,8 @@ impl ObjectSink for IngestSink<'_> {
     async fn put(&self, head: &ObjectHead, body: Intake) -> Result<Self::Stored, StoreError> {
         self.check(head)?;
         let LocalSink { store, bucket, key, .. } = self.local;
-        let new = store.new_key(bucket, self.local.encryption(head)).await?;
-        let taken = store.receive(bucket, key, body, new.as_ref()).await?;
+        let mut new = store.new_key(bucket, self.local.encryption(head), KeyUser::Cluster).await?;
+        let taken = store.receive_object(bucket, key, body, new.as_mut()).await?;
         let mut object = self.record(head, Some(taken.received.checksum));
         object.detail.seal = new.map(|new| new.seal);
         Ok((object, IngestContent::Body(taken.body)))
@@ -158,6 +166,7 @@ impl ObjectSink for IngestSink<'_> {
         checksum: Option<Checksum>,
     ) -> Result<Self::Stored, StoreError> {
         let mut object = self.record(head, checksum);
+        object.detail.seal.clone_from(&upload.attributes.seal);
         // The shard takes the staged parts only if they still have these checksums.
         let verified = |StoredPart { number, size, checksum, .. }| ObjectPart { number, size, checksum, salt: None };
         object.detail.parts = parts.into_iter().map(verified).collect();

@@ -8,6 +8,7 @@
 mod error;
 mod fetch;
 mod key;
+mod keys;
 mod list;
 mod objects;
 mod upload;
@@ -41,6 +42,8 @@ pub struct MigrationCache {
     pub cursors: Mutex<BTreeMap<u64, MigrationCursor>>,
     /// For each migration, a key of which only the length could be verified.
     pub unverified: Mutex<BTreeMap<u64, ObjectKey>>,
+    /// For each migration, a key whose copy is encrypted with SSE-KMS.
+    pub with_kms: Mutex<BTreeMap<u64, ObjectKey>>,
     /// The keys that are being ingested because a client has read them.
     fetching: Mutex<BTreeSet<(BucketId, ObjectKey)>>,
 }

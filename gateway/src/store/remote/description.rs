@@ -1,7 +1,10 @@
 //! Parses the response headers with which any S3 store describes an object. Pure.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use holdfast_wire::lock::{LockMode, ObjectLock, Retention};
 use holdfast_wire::object::{Checksum, ChecksumKind, Detail, Object, Summary, SystemHeaders};
+use holdfast_wire::sealed::KmsChoice;
 use http::HeaderMap;
 
 use super::listing::unix_ms;
@@ -51,6 +54,16 @@ impl ObjectDescription<'_> {
         }
     }
 
+    /// The parameters of SSE-KMS. MinIO reveals the context, but AWS does not.
+    pub fn kms(self) -> KmsChoice {
+        let json = self.text("x-amz-server-side-encryption-context").and_then(|text| STANDARD.decode(text).ok());
+        KmsChoice {
+            key_id: self.text("x-amz-server-side-encryption-aws-kms-key-id").filter(|id| !id.is_empty()),
+            context: json.and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default(),
+            bucket_key: self.text("x-amz-server-side-encryption-bucket-key-enabled").as_deref() == Some("true"),
+        }
+    }
+
     fn number<N: std::str::FromStr>(self, name: &str) -> Option<N> {
         self.text(name)?.parse().ok()
     }
@@ -85,6 +98,7 @@ impl ObjectDescription<'_> {
             version: version.map(str::to_owned),
             object,
             encryption: self.encryption(),
+            kms: self.kms(),
         })
     }
 
@@ -111,5 +125,25 @@ impl ObjectDescription<'_> {
         };
         let legal_hold = self.text("x-amz-object-lock-legal-hold").map(|hold| hold == "ON");
         Ok(Detail { headers, metadata, lock: ObjectLock { retention, legal_hold }, ..Detail::default() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::{HeaderName, HeaderValue};
+
+    use super::*;
+
+    #[test]
+    fn the_key_and_context_of_sse_kms_survive_a_copy() {
+        let context = [("team".to_owned(), "h\"r ü".to_owned())].into();
+        let kms = KmsChoice { key_id: Some("arn:aws:kms:hr".to_owned()), context, bucket_key: true };
+        let head = ObjectHead { encryption: ServerEncryption::Kms, kms, ..ObjectHead::default() };
+        let mut headers = HeaderMap::new();
+        for (name, value) in head.encryption_headers() {
+            headers.insert(HeaderName::try_from(name).unwrap(), HeaderValue::try_from(value).unwrap());
+        }
+        let described = ObjectDescription(&headers);
+        assert_eq!((described.encryption(), described.kms()), (head.encryption, head.kms));
     }
 }

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt, stream};
 use holdfast_wire::object::Checksum;
 use http::response::Parts;
 use http::{HeaderName, HeaderValue, Method, header};
@@ -16,6 +18,7 @@ use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::amend::{exchange, retention_text};
 use super::description::ObjectDescription;
+use super::exchange::RequestPayload;
 use super::request::OutgoingRequest;
 use super::response;
 use super::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT};
@@ -23,6 +26,7 @@ use super::store::RemoteStore;
 use super::upload::{BUFFERED_MAX, put_plain};
 use crate::body::{Intake, ReceivedBody};
 use crate::checksum;
+use crate::checksum::claim::ChecksumClaim;
 use crate::store::{
     ByteRange, ObjectHead, ObjectSink, ObjectStore, PartPlan, RemoteError, RemoteRequestError, ServerEncryption,
     StoreError, StoredPart, request_headers, transfer,
@@ -56,6 +60,43 @@ impl RemoteSink<'_> {
     pub fn may_need_digest(error: &StoreError) -> bool {
         let StoreError::Remote(RemoteRequestError::Rejected(error)) = error else { return false };
         *error.code() == S3ErrorCode::InvalidRequest || error.code().as_str() == "MissingContentMD5"
+    }
+
+    /// Whether the remote applies SSE-KMS. Some stores ignore the header and would store `head` unencrypted. The probe
+    /// is an upload that is aborted, so it leaves no version and sends none of the object's data.
+    pub async fn applies_kms(&self, head: &ObjectHead) -> Result<bool, StoreError> {
+        if self.store.applies_kms() {
+            return Ok(true);
+        }
+        let confirms = |response: &Parts| ObjectDescription(&response.headers).encryption() == ServerEncryption::Kms;
+        let (created, id) = self.begin(head).await?;
+        let request = |method| OutgoingRequest::new(method, self.bucket, &head.key).with("uploadId", &id);
+        let confirmed = match confirms(&created) {
+            true => Ok(true),
+            // MinIO reports the encryption only for parts.
+            false => {
+                let byte = stream::iter([Ok(Bytes::from_static(b"0"))]).boxed();
+                let body = Intake::of_source(byte, 1, ChecksumClaim::NONE);
+                let sent = put_plain(self.store, request(Method::PUT).with("partNumber", "1"), body).await;
+                sent.map(|(response, _)| confirms(&response))
+            }
+        };
+        if let Err(error) = exchange(self.store, request(Method::DELETE), String::new(), RESPONSE_TIMEOUT).await {
+            tracing::warn!(key = head.key, %error, "failed to abort the upload that probed for SSE-KMS; it stays open");
+        }
+        if matches!(confirmed, Ok(true)) {
+            self.store.note_applies_kms();
+        }
+        confirmed
+    }
+
+    /// Creates a multipart upload, and returns the response and the upload's ID.
+    async fn begin(&self, head: &ObjectHead) -> Result<(Parts, String), StoreError> {
+        let request = self.create(Method::POST, head)?.with("uploads", "");
+        let response = self.store.send(&request, RequestPayload::Whole(Bytes::new()), RESPONSE_TIMEOUT).await?;
+        let (response, document) = response.document().await?;
+        let id = result(&document, "InitiateMultipartUploadResult", "UploadId")?;
+        Ok((response, id.ok_or(RemoteError::invalid_response("the upload has no ID"))?))
     }
 
     /// Builds the request that creates an object with all of its attributes.
@@ -114,10 +155,7 @@ impl ObjectSink for RemoteSink<'_> {
         head: &ObjectHead,
         plan: &PartPlan,
     ) -> Result<(RemoteSinkUpload, Vec<StoredPart>), StoreError> {
-        let request = self.create(Method::POST, head)?.with("uploads", "");
-        let created = exchange(self.store, request, String::new(), RESPONSE_TIMEOUT).await?;
-        let id = result(&created, "InitiateMultipartUploadResult", "UploadId")?;
-        let id = id.ok_or(RemoteError::invalid_response("the upload has no ID"))?;
+        let (_, id) = self.begin(head).await?;
         let (mut ranges, mut first) = (BTreeMap::new(), 0);
         for &(number, len) in &plan.parts {
             ranges.insert(number, ByteRange { first, len });
@@ -177,10 +215,10 @@ fn object_headers(head: &ObjectHead) -> Vec<(String, String)> {
         ("x-amz-object-lock-mode", mode),
         ("x-amz-object-lock-retain-until-date", until.as_deref()),
         ("x-amz-object-lock-legal-hold", attributes.lock.is_held().then_some("ON")),
-        ("x-amz-server-side-encryption", (head.encryption != ServerEncryption::None).then_some("AES256")),
     ];
     let mut headers = request_headers(&attributes);
     headers.extend(protection.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_owned()))));
+    headers.extend(head.encryption_headers());
     headers
 }
 

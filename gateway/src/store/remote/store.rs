@@ -51,6 +51,8 @@ struct Observed {
     probed: bool,
     /// Whether a listing was not in the order of its keys.
     unsorted: bool,
+    /// Whether the remote has confirmed a request for SSE-KMS.
+    applies_kms: bool,
     /// When each bucket last responded as S3 does.
     confirmed: HashMap<String, Instant>,
     /// The buckets that are not in the configured region.
@@ -113,6 +115,14 @@ impl RemoteStore {
 
     pub fn shared(&self) -> &RemoteShared {
         &self.transport.shared
+    }
+
+    pub(super) fn applies_kms(&self) -> bool {
+        self.observed.lock().applies_kms
+    }
+
+    pub(super) fn note_applies_kms(&self) {
+        self.observed.lock().applies_kms = true;
     }
 
     pub fn product(&self) -> Product {

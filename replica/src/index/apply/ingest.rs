@@ -134,7 +134,7 @@ pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
             Amendment::Retention { .. } | Amendment::LegalHold(_) => vec![(amend.key.clone(), Touch::Lock)],
         },
         Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } | Write::Bring(_) => Vec::new(),
-        Write::Replicate(_) | Write::Differs(_) => Vec::new(),
+        Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => Vec::new(),
     }
 }
 

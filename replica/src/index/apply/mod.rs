@@ -22,6 +22,7 @@ mod overlay;
 mod quota;
 mod remote;
 mod replication;
+mod rewrap;
 mod root;
 mod split;
 mod undelete;
@@ -122,6 +123,9 @@ impl From<IndexError> for ApplyError {
 }
 
 fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError> {
+    if let Write::Rewrap(rewrap) = &write {
+        return rewrap::apply(draft, rewrap);
+    }
     let bucket = writable(draft, write.bucket())?;
     replication::admit(draft, &bucket, &write)?;
     if feed::is_paused(draft, bucket.id) && feed::may_record(&write) {
@@ -151,6 +155,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::Bring(version) => ingest::ingest_version(draft, &bucket, *version),
         Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
         Write::Differs(differences) => replication::differs(draft, &bucket, differences),
+        Write::Rewrap(_) => unreachable!("a rewrap is applied before the checks for client writes"),
     }?;
     if !is_unlimited {
         quota::check_quota(draft, &bucket, before)??;

@@ -86,6 +86,7 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         RootCommand::ChangeReplication { bucket, change } => Ok(replication::link::change(draft, bucket, change)?),
         RootCommand::SetErasure { enabled } => erasure::switch(draft, enabled),
         RootCommand::SetReplicas { replicas } => erasure::set_replicas(draft, replicas),
+        RootCommand::RaiseKmsFormat => Ok(CommandOutcome::Done),
     };
     Ok(result.unwrap_or_else(CommandOutcome::RootRefused))
 }

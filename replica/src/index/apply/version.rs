@@ -239,7 +239,8 @@ fn make_way(
     Ok(())
 }
 
-fn row(bucket: BucketId, key: &ObjectKey, seq: Seq, current: bool) -> key::Suffix {
+/// The key of the row that holds a version.
+pub fn row(bucket: BucketId, key: &ObjectKey, seq: Seq, current: bool) -> key::Suffix {
     let bytes = key.as_str().as_bytes();
     if current { key::object(bucket, bytes) } else { key::version(bucket, bytes, seq) }
 }

@@ -9,6 +9,8 @@ use holdfast_wire::feed::{Change, ChangeId, Parking, Progress};
 use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::placement::{self, HashRange, Placement};
 use holdfast_wire::request::{PutObject, Refusal, Write, WriteOutcome};
+use holdfast_wire::rewrap::{Rewrap, SealSwap, SealedRecord};
+use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{Quota, QuotaShare};
 use proptest::prelude::*;
@@ -277,6 +279,36 @@ fn each_half_takes_its_own_and_knows_what_was_asked_before() {
         "a repetition changes nothing"
     );
     assert_eq!(member.log.effects, Effects::default());
+}
+
+#[test]
+fn a_rewrap_reaches_a_prepared_half_and_each_half_lists_only_its_own_seals() {
+    let seal = |name: &str| Encryption { by: SealedBy::Ring(name.to_owned()), wrapped: vec![1], salt: Salt(1) };
+    let listed = |index: &Index| index.reader().seals(BucketId(1), &[]).unwrap().records;
+    let rewrap = |records: Vec<SealedRecord>, name: &str| {
+        let swaps = records.into_iter().map(|from| SealSwap { from, to: seal(name) }).collect();
+        Command::Write(Write::Rewrap(Rewrap { bucket: BucketId(1), swaps }))
+    };
+    let (mut member, names) = (Member::new(), two_names());
+    // Each key gets a current version, and one that is retained for undelete.
+    for name in names.iter().chain(&names) {
+        let mut put = put_object(name, inline("a chunk and its tag of 16 bytes"));
+        put.attributes.seal = Some(seal("old"));
+        member.apply(Command::Write(Write::Put(put)));
+    }
+    member.apply(Command::PlanSplit(PLAN));
+    while !member.index.prepare().unwrap().unwrap().ready {}
+    member.apply(rewrap(listed(&member.index), "new"));
+    let before = listed(&member.index);
+    let child = member.split();
+    // The parent is sent a page from before the split.
+    member.apply(rewrap(before.clone(), "newer"));
+    for (index, name, master) in [(&member.index, &names[0], "newer"), (&child, &names[1], "new")] {
+        let own = before.iter().filter(|record| record.key.as_str() == name.as_str());
+        let expected: Vec<_> = own.map(|record| SealedRecord { seal: seal(master), ..record.clone() }).collect();
+        assert!(!expected.is_empty());
+        assert_eq!(listed(index), expected);
+    }
 }
 
 #[test]

@@ -128,6 +128,7 @@ impl Host {
             scrub: Arc::new(Scrub::new(seams.clock.clone())),
             balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),
             audit: Mutex::default(),
+            key_reports: Mutex::default(),
             member,
             health,
             log,

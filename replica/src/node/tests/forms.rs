@@ -2,14 +2,15 @@
 
 use futures::StreamExt;
 use futures::future::join_all;
-use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::erasure::ErasureRefusal;
 use holdfast_wire::feed::{FeedChange, FeedRefusal, KEEP_MIN_MS};
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::UploadId;
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::Placement;
-use holdfast_wire::request::{PutPart, RootRefusal};
+use holdfast_wire::request::{PutPart, Refusal, RootRefusal};
+use holdfast_wire::rewrap::Rewrap;
 use holdfast_wire::service::Service;
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 use tokio::task::JoinSet;
@@ -163,5 +164,33 @@ async fn uploads_are_aborted_in_batches_only_if_they_are_many_and_every_process_
     cluster.delete_with_parts("few", 3).await;
     cluster.until_all_have_format(2).await;
     cluster.delete_with_parts("many", 1600).await;
+    cluster.until_all_have_format(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_of_protocol_2_holds_up_kms_writes_and_defaults() {
+    let secret = ClusterSecret::new("secret");
+    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
+    let gateway = cluster.gateway_speaking(2).await;
+    let bucket = cluster.create_bucket("photos").await;
+    let rewrap = async || {
+        let (group, request) = (GroupId(1), RequestId(OsRandom.next_u128()));
+        let write = Write::Rewrap(Rewrap { bucket: bucket.id, swaps: Vec::new() });
+        let write = WriteRequest { group, request, ack: None, deadline_ms: 3000, write, actor: Default::default() };
+        match cluster.ask(Request::Write(write)).await {
+            Response::Written { outcome, .. } => outcome,
+            other => panic!("{other:?}"),
+        }
+    };
+    assert!(matches!(rewrap().await, WriteOutcome::Refused(Refusal::TooEarly(_))));
+    let change = BucketChange::Document(Document::Encryption, Some("<SSEAlgorithm>aws:kms</SSEAlgorithm>".to_owned()));
+    let (request, name) = (RequestId(OsRandom.next_u128()), bucket.name.clone());
+    let refused = cluster.ask(Request::Root(RootRequest::ChangeBucket { request, name, change })).await;
+    assert!(matches!(refused, Response::RootRefused(RootRefusal::KmsTooEarly(_))), "{refused:?}");
+    cluster.until_all_have_format(2).await;
+
+    drop(gateway);
+    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
+    assert!(matches!(rewrap().await, WriteOutcome::Deleted { .. }));
     cluster.until_all_have_format(3).await;
 }

@@ -40,7 +40,8 @@ pub async fn verify(client: &AdminClient, report: &mut ReplicateReport, bytes_pp
     match differences {
         0 => Ok(()),
         count => Err(failed(format!(
-            "differences were found: {count}. They are sent again, and `holdfast parked` lists any that fail"
+            "differences were found: {count}. Those that the rules select are sent again, and `holdfast parked` lists \
+             any that fail"
         ))),
     }
 }

@@ -4,6 +4,7 @@
 mod endings;
 mod failures;
 pub mod front;
+mod kms;
 mod load;
 mod objects;
 mod twin;

@@ -3,6 +3,7 @@
 mod access;
 mod drill;
 mod forced;
+pub mod kms;
 mod outage;
 mod page;
 mod restore;

@@ -66,13 +66,10 @@ async fn unsupported_features(east: &mut Raw) -> Test {
     };
     let time = "<ReplicationTime><Status>Enabled</Status><Time><Minutes>15</Minutes></Time></ReplicationTime>";
     let owner = "<AccessControlTranslation><Owner>Destination</Owner></AccessControlTranslation>";
-    let kms = "<EncryptionConfiguration><ReplicaKmsKeyID>key</ReplicaKmsKeyID></EncryptionConfiguration>";
     for (feature, rules) in [
         ("ReplicationTime", to(time)),
         ("Metrics", to("<Metrics><Status>Enabled</Status></Metrics>")),
         ("AccessControlTranslation", to(owner)),
-        ("ReplicaKmsKeyID", to(kms)),
-        ("SseKmsEncryptedObjects", criteria("SseKmsEncryptedObjects")),
         ("ReplicaModifications", criteria("ReplicaModifications")),
         ("destination", plain.clone() + &rule(2, "another", &under("a"))),
         ("Not", rule(1, COPY, &format!("<Filter><Not><Prefix>a</Prefix></Not></Filter>{NO_DELETES}"))),

@@ -121,12 +121,12 @@ impl From<ReplicationError> for SendError {
 }
 
 fn partner_fault(refusal: &PartnerRefusal) -> SendFault {
-    use ReplicaRefusal::{EraOver, NeedsContent, NotSending, NotStandby, Stale, Unannounced, WrongSize};
+    use ReplicaRefusal::{EraOver, NeedsContent, NeedsKey, NotSending, NotStandby, Stale, Unannounced, WrongSize};
     match refusal {
         PartnerRefusal::Locked | PartnerRefusal::Replica(WrongSize) => SendFault::Change,
         PartnerRefusal::Replica(NotStandby | NotSending | Unannounced | EraOver) => SendFault::Outage,
         PartnerRefusal::NotPaired | PartnerRefusal::Site(_) => SendFault::Outage,
-        PartnerRefusal::Replica(Stale | NeedsContent) | PartnerRefusal::NotStaged => SendFault::Rejected,
+        PartnerRefusal::Replica(Stale | NeedsContent | NeedsKey) | PartnerRefusal::NotStaged => SendFault::Rejected,
         PartnerRefusal::Denied | PartnerRefusal::Other(_) => SendFault::Rejected,
     }
 }

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::target::UnsuitableBucket;
 use super::{ControlError, STRONG};
 use crate::replicate::Replicator;
-use crate::store::local::{LocalBucket, LocalSink};
+use crate::store::local::{KeyUser, LocalBucket, LocalSink};
 use crate::store::transfer::Transfer;
 use crate::store::{ByteRange, ByteStream, ObjectHead, ObjectStore, ServerEncryption, StoreError};
 
@@ -148,7 +148,7 @@ impl<'a> VersionKeeper<'a> {
         detail.metadata.push((MARK.to_owned(), mark));
         detail.metadata.sort();
         let store = &self.replicator.stores.local;
-        if head.encryption == ServerEncryption::Customer {
+        if matches!(head.encryption, ServerEncryption::Customer | ServerEncryption::Kms) {
             return sealed::SealedCopy { store, source: &self.source, target, key, head: &head }.run().await;
         }
         let sink = LocalSink { store, bucket: target, key, condition: WriteCondition::default(), customer: None };
@@ -158,7 +158,8 @@ impl<'a> VersionKeeper<'a> {
     }
 
     fn reader(&self, bucket: &Arc<Bucket>) -> LocalBucket<'a> {
-        LocalBucket { store: &self.replicator.stores.local, bucket: bucket.clone(), modes: STRONG, customer: None }
+        let store = &self.replicator.stores.local;
+        LocalBucket { store, bucket: bucket.clone(), modes: STRONG, customer: None, user: KeyUser::Cluster }
     }
 }
 

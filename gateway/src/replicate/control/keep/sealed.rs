@@ -1,5 +1,5 @@
-//! Copies an SSE-C version without its key. The stored bytes and the wrapped data key are taken as they are, so the
-//! client's key opens the copy too.
+//! Copies an SSE-C or SSE-KMS version without its key. The stored bytes and the wrapped data key are taken as they are,
+//! so the same key opens the copy, and the KMS need not be available.
 
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::WriteResult;
@@ -9,6 +9,7 @@ use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{Attributes, NewBody, Upload};
 use holdfast_wire::request::{CompleteUpload, GetObject, PutObject, PutPart, RangeSpec, Write};
 use holdfast_wire::sealed::stored_len;
+use tokio::time::Instant;
 
 use super::STRONG;
 use crate::body::Intake;
@@ -68,7 +69,7 @@ impl SealedCopy<'_> {
 
     /// Stores `count` stored bytes as the body of a write. The read verifies their block checksums.
     async fn copy_range(&self, first: u64, count: u64, write: impl FnOnce(NewBody) -> Write) -> Result<(), StoreError> {
-        let summary = &self.head.object.summary;
+        let (summary, began) = (&self.head.object.summary, Instant::now());
         let get = GetObject {
             bucket: self.source.id,
             key: self.key.clone(),
@@ -84,7 +85,13 @@ impl SealedCopy<'_> {
         };
         let intake = Intake::of_source(bytes, count, ChecksumClaim::NONE);
         let received = self.store.receive(self.target, self.key, intake, None).await?;
-        let write = write(received.body);
+        let mut write = write(received.body);
+        // A rewrap may have passed both buckets during a slow copy. It cannot have without the KMS.
+        if let Write::Put(put) = &mut write
+            && let Err(error) = self.store.renew(put.attributes.seal.as_mut(), began).await
+        {
+            tracing::warn!(key = self.head.key, %error, "failed to renew the data key of a copy; it keeps the old one");
+        }
         match received.name_by {
             Some(by) => drop(self.store.router.write_by(by, self.target, self.key, STRONG, write).await?),
             None => drop(self.write(write).await?),

@@ -134,6 +134,8 @@ pub fn may_record(write: &Write) -> bool {
         Write::CreateUpload { .. } | Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } => false,
         // A pass has its own limit.
         Write::Differs(_) => false,
+        // Each swap that records a change checks the feed itself.
+        Write::Rewrap(_) => false,
         Write::Bring(bring) => matches!(bring.rank, VersionRank::Newest { .. }),
         Write::Put(_) | Write::Delete { .. } | Write::Copy(_) | Write::Rename(_) | Write::Amend(_) => true,
         Write::CompleteUpload(_) | Write::Undelete(_) | Write::Replicate(_) => true,

@@ -15,6 +15,7 @@ use holdfast_wire::replication::{
     Era, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
 };
 use holdfast_wire::request::{Refusal, WriteOutcome};
+use holdfast_wire::sealed::{KmsChoice, SealedBy};
 
 use super::{done, marks};
 use crate::index::apply::object::{stored, take_body};
@@ -121,12 +122,22 @@ impl StandbyKey<'_, '_> {
         Ok(object)
     }
 
-    /// Gives a version that is stored already its present tags, ACL and lock.
+    /// Gives a version that is stored already its present tags, ACL, lock and SSE-KMS key.
     fn amend(&mut self, known: &LocatedVersion, next: Detail, content: &ReplicaContent) -> Result<Object, ApplyError> {
-        let (before, Detail { tags, acl, lock, .. }) = (&known.object.detail, next);
+        let (before, Detail { tags, acl, lock, seal, .. }) = (&known.object.detail, next);
         if !before.lock.may_become(lock.retention, self.draft.place.now_ms, true) {
             return Err(Refusal::Locked.into());
         }
+        // With data comes the primary's data key, which need not be the one that decrypts the stored data.
+        let seal = match (&before.seal, seal) {
+            (Some(own), Some(new)) if own.by.kms() != new.by.kms() => match content {
+                ReplicaContent::Known if !new.wrapped.is_empty() => Some(new),
+                ReplicaContent::Known | ReplicaContent::Body(_) | ReplicaContent::Parts(_) => {
+                    return Err(ReplicaRefusal::NeedsKey.into());
+                }
+            },
+            (own, _) => own.clone(),
+        };
         if let ReplicaContent::Parts(upload) = content {
             multipart::abandon_if_open(self.draft, self.bucket, self.key, *upload)?;
         }
@@ -136,8 +147,8 @@ impl StandbyKey<'_, '_> {
             (lock.retention != before.lock.retention, ChangeKind::RetentionChanged),
             (lock.legal_hold != before.lock.legal_hold, ChangeKind::LegalHoldChanged),
         ];
-        let object =
-            Object { summary: known.object.summary.clone(), detail: Detail { tags, acl, lock, ..before.clone() } };
+        let detail = Detail { tags, acl, lock, seal, ..before.clone() };
+        let object = Object { summary: known.object.summary.clone(), detail };
         if object != known.object {
             version::replace(self.draft, self.bucket.id, self.key, &known.object, &object, known.current);
         }
@@ -205,7 +216,10 @@ impl StandbyKey<'_, '_> {
 /// Whether two records agree in everything that cannot change after a version was written.
 fn has_same_data(one: &Object, other: &Object) -> bool {
     let fixed = |object: &Object| {
-        let Object { summary, detail } = object.portable();
+        let Object { summary, mut detail } = object.portable();
+        if let Some(SealedBy::Kms(kms)) = detail.seal.as_mut().map(|seal| &mut seal.by) {
+            kms.choice = KmsChoice::default();
+        }
         (summary, Detail { tags: Vec::new(), acl: None, lock: ObjectLock::default(), ..detail })
     };
     fixed(one) == fixed(other)

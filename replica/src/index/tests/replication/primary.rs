@@ -8,11 +8,13 @@ use holdfast_wire::replication::{
     DeliveryState, Difference, IN_PROGRESS, KeyDifferences, ListRecords, READER, ReplicationBacklog, ReplicationLink,
     ReplicationProgress, SiteRole,
 };
-use holdfast_wire::request::Write;
+use holdfast_wire::request::{Refusal, Write, WriteOutcome};
+use holdfast_wire::rewrap::{Rewrap, SealSwap};
+use holdfast_wire::sealed::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 
 use super::{BUCKET, Side};
 use crate::index::command::{Command, FeedCommand};
-use crate::index::tests::support::{SHARD, key, pull_all};
+use crate::index::tests::support::{SHARD, inline, key, pull_all, put_object};
 
 impl Side {
     fn state(&self, name: &str) -> DeliveryState {
@@ -114,4 +116,28 @@ fn a_backlog_is_unknown_unless_every_shard_reports_the_round() {
     assert_eq!([&low, &high].map(|one| ReplicationBacklog::of(&side.home, [one])), [None, None]);
     side.relink(|link| link.round = 7);
     assert_eq!(ReplicationBacklog::of(&side.home, [&before]), None);
+}
+
+#[test]
+fn a_rewrap_is_replicated_only_if_it_changes_the_key_id() {
+    let seal = |id: &str, nonce| {
+        let choice = KmsChoice { key_id: Some(id.to_owned()), ..KmsChoice::default() };
+        let by = SealedBy::Kms(Box::new(KmsSeal { choice, master: KmsMaster::Ring(id.to_owned()) }));
+        Encryption { by, wrapped: vec![nonce], salt: Salt(1) }
+    };
+    let rewrap = |side: &mut Side, to| {
+        let from = side.index.reader().seals(BUCKET, &[]).unwrap().records.remove(0);
+        let write = Write::Rewrap(Rewrap { bucket: BUCKET, swaps: vec![SealSwap { from, to }] });
+        let Ok(WriteOutcome::Deleted { mut keys, .. }) = side.write(Command::Write(write)) else { panic!("refused") };
+        keys.remove(0).err()
+    };
+    let is_differing = |side: &Side| ReplicationBacklog::of(&side.home, [&side.feeds()]).unwrap().differing;
+    let (mut side, mut put) = (source(), put_object("k", inline("a chunk and its tag of 16 bytes")));
+    put.attributes.seal = Some(seal("a", 1));
+    side.write(Command::Write(Write::Put(put))).unwrap();
+    assert_eq!((rewrap(&mut side, seal("a", 2)), is_differing(&side)), (None, false));
+    assert_eq!((rewrap(&mut side, seal("b", 3)), is_differing(&side)), (None, true));
+    side.relink(|link| link.role = SiteRole::Standby);
+    assert_eq!(rewrap(&mut side, seal("b", 4)), None);
+    assert_eq!(rewrap(&mut side, seal("c", 5)), Some(Refusal::Standby));
 }

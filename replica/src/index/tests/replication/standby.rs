@@ -8,6 +8,7 @@ use holdfast_wire::replication::{
     Era, READ_AGE_MAX_MS, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteRole,
 };
 use holdfast_wire::request::{Amend, Amendment, Refusal, Write, WriteOutcome};
+use holdfast_wire::sealed::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy, stored_len};
 use holdfast_wire::usage::Quota;
 use proptest::prelude::*;
 
@@ -32,6 +33,28 @@ fn stage(standby: &mut Side, id: u128, parts: &[(u16, &str)]) {
     for (number, text) in parts {
         standby.write(put_part("k", id, *number, inline(text))).unwrap();
     }
+}
+
+#[test]
+fn a_new_key_id_needs_no_data_and_takes_no_data_key_from_the_primary() {
+    let (mut east, mut west) = Side::pair(Versioning::Enabled);
+    let id = east.put("k", "data");
+    let body = || ReplicaContent::Body(inline(&"x".repeat(stored_len(4) as usize)));
+    let mut send = |name: &str, wrapped: &[u8], content| {
+        let choice = KmsChoice { key_id: Some(name.to_owned()), ..KmsChoice::default() };
+        let by = SealedBy::Kms(Box::new(KmsSeal { choice, master: KmsMaster::Ring(name.to_owned()) }));
+        west.receive(changed(east.steps("k", id), |version| {
+            version.object.detail.seal = Some(Encryption { by, wrapped: wrapped.to_vec(), salt: Salt(1) });
+            version.content = content;
+        }))
+    };
+    let needs_key = Err(Refusal::Replica(ReplicaRefusal::NeedsKey));
+    assert_eq!(send("old", b"1", body()), Ok(()));
+    assert_eq!(send("new", b"", ReplicaContent::Known), needs_key);
+    assert_eq!(send("new", b"2", body()), needs_key);
+    assert_eq!(send("new", b"3", ReplicaContent::Known), Ok(()));
+    assert_eq!(send("new", b"", ReplicaContent::Known), Ok(()));
+    assert_eq!(send("old", b"", ReplicaContent::Known), needs_key);
 }
 
 proptest! {

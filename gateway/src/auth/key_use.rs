@@ -1,0 +1,217 @@
+//! Decides who may use a master key for SSE-KMS.
+//!
+//! Only the caller's own policies grant a key. A bucket policy, an ACL or ownership never does, because the owner of a
+//! bucket is not the owner of the key. The check reads nothing but the request, so a cached key is checked every time.
+
+use std::borrow::Cow;
+
+use holdfast_wire::sealed::KmsChoice;
+use s3s::S3Result;
+
+use super::access::reject;
+use super::facts::CallerContext;
+use super::required::ResourceRef;
+use crate::call::{Call, CallerIdentity, named};
+use crate::policy::condition::fold;
+use crate::policy::keys::{ActionKey, ConditionKey};
+use crate::policy::kms::{DECRYPT, GENERATE_DATA_KEY};
+use crate::policy::principal::ACCOUNT;
+use crate::policy::{AccessQuery, ConditionFacts, Decision, PolicySet, evaluate};
+
+/// The entry that S3 adds to every encryption context.
+const S3_ARN: &str = "aws:s3:arn";
+
+/// What a request does with a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyAction {
+    /// It encrypts an object.
+    GenerateDataKey,
+    /// It decrypts an object, or the data key of an upload.
+    Decrypt,
+}
+
+impl KeyAction {
+    /// The action as policies spell it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::GenerateDataKey => GENERATE_DATA_KEY,
+            Self::Decrypt => DECRYPT,
+        }
+    }
+}
+
+/// One use of a master key for one object.
+#[derive(Clone, Copy, Debug)]
+pub struct KeyUse<'a> {
+    pub action: KeyAction,
+    /// The [name](crate::seal::key_name) of the master key.
+    pub name: &'a str,
+    pub choice: &'a KmsChoice,
+    pub bucket: &'a str,
+    /// The object key.
+    pub key: &'a str,
+}
+
+/// Fails with AccessDenied, and notes the reason for the audit log, unless the caller may use the key.
+pub fn authorize(call: &Call, used: &KeyUse<'_>) -> S3Result<()> {
+    let who = call.who().unwrap_or(&CallerIdentity::Anonymous);
+    if who.is_root() {
+        return Ok(());
+    }
+    let context = call.permit()?.context(call, who);
+    let Some(decision) = denial(&context, used) else { return Ok(()) };
+    let resource = format!("arn:aws:kms:{}:{ACCOUNT}:key/{}", context.region, used.name);
+    Err(reject(call, who, used.action.name(), resource, decision))
+}
+
+/// Decides a `kms:` action on the key `name` for `explain`, which supplies the encryption context as given values.
+pub fn decide_without_object(context: &CallerContext<'_>, action: &str, name: &str) -> Decision {
+    KeyFacts { context, used: None }.decide(action, name)
+}
+
+/// Like `aws/s3` at AWS, the default key needs no grant, but is subject to denials.
+fn denial(context: &CallerContext<'_>, used: &KeyUse<'_>) -> Option<Decision> {
+    let needs_grant = used.choice.key_id.is_some() || matches!(context.who, CallerIdentity::Anonymous);
+    let facts = KeyFacts { context, used: Some(used) };
+    Some(facts.decide(used.action.name(), used.name)).filter(|decision| match decision {
+        Decision::Allowed(_) => false,
+        Decision::Denied(_) => true,
+        Decision::NotAllowed | Decision::NotInSession => needs_grant,
+    })
+}
+
+/// The values of the global and the `kms:` condition keys.
+struct KeyFacts<'a> {
+    context: &'a CallerContext<'a>,
+    used: Option<&'a KeyUse<'a>>,
+}
+
+impl KeyFacts<'_> {
+    fn decide(&self, action: &str, name: &str) -> Decision {
+        let who = self.context.who;
+        let (identity, limits) = who.policies();
+        let (identity, limits) = (named(identity), named(limits));
+        let question = AccessQuery { action, resource: name, caller: who.caller(), facts: self };
+        evaluate(&question, &PolicySet { identity: &identity, session: &limits, ..PolicySet::default() })
+    }
+
+    /// "Encryption context" in the Amazon S3 User Guide. A client cannot supply its own value for `aws:s3:arn`.
+    fn encryption_context(&self) -> Option<impl Iterator<Item = (&str, Cow<'_, str>)>> {
+        let KeyUse { choice, bucket, key, .. } = *self.used?;
+        let place = ResourceRef { bucket, key: if choice.bucket_key { "" } else { key }, version: None };
+        let chosen = choice.context.iter().filter(|(name, _)| fold(name) != S3_ARN);
+        let chosen = chosen.map(|(name, value)| (name.as_str(), Cow::from(value.as_str())));
+        Some(chosen.chain([(S3_ARN, Cow::from(place.arn()))]))
+    }
+
+    fn action_key(&self, key: ActionKey, entry: &str) -> Option<Vec<Cow<'_, str>>> {
+        Some(match key {
+            ActionKey::CallerAccount => vec![ACCOUNT.into()],
+            ActionKey::EncryptionContext => {
+                self.encryption_context()?.filter(|(name, _)| fold(name) == entry).map(|(_, value)| value).collect()
+            }
+            ActionKey::EncryptionContextKeys => self.encryption_context()?.map(|(name, _)| name.into()).collect(),
+            ActionKey::ViaService => vec![format!("s3.{}.amazonaws.com", self.context.region).into()],
+            _ => return None,
+        })
+    }
+}
+
+impl ConditionFacts for KeyFacts<'_> {
+    fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
+        match ConditionKey::parse(key)? {
+            ConditionKey::Action(known, _) if !known.applies_to(DECRYPT) => None,
+            ConditionKey::Action(known, entry) => self.context.given(key).or_else(|| self.action_key(known, entry)),
+            ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly => self.context.values(key),
+        }
+    }
+
+    fn is_unknown(&self, key: &str) -> bool {
+        self.context.is_unknown(key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use http::HeaderMap;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::call::Policies;
+    use crate::policy::{Policy, PolicyKind};
+
+    fn policies(statements: &[Value]) -> Policies {
+        let read = |statement: &Value| {
+            let text = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
+            ("p".to_owned(), Arc::new(Policy::parse_new(&text, PolicyKind::Identity, "").unwrap()))
+        };
+        Arc::new(statements.iter().map(read).collect())
+    }
+
+    fn user(own: &[Value], limits: &[Value]) -> CallerIdentity {
+        let (policies, limits) = (policies(own), policies(limits));
+        CallerIdentity::User { name: "ann".into(), id: "ann".into(), access_key: "AK".into(), policies, limits }
+    }
+
+    fn on_keys(effect: &str, condition: &Value) -> Value {
+        json!({ "Effect": effect, "Action": "kms:*", "Resource": "*", "Condition": condition })
+    }
+
+    fn chosen() -> KmsChoice {
+        KmsChoice { key_id: Some("alias/red".to_owned()), ..KmsChoice::default() }
+    }
+
+    fn may(who: &CallerIdentity, choice: &KmsChoice) -> bool {
+        let headers = HeaderMap::new();
+        let context =
+            CallerContext { who, origin: None, headers: &headers, call: None, now_ms: 0, region: "eu", given: &[] };
+        denial(&context, &KeyUse { action: KeyAction::Decrypt, name: "red", choice, bucket: "b", key: "k" }).is_none()
+    }
+
+    #[test]
+    fn a_chosen_key_needs_a_grant_and_the_default_key_needs_a_signature() {
+        let (allow, deny) = ([on_keys("Allow", &json!({}))], [on_keys("Deny", &json!({}))]);
+        let s3 = [json!({ "Effect": "Allow", "Action": "s3:*", "Resource": "*" })];
+        for (who, expected) in [
+            (CallerIdentity::Anonymous, (false, false)),
+            (user(&s3, &[]), (false, true)),
+            (user(&allow, &[]), (true, true)),
+            (user(&allow, &allow), (true, true)),
+            (user(&allow, &s3), (false, true)),
+            (user(&s3, &allow), (false, true)),
+            (user(&allow, &deny), (false, false)),
+            (user(&deny, &allow), (false, false)),
+        ] {
+            assert_eq!((may(&who, &chosen()), may(&who, &KmsChoice::default())), expected, "{who:?}");
+        }
+    }
+
+    #[test]
+    fn conditions_see_the_encryption_context_and_the_service() {
+        let context = [("Team/Name", "blue"), ("AWS:s3:arn", "arn:aws:s3:::other")];
+        let context = context.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let choice = KmsChoice { context, ..chosen() };
+        let holds = |operator: &str, key: &str, value: &str, choice: &KmsChoice| {
+            may(&user(&[on_keys("Allow", &json!({ operator: { key: value } }))], &[]), choice)
+        };
+        let arn = "kms:EncryptionContext:aws:s3:arn";
+        for (operator, key, value, expected) in [
+            ("StringEquals", "kms:EncryptionContext:team/name", "blue", true),
+            ("StringEquals", "kms:EncryptionContext:team/name", "Blue", false),
+            ("Null", "kms:EncryptionContext:missing", "true", true),
+            ("StringEquals", arn, "arn:aws:s3:::b/k", true),
+            ("StringEquals", arn, "arn:aws:s3:::other", false),
+            ("ForAnyValue:StringEquals", "kms:EncryptionContextKeys", "Team/Name", true),
+            ("ForAllValues:StringEquals", "kms:EncryptionContextKeys", "Team/Name", false),
+            ("StringEquals", "kms:ViaService", "s3.eu.amazonaws.com", true),
+            ("StringLike", "kms:ViaService", "ec2.*.amazonaws.com", false),
+            ("StringEquals", "kms:CallerAccount", ACCOUNT, true),
+            ("StringEquals", "aws:username", "ann", true),
+        ] {
+            assert_eq!(holds(operator, key, value, &choice), expected, "{operator} {key} {value}");
+        }
+        assert!(holds("StringEquals", arn, "arn:aws:s3:::b", &KmsChoice { bucket_key: true, ..chosen() }));
+    }
+}

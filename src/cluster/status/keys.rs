@@ -1,0 +1,96 @@
+//! Problems with the KMS, and gateways whose encryption settings differ.
+
+use std::collections::BTreeMap;
+
+use holdfast_wire::key_report::{KeyReport, KeySetup};
+
+use super::{ClusterStatus, Health};
+
+type SettingGetter = fn(&KeySetup) -> Option<&str>;
+
+/// The settings that must be the same on every gateway.
+const SETTINGS: [(&str, SettingGetter); 4] = [
+    ("kms-url", |setup| setup.has_kms.then_some("set")),
+    ("kms-default-key", |setup| setup.default_key.as_deref()),
+    ("kms-sse-s3-key", |setup| setup.sse_s3_key.as_deref()),
+    ("the first key of encryption-keys", |setup| setup.newest_ring_key.as_deref()),
+];
+
+impl ClusterStatus {
+    /// Adds what the gateways have reported. Settings differ during every rolling restart that changes them, so that
+    /// does not lower the health.
+    pub fn diagnose_keys(&mut self, reports: &[KeyReport]) {
+        for (error, gateways) in gateways_by(reports, |report| report.kms_error.as_deref()) {
+            let Some(error) = error else { continue };
+            self.problem(Health::Degraded, format!("the KMS is unavailable to {gateways}: {error}"));
+            self.todo(
+                "check that the KMS is running and unsealed, and that it accepts the gateways' credentials \
+                 (`holdfast doctor`). Until then, requests that need one of its keys fail with 503",
+            );
+        }
+        for (setting, get) in SETTINGS {
+            let values = gateways_by(reports, |report| get(&report.setup));
+            if values.len() > 1 {
+                let values = values.iter().map(|(value, on)| format!("{} on {on}", value.unwrap_or("unset")));
+                let values = values.collect::<Vec<_>>().join("; ");
+                self.todo(format!("give every gateway the same encryption settings: {setting} is {values}"));
+            }
+        }
+    }
+}
+
+/// Each distinct value, with the names of the gateways that report it.
+fn gateways_by<'a>(
+    reports: &'a [KeyReport],
+    value: impl Fn(&'a KeyReport) -> Option<&'a str>,
+) -> Vec<(Option<&'a str>, String)> {
+    let mut names: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for report in reports {
+        let KeyReport { gateway, listen, .. } = report;
+        let is_ambiguous = reports.iter().any(|other| other.gateway == *gateway && other.listen != *listen);
+        let name = if is_ambiguous { format!("{gateway} ({listen})") } else { gateway.clone() };
+        names.entry(value(report)).or_default().push(name);
+    }
+    names.into_iter().map(|(value, names)| (value, names.join(", "))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::status::tests::healthy;
+
+    fn report(gateway: &str, ring_key: &str, kms_error: Option<&str>) -> KeyReport {
+        KeyReport {
+            gateway: gateway.to_owned(),
+            listen: "[::]:9000".to_owned(),
+            setup: KeySetup { newest_ring_key: Some(ring_key.to_owned()), has_kms: true, ..KeySetup::default() },
+            kms_error: kms_error.map(str::to_owned),
+            serves_websites: false,
+        }
+    }
+
+    fn diagnosed(reports: &[KeyReport]) -> ClusterStatus {
+        let mut status = ClusterStatus::of(&healthy());
+        status.diagnose_keys(reports);
+        status
+    }
+
+    #[test]
+    fn a_failing_kms_degrades_the_cluster_and_names_the_gateways() {
+        assert_eq!(diagnosed(&[report("a", "k", None), report("b", "k", None)]), ClusterStatus::of(&healthy()));
+        let sealed = Some("it is sealed");
+        let status = diagnosed(&[report("a", "k", sealed), report("b", "k", None), report("c", "k", sealed)]);
+        assert_eq!(status.health, Health::Degraded);
+        assert_eq!(status.problems, ["the KMS is unavailable to a, c: it is sealed"]);
+    }
+
+    #[test]
+    fn different_settings_are_reported_without_lowering_the_health() {
+        let second = KeyReport { listen: "[::]:9100".to_owned(), ..report("b", "old", None) };
+        let status = diagnosed(&[report("a", "new", None), report("b", "new", None), second]);
+        assert_eq!(status.health, Health::Ok);
+        let expected = "give every gateway the same encryption settings: the first key of encryption-keys is new on a, \
+                        b ([::]:9000); old on b ([::]:9100)";
+        assert_eq!(status.todo.last().unwrap(), expected);
+    }
+}

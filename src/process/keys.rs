@@ -1,0 +1,79 @@
+//! The one key provider of a process, built from its key ring and its KMS.
+
+use std::sync::Arc;
+
+use holdfast_gateway::kms::{KmsFiles, KmsKeys};
+use holdfast_gateway::outbound::proxy::ProxySettings;
+use holdfast_gateway::seal::{KeyProvider, KeyRing};
+use holdfast_replica::file;
+use holdfast_wire::key_report::{KeyReport, KeySetup};
+use holdfast_wire::seam::{Net, Seams};
+
+use crate::config::Config;
+use crate::text::secret;
+use crate::tls::{self, Sources, TlsError};
+
+/// The reason why the certificate of the KMS cannot be verified.
+#[derive(Debug, thiserror::Error)]
+pub enum KmsTrustError {
+    #[error("kms-ca: {0}")]
+    Bundle(#[from] TlsError),
+    #[error("kms-ca is required: this machine has no system CA bundle for verifying the KMS")]
+    NoSystemBundle,
+}
+
+/// The master keys of a process. Cheap to clone.
+#[derive(Clone)]
+pub struct MasterKeys {
+    ring: Option<Arc<KeyRing>>,
+    kms: Option<Arc<KmsKeys>>,
+}
+
+impl MasterKeys {
+    /// Does not contact the KMS, so a process starts while the KMS is down. `seams.net` must not use peer TLS.
+    pub fn new(config: &Config, seams: &Seams, proxy: &ProxySettings, sources: Sources) -> Result<Self, KmsTrustError> {
+        let ring = config.encryption_keys.clone();
+        let Some(kms) = config.kms.clone() else { return Ok(Self { ring, kms: None }) };
+        let net: Arc<dyn Net> = if kms.url.starts_with("https:") {
+            let roots = match &config.kms_ca {
+                Some(path) => tls::authorities(&sources, path)?,
+                None => tls::system_authorities(&sources).ok_or(KmsTrustError::NoSystemBundle)?,
+            };
+            let dialer = Arc::new(tls::Dialer::new(&sources.clock, roots, None));
+            Arc::new(tls::TlsNet { inner: proxy.tunnel(seams.net.clone()), dialer })
+        } else {
+            seams.net.clone()
+        };
+        let files: KmsFiles = Arc::new(move |path| {
+            let token = secret::required(path, "VAULT_TOKEN", &|path| file::read(&*sources.files, path));
+            token.map_err(|error| error.to_string())
+        });
+        let kms = KmsKeys::new(kms, ring.clone(), net, seams.turns.clone(), files);
+        Ok(Self { ring, kms: Some(Arc::new(kms)) })
+    }
+
+    /// The provider; `None` if the process has neither a key ring nor a KMS.
+    pub fn provider(&self) -> Option<Arc<dyn KeyProvider>> {
+        match &self.kms {
+            Some(kms) => Some(kms.clone()),
+            None => self.ring.clone().map(|ring| ring as _),
+        }
+    }
+
+    pub fn kms(&self) -> Option<&Arc<KmsKeys>> {
+        self.kms.as_ref()
+    }
+
+    /// What the gateway with this name and S3 listen address reports for the cluster status.
+    pub fn report(&self, gateway: &str, listen: &str, serves_websites: bool) -> KeyReport {
+        let kms = self.kms.as_ref().map(|kms| kms.config());
+        let setup = KeySetup {
+            newest_ring_key: self.ring.as_ref().map(|ring| ring.newest().to_owned()),
+            has_kms: kms.is_some(),
+            default_key: kms.and_then(|kms| kms.default_key.clone()),
+            sse_s3_key: kms.and_then(|kms| kms.sse_s3_key.clone()),
+        };
+        let kms_error = self.kms.as_ref().and_then(|kms| kms.status().error);
+        KeyReport { gateway: gateway.to_owned(), listen: listen.to_owned(), setup, kms_error, serves_websites }
+    }
+}

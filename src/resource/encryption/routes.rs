@@ -1,0 +1,53 @@
+//! `/v1/encryption` and `/v1/encryption/rewrap`.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
+use http::{Method, Response};
+use tokio::time::timeout;
+
+use super::rewrap::{self, RewrapRequest};
+use super::status::StatusQuery;
+use crate::admin::route::{Route, RouteRequest, RouteSpec};
+use crate::admin::{Admin, AdminError};
+use crate::http::{HttpBody, streamed};
+
+const JSON: &str = "application/json";
+/// The count can take minutes, so newlines precede the document at this interval.
+pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(5);
+
+pub fn routes() -> Vec<Route> {
+    let about_status = "Count stored objects by master key, and report which keys are no longer needed";
+    let about_rewrap = "Move the next objects to the newest master keys";
+    vec![
+        RouteSpec::new(Method::GET, "/v1/encryption", "encryption status", about_status)
+            .query(&[
+                ("bucket", "Count only this bucket, and decide on no key"),
+                ("wait", "With `true`, also decide on KMS keys, after waiting until the gateways' caches have expired"),
+                ("keys", "With `wait`: further KMS keys to decide on, separated by commas"),
+            ])
+            .stream(JSON, status),
+        RouteSpec::new(Method::POST, "/v1/encryption/rewrap", "encryption rewrap", about_rewrap)
+            .body::<RewrapRequest>()
+            .json(|admin, request| async move { rewrap::step(&admin, &request.body()?).await }),
+    ]
+}
+
+async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<HttpBody>, AdminError> {
+    let (bucket, keys) = (request.query("bucket"), request.query("keys").unwrap_or_default());
+    let wait = request.query("wait").as_deref() == Some("true");
+    let query = StatusQuery::new(&admin, bucket.as_deref(), wait, &keys).await?;
+    let work = async move { query.run(&admin).await }.boxed();
+    let chunks = stream::unfold(Some(work), |work| async move {
+        let mut work = work?;
+        let finished = timeout(KEEP_ALIVE, &mut work).await;
+        Some(match finished {
+            Ok(status) => (serde_json::to_vec(&status).map(Bytes::from).map_err(io::Error::other), None),
+            Err(_) => (Ok(Bytes::from_static(b"\n")), Some(work)),
+        })
+    });
+    Ok(streamed(JSON, chunks.boxed()))
+}

@@ -1,0 +1,171 @@
+//! Counts records by master key, and gathers the facts for the [verdict](super::verdict).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use holdfast_gateway::rewrap::newest_key;
+use holdfast_gateway::seal::key_name;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::id::BucketId;
+use holdfast_wire::rewrap::{Census, SealCounts};
+use holdfast_wire::sealed::KmsChoice;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::verdict::{KeyFacts, KeyVerdict};
+use super::{MasterKey, provider};
+use crate::admin::{Admin, AdminError};
+
+/// How long a write that has its wrapped key and its data may take to commit.
+const COMMIT_TIME: Duration = Duration::from_secs(10);
+
+/// The master keys that stored objects need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct EncryptionStatus {
+    pub keys: Vec<KeyUsage>,
+    pub sse_c: u64,
+    pub unencrypted: u64,
+    /// What could not be counted. Unless it is empty, the counts are partial and there is no verdict.
+    pub unknown: Vec<String>,
+    /// Which keys can be retired. It is empty unless all buckets were counted.
+    pub verdicts: Vec<KeyVerdict>,
+    /// The gateways whose key settings were checked.
+    pub gateways: Vec<String>,
+}
+
+/// The records of one bucket that need one key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct KeyUsage {
+    pub key: MasterKey,
+    pub bucket: String,
+    /// Current and noncurrent versions.
+    pub versions: u64,
+    /// Objects that are kept for undelete.
+    pub deleted: u64,
+    /// Open multipart uploads.
+    pub uploads: u64,
+}
+
+/// A validated request for the status.
+pub struct StatusQuery {
+    bucket: Option<BucketId>,
+    buckets: Vec<Bucket>,
+    /// The KMS keys to decide on besides those in use; `None` decides on no KMS key, and so does not wait.
+    kms_keys: Option<BTreeSet<String>>,
+}
+
+impl StatusQuery {
+    pub async fn new(admin: &Admin, bucket: Option<&str>, wait: bool, keys: &str) -> Result<Self, AdminError> {
+        let bucket = match bucket {
+            Some(name) => Some(admin.bucket(name).await?.id),
+            None => None,
+        };
+        let mut names = BTreeSet::new();
+        for id in keys.split(',').filter(|id| !id.is_empty()) {
+            names.insert(key_name(id).map_err(AdminError::invalid)?.to_owned());
+        }
+        if wait {
+            provider(admin)?;
+        }
+        Ok(Self { bucket, buckets: admin.buckets().await?, kms_keys: wait.then_some(names) })
+    }
+
+    /// The order is what makes the verdict hold: first no gateway wraps with a key any more, then no record has it.
+    pub async fn run(self, admin: &Admin) -> EncryptionStatus {
+        let mut unknown = Vec::new();
+        if self.bucket.is_some() {
+            let census = count(admin, self.bucket, &mut unknown).await;
+            return EncryptionStatus { unknown, ..self.describe(census) };
+        }
+        let gateways = admin.cluster.key_reports().await.unwrap_or_default();
+        let mut census = count(admin, None, &mut unknown).await;
+        let mut undecided = Vec::new();
+        let newest = self.newest_versions(admin, &census, &mut undecided).await;
+        if let Some(keys) = admin.keys.as_ref().filter(|_| !newest.is_empty() && unknown.is_empty()) {
+            tokio::time::sleep(keys.staleness() + COMMIT_TIME).await;
+            census = count(admin, None, &mut unknown).await;
+        }
+        let facts = KeyFacts {
+            ring: &admin.ring_keys,
+            newest,
+            used: census.values().flat_map(|counts| counts.keys.keys().cloned()).collect(),
+            defaults: self.buckets.iter().filter_map(|it| Some((default_key(it)?, it.name.to_string()))).collect(),
+            gateways: &gateways,
+        };
+        let verdicts = if unknown.is_empty() { [facts.verdicts(), undecided].concat() } else { Vec::new() };
+        let gateways = gateways.iter().map(|report| report.gateway.clone()).collect();
+        EncryptionStatus { unknown, verdicts, gateways, ..self.describe(census) }
+    }
+
+    /// The version of each KMS key that this process wraps with. Every gateway has it once its cache has expired.
+    async fn newest_versions(
+        &self,
+        admin: &Admin,
+        census: &Census,
+        undecided: &mut Vec<KeyVerdict>,
+    ) -> BTreeMap<String, u32> {
+        let mut newest = BTreeMap::new();
+        let (Some(mut names), Some(keys)) = (self.kms_keys.clone(), admin.keys.as_deref()) else { return newest };
+        for counts in census.values() {
+            names.extend(counts.keys.keys().filter(|key| key.version.is_some()).map(|key| key.name.clone()));
+        }
+        for name in names {
+            let choice = KmsChoice { key_id: Some(name.clone()), ..KmsChoice::default() };
+            match newest_key(keys, Some(&choice), &*admin.seams.random).await {
+                Ok(key) => newest.extend(key.version.map(|version| (name, version))),
+                Err(error) => {
+                    let needed_because = Some(format!("its newest version is unknown: {error}"));
+                    undecided.push(KeyVerdict { name, kms: true, needed_because, oldest_needed_version: None });
+                }
+            }
+        }
+        newest
+    }
+
+    fn describe(&self, census: Census) -> EncryptionStatus {
+        let names: BTreeMap<_, _> = self.buckets.iter().map(|bucket| (bucket.id, &bucket.name)).collect();
+        let mut status = EncryptionStatus::default();
+        for (id, SealCounts { keys, plain, customer }) in census {
+            status.unencrypted += plain;
+            status.sse_c += customer;
+            let bucket = names.get(&id).map_or_else(|| format!("(bucket {id})"), |name| name.to_string());
+            status.keys.extend(keys.into_iter().map(|(key, counts)| KeyUsage {
+                key: key.into(),
+                bucket: bucket.clone(),
+                versions: counts.versions,
+                deleted: counts.deleted,
+                uploads: counts.uploads,
+            }));
+        }
+        status.keys.sort_by(|a, b| (&a.key, &a.bucket).cmp(&(&b.key, &b.bucket)));
+        status
+    }
+}
+
+/// Counts the shards in the order of their ranges, each in one snapshot. A seal moves only within a shard.
+async fn count(admin: &Admin, bucket: Option<BucketId>, unknown: &mut Vec<String>) -> Census {
+    let (mut all, mut next) = (Census::new(), Some(0));
+    while let Some(point) = next {
+        let shard = match admin.cluster.router().census(bucket, point).await {
+            Ok(shard) => shard,
+            Err(error) => {
+                unknown.push(format!("failed to count the shards: {error}"));
+                break;
+            }
+        };
+        match shard.result {
+            Ok(census) => census.into_iter().for_each(|(id, counts)| all.entry(id).or_default().add(counts)),
+            Err(error) => unknown.push(format!("failed to count shard {}: {error}", shard.group)),
+        }
+        next = shard.range.last.checked_add(1);
+    }
+    all
+}
+
+/// The name of the key that the bucket's default encryption selects.
+fn default_key(bucket: &Bucket) -> Option<String> {
+    let document = roxmltree::Document::parse(bucket.document(Document::Encryption)?).ok()?;
+    let id = document.descendants().find(|node| node.tag_name().name() == "KMSMasterKeyID")?.text()?;
+    key_name(id).ok().map(str::to_owned)
+}
