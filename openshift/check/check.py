@@ -18,6 +18,7 @@ import sys
 
 import chart
 import containers
+import features
 import jsonschema
 import kubernetes_validate
 import provision
@@ -45,6 +46,8 @@ CLUSTER_SCOPED = {
     "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition", "Namespace", "PriorityClass", "StorageClass",
     "SecurityContextConstraints", "PersistentVolume", "ValidatingWebhookConfiguration", "MutatingWebhookConfiguration",
 }
+# These variables hold the path or name of a key, not the key.
+NAMES_OF_KEYS = {"HOLDFAST_TLS_KEY", "HOLDFAST_PEER_KEY", "HOLDFAST_KMS_DEFAULT_KEY", "HOLDFAST_KMS_SSE_S3_KEY"}
 # For plain Kubernetes no security context constraint chooses the group of the volume.
 MAY_SET_FSGROUP = {
     "dev", "kubernetes", "kubernetes-backup", "kubernetes-console", "kubernetes-gateway-api",
@@ -209,7 +212,7 @@ def restricted(form, where, document):
         speaks = "HOLDFAST_PEERS" in names
         must(not speaks or "HOLDFAST_OTHER_CLUSTER_SECRET" in names, "must let the cluster secret be changed")
         for entry in container.get("env", []):
-            secret = entry["name"].endswith(("_SECRET", "_TOKEN", "_KEY")) and entry["name"] not in ("HOLDFAST_TLS_KEY", "HOLDFAST_PEER_KEY")
+            secret = entry["name"].endswith(("_SECRET", "_SECRET_ID", "_TOKEN", "_KEY")) and entry["name"] not in NAMES_OF_KEYS
             if entry["name"] in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
                 # The keys of another S3, which are read from these variables alone.
                 must("secretKeyRef" in entry.get("valueFrom", {}), f"{entry['name']} must come from a Secret")
@@ -528,6 +531,7 @@ def main():
     bootstraps()
     tested()
     chart.check()
+    features.check()
     upgrades.check()
     provision.check()
     mutants = self_test()

@@ -1933,6 +1933,15 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: HoldfastKmsUnavailable
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastkmsunavailable
+        summary: The gateway {{ $labels.instance }} cannot use the KMS, so requests
+          that need its keys fail.
+      expr: holdfast_kms_up == 0
+      for: 2m
+      labels:
+        severity: critical
     - alert: HoldfastMigrationStalled
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmigrationstalled

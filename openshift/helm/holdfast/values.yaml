@@ -94,6 +94,45 @@ encryption:
   # An existing Secret with the key encryption-keys. Back it up: encrypted objects are unreadable without it.
   secretName: ""
 
+# SSE-KMS with master keys in the transit engine of Vault or OpenBao (docs/encryption.md). Example: ../forms/kms.yaml.
+kms:
+  # Such as https://vault.vault.svc:8200. If empty, there is no KMS, and the names in the key ring are the key IDs.
+  url: ""
+  # Path of the transit engine (default: transit), and the Vault namespace.
+  mount: ""
+  namespace: ""
+  # An existing Secret or ConfigMap with the CA bundle that verifies the KMS. Default: the image's CA certificates.
+  ca:
+    secretName: ""
+    configMapName: ""
+    key: ca.crt
+  # The key for `aws:kms` requests that name none.
+  defaultKey: ""
+  # The master key of new SSE-S3 objects. Keep `encryption.secretName` until `holdfast encryption rewrap` has moved the
+  # older ones.
+  sseS3Key: ""
+  # The time within which a disabled key stops reads and writes. Default: 60s.
+  cacheTtl: ""
+  auth:
+    # `kubernetes`, `approle` or `token`.
+    method: kubernetes
+    # Path of the auth method. Default: its name.
+    mount: ""
+    # For `kubernetes`: a role bound to the service account, which is named after the release, and to this audience.
+    # With an empty audience, the token is also valid for the Kubernetes API.
+    role: ""
+    audience: vault
+    # For `approle`.
+    roleId: ""
+    # An existing Secret with the key `secret-id` (for `approle`) or `token`.
+    secretName: ""
+  # The NetworkPolicy's rule for the KMS.
+  egress:
+    # Peers, as in a NetworkPolicy. Default: any address.
+    to: []
+    # The port of the KMS's pods, if it differs from the port in `url`.
+    port: null
+
 # CIDRs of the router, ingress controller or load balancer. Unless they are listed, policies and the audit log see the
 # proxy's address, and TLS that ends at the proxy does not count for aws:SecureTransport or SSE-C. Any pod in these
 # ranges can claim any client address. Never list a proxy that passes TLS through.
@@ -132,7 +171,7 @@ podAnnotations: {}
 serviceAccount:
   annotations: {}
 
-# The Service for S3 and the console.
+# The Service for S3, the console and websites.
 service:
   type: ClusterIP
   annotations: {}
@@ -213,6 +252,21 @@ console:
     public: false
     # The provider's port, to which the NetworkPolicy allows egress.
     port: 443
+
+# Static websites (docs/website.md) on port 9005, exposed in the same way and with the same TLS as S3: by Route, TLSRoute
+# or Ingress. Example: ../forms/website.yaml.
+website:
+  enabled: false
+  # Buckets are served at BUCKET.DOMAIN. Use a domain that S3, the console and your other applications do not share.
+  domains: []
+  # Whether to route *.DOMAIN. OpenShift's router must allow wildcard Routes; otherwise set `false` and use `hosts`.
+  wildcard: true
+  # Single hosts to route: BUCKET.DOMAIN, or the whole name of a bucket such as www.example.org.
+  hosts: []
+  # Secret with the TLS certificate of the websites' Ingress. If empty, the Ingress has no TLS.
+  tlsSecretName: holdfast-website-tls
+  # Added to the websites' Routes and Ingress, for example for cert-manager.
+  annotations: {}
 
 # Creates a ServiceMonitor, alerting rules and a dashboard for Grafana's sidecar. Requires the Prometheus operator (on
 # OpenShift: user workload monitoring).

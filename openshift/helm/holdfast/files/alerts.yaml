@@ -158,6 +158,13 @@ groups:
         annotations:
           summary: 'Requests to the remote {{ $labels.remote }} are failing.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastremotefailing
+      - alert: HoldfastKmsUnavailable
+        expr: holdfast_kms_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The gateway {{ $labels.instance }} cannot use the KMS, so requests that need its keys fail.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastkmsunavailable
       - alert: HoldfastMigrationStalled
         expr: max by (bucket) (holdfast_migration_waiting) > 0
         for: 30m

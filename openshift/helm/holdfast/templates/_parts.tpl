@@ -97,6 +97,17 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if (.Values.encryption).secretName }}
 - {name: HOLDFAST_ENCRYPTION_KEYS_FILE, value: /etc/holdfast/encryption/keys}
 {{- end }}
+{{- if (.Values.kms).url }}
+{{- include "holdfast.kmsEnv" . }}
+{{- else if or (.Values.kms).defaultKey (.Values.kms).sseS3Key }}
+{{- fail "kms.url is required: kms.defaultKey and kms.sseS3Key name keys in a KMS" }}
+{{- end }}
+{{- if (.Values.website).enabled }}
+- {name: HOLDFAST_WEBSITE_LISTEN, value: "[::]:9005"}
+{{- with .Values.website.domains }}
+- {name: HOLDFAST_WEBSITE_DOMAINS, value: {{ join "," . | quote }}}
+{{- end }}
+{{- end }}
 {{- with .Values.console.host }}
 - {name: HOLDFAST_CONSOLE_LISTEN, value: "[::]:9004"}
 - {name: HOLDFAST_CONSOLE_URL, value: "https://{{ . }}"}
@@ -118,7 +129,8 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if ne .Values.tls.mode "none" }}
 - {name: HOLDFAST_TLS_CERT, value: /etc/holdfast/tls/tls.crt}
 - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
-- {name: HOLDFAST_TLS_PLAIN, value: {{ ternary "s3,admin,ops,console" "admin,ops" (eq (include "holdfast.plain" .) "true") | quote }}}
+{{- $all := ternary "s3,admin,ops,console" "s3,admin,ops,console,website" (empty (.Values.website).enabled) }}
+- {name: HOLDFAST_TLS_PLAIN, value: {{ ternary $all "admin,ops" (eq (include "holdfast.plain" .) "true") | quote }}}
 {{- end }}
 {{- end }}
 
@@ -127,6 +139,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - {name: secret, mountPath: /etc/holdfast/secret, readOnly: true}
 {{- if and .s3 (.root.Values.encryption).secretName }}
 - {name: encryption, mountPath: /etc/holdfast/encryption, readOnly: true}
+{{- end }}
+{{- if and .s3 (.root.Values.kms).url }}
+- {name: kms, mountPath: /etc/holdfast/kms, readOnly: true}
 {{- end }}
 {{- with .root.Values.extraVolumeMounts }}
 {{ toYaml . }}
@@ -160,6 +175,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
   secret:
     secretName: {{ .root.Values.encryption.secretName }}
     items: [{key: encryption-keys, path: keys}]
+{{- end }}
+{{- if and .s3 (.root.Values.kms).url }}
+{{ include "holdfast.kmsVolume" .root }}
 {{- end }}
 {{- with .root.Values.extraVolumes }}
 {{ toYaml . }}
@@ -254,8 +272,8 @@ The environment of a process: the chart's variables (`own`, as YAML), overridden
 {{- if not (has .component (list "replica" "gateway")) }}{{ $settings = omit $settings "memory" "cache" }}{{ end }}
 {{- $added := dict }}
 {{- range $key, $value := $settings }}
-{{- if regexMatch "_(secret|token|access_key|secret_key|keys)$" $key }}
-{{- fail (printf "settings.%s is a secret and would be visible in the pod's spec: use secretName, encryption.secretName or extraEnv with a secretKeyRef" $key) }}
+{{- if regexMatch "_(secret|secret_id|token|access_key|secret_key|keys)$" $key }}
+{{- fail (printf "settings.%s is a secret and would be visible in the pod's spec: use secretName, encryption.secretName, kms.auth.secretName or extraEnv with a secretKeyRef" $key) }}
 {{- end }}
 {{- $name := printf "HOLDFAST_%s" (upper $key) }}
 {{- $_ := set $added $name (dict "name" $name "value" (include "holdfast.setting" $value)) }}

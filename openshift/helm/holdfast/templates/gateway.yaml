@@ -34,6 +34,9 @@ spec:
           ports:
             - {name: s3, containerPort: 9000, protocol: TCP}
             - {name: console, containerPort: 9004, protocol: TCP}
+            {{- if (.Values.website).enabled }}
+            - {name: website, containerPort: 9005, protocol: TCP}
+            {{- end }}
             - {name: ops, containerPort: 9002, protocol: TCP}
           securityContext:
             {{- include "holdfast.containerSecurity" . | nindent 12 }}

@@ -54,6 +54,9 @@ spec:
             {{- if $servers }}
             - {name: s3, containerPort: 9000, protocol: TCP}
             - {name: console, containerPort: 9004, protocol: TCP}
+            {{- if (.Values.website).enabled }}
+            - {name: website, containerPort: 9005, protocol: TCP}
+            {{- end }}
             {{- end }}
           securityContext:
             {{- include "holdfast.containerSecurity" . | nindent 12 }}

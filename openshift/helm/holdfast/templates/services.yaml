@@ -64,6 +64,9 @@ spec:
     {{- if .Values.console.host }}
     - {name: console, port: 9004, targetPort: console, protocol: TCP}
     {{- end }}
+    {{- if (.Values.website).enabled }}
+    - {name: website, port: 9005, targetPort: website, protocol: TCP}
+    {{- end }}
     {{- if and (eq .Values.form "apart") (not $external) }}
     - {name: ops, port: 9002, targetPort: ops, protocol: TCP}
     {{- end }}
@@ -131,7 +134,13 @@ spec:
     {{- if .Values.console.host }}
     - ports: [{port: console, protocol: TCP}]
     {{- end }}
+    {{- if (.Values.website).enabled }}
+    - ports: [{port: website, protocol: TCP}]
+    {{- end }}
   egress:
+    {{- if (.Values.kms).url }}
+    {{- include "holdfast.kmsEgress" . | nindent 4 }}
+    {{- end }}
     {{- if .Values.console.oidc.issuer }}
     - ports: [{port: {{ .Values.console.oidc.port }}, protocol: TCP}]
     {{- end }}
