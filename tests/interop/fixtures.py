@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import stores
 from conformance import keys, read
 from relay import Relay, create_certificate
+from vault import Vault
 from webhook import Webhook
 
 webhooks = {"minio": Webhook(), "dropin": Webhook()}
@@ -18,6 +19,7 @@ holdfast = stores.Holdfast("holdfast", HTTPS_PROXY=proxy.url)
 # A second cluster, as a source of migrations and backups. It has two gateways.
 other = stores.Holdfast("other")
 other_gateway = stores.Holdfast("other-gateway", gateway_of=other)
+vault = Vault("vault")
 
 
 def start():
@@ -28,8 +30,10 @@ def start():
     create_certificate()
     for webhook in webhooks.values():
         webhook.start()
-    with ThreadPoolExecutor(7) as pool:
+    with ThreadPoolExecutor(8) as pool:
+        started = pool.submit(vault.start)
         list(pool.map(start_one, [*sources, holdfast, other, other_gateway, dropin]))
+        started.result()
     for cluster, remote in [*((holdfast, source) for source in sources), (holdfast, other), (other, minio)]:
         stores.until(lambda: cluster.add_remote(remote.name, remote.url))
 

@@ -120,6 +120,7 @@ class Store:
     def serve(self, *command, **variables):
         with open(HOME / f"{self.name}.log", "a") as log:
             process = subprocess.Popen(command, env=ENVIRONMENT | variables, cwd=self.directory, stdout=log, stderr=log)
+        self.process = process
         self.kill = lambda: (process.kill(), process.wait())
         atexit.register(self.kill)
 
@@ -141,8 +142,7 @@ class Holdfast(Store):
             *(f"--ops-listen=127.0.0.1:{self.ops}", f"--console-listen=127.0.0.1:{self.console}"),
             HOLDFAST_CLUSTER_SECRET="interop-cluster-secret-0123456789abcdef",
             HOLDFAST_ADMIN_TOKEN=TOKEN,
-            HOLDFAST_ENCRYPTION_KEYS=ENCRYPTION_KEY,
-            **ROOT_KEYS | self.variables,
+            **ROOT_KEYS | {"HOLDFAST_ENCRYPTION_KEYS": ENCRYPTION_KEY} | self.variables,
         )
 
     def cli(self, *arguments, **options):

@@ -1,0 +1,231 @@
+"""SSE-KMS with a real Vault. Each test has its own cluster and its own keys."""
+
+import os
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+from functools import partial
+
+from botocore.exceptions import ClientError
+from conformance import error_code, keys, upload_parts
+from fixtures import Test, mc, minio, vault
+from stores import TIMEOUT, Holdfast, file_with, until
+from vault import Kubernetes, Vault
+
+# The value of `kms-cache-ttl`, in seconds.
+TTL = 3
+# The exit status of `cluster status`.
+DEGRADED = 3
+
+
+def kms(key):
+    return {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": key}
+
+
+def encryption(response):
+    return {name: response.get(name) for name in ("ServerSideEncryption", "SSEKMSKeyId")}
+
+
+def status(call):
+    try:
+        call()
+    except ClientError as error:
+        return error.response["ResponseMetadata"]["HTTPStatusCode"]
+    return 200
+
+
+def outlast_the_cache():
+    """The documented limit is what is tested, so the next request must see the change."""
+    time.sleep(TTL)
+
+
+class Kms(Test):
+    def cluster(self, server=vault, **settings):
+        """Starts a cluster. Settings are named without `HOLDFAST_KMS_`."""
+        settings = {"URL": server.url, "CA": str(server.ca), "CACHE_TTL": f"{TTL}s"} | settings
+        cluster = Holdfast(f"kms-{self.bucket}", **{f"HOLDFAST_KMS_{name}": value for name, value in settings.items()})
+        self.addCleanup(lambda: cluster.kill())
+        cluster.start()
+        until(cluster.s3.list_buckets)
+        return cluster
+
+    def restart(self, cluster, **variables):
+        cluster.kill()
+        cluster.variables |= variables
+        cluster.start()
+        until(lambda: keys(cluster.s3, self.bucket))
+
+    def head(self, cluster, key):
+        return cluster.s3.head_object(Bucket=self.bucket, Key=key)
+
+    def round_trip(self, cluster, key):
+        body = os.urandom(100)
+        self.assertEqual(encryption(self.put(cluster, "key", body, **kms(key))), kms(key))
+        self.assertEqual(self.read("key", cluster), body)
+
+    def test_objects_with_a_token_file(self):
+        vault.create_keys("named", "fallback", "of-bucket")
+        cluster = self.cluster(TOKEN_FILE=vault.token_file(), DEFAULT_KEY="fallback", CACHE_TTL="10m")
+        self.create(cluster)
+        s3, secret = cluster.s3, b"payroll-" * 20_000
+        self.put(cluster, "named", secret, **kms("named"))
+        self.put(cluster, "fallback", secret, ServerSideEncryption="aws:kms")
+        s3.copy_object(Bucket=self.bucket, Key="copy", CopySource=f"{self.bucket}/fallback", **kms("named"))
+        rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "of-bucket"}}
+        s3.put_bucket_encryption(Bucket=self.bucket, ServerSideEncryptionConfiguration={"Rules": [rule]})
+        self.put(cluster, "default", secret)
+        s3.complete_multipart_upload(**upload_parts(s3, self.bucket, "parts", {1: secret * 33, 2: secret}))
+        self.assertEqual(error_code(partial(self.put, cluster, "typo"), **kms("unknown")), "KMS.NotFoundException")
+        masters = {"named": "named", "fallback": "fallback", "copy": "named", "default": "of-bucket", "parts": "of-bucket"}
+        self.assertEqual(self.contents(cluster), dict.fromkeys(masters, secret) | {"parts": secret * 34})
+        for key, master in masters.items():
+            self.assertEqual(encryption(self.head(cluster, key)), kms(master), key)
+        for number in range(50):
+            self.put(cluster, f"many/{number}")
+            self.assertEqual(self.read(f"many/{number}", cluster), b"data")
+        self.assertIn(len(vault.responses("transit/.*/of-bucket")), range(1, 4))
+        cluster.kill()
+        files = [path for path in cluster.directory.rglob("*") if path.is_file()]
+        self.assertEqual([path for path in files if b"payroll-payroll-" in path.read_bytes()], [])
+
+    def test_approle_token_is_renewed_and_replaced(self):
+        vault.create_keys("approle")
+        vault.post("sys/auth/approle", type="approle")
+        lifetime = 10
+        vault.post("auth/approle/role/short", token_policies="holdfast", token_ttl=6, token_max_ttl=lifetime)
+        vault.post("auth/approle/role/short/role-id", role_id="short")
+        secret_id = vault.post("auth/approle/role/short/secret-id")["data"]["secret_id"]
+        cluster = self.cluster(ROLE_ID="short", SECRET_ID_FILE=file_with(secret_id))
+        self.create(cluster)
+        # No request may fail until well after the first token has expired.
+        end = time.monotonic() + lifetime + TTL
+        while time.monotonic() < end:
+            self.round_trip(cluster, "approle")
+            time.sleep(0.2)
+        self.assertIn("approle", [record["auth"]["display_name"] for record in vault.responses("auth/token/renew-self")])
+        self.assertIn(len(vault.responses("auth/approle/login")), range(2, 8))
+
+    def test_kubernetes_service_account(self):
+        api = Kubernetes("objects", "holdfast")
+        vault.create_keys("kubernetes")
+        vault.post("sys/auth/shop", type="kubernetes")
+        vault.post("auth/shop/config", kubernetes_host=api.url, kubernetes_ca_cert=vault.ca.read_text(), disable_local_ca_jwt=True)
+        account = {"bound_service_account_names": "holdfast", "bound_service_account_namespaces": "objects"}
+        vault.post("auth/shop/role/holdfast", audience="vault", token_policies="holdfast", **account)
+        cluster = self.cluster(KUBERNETES_ROLE="holdfast", KUBERNETES_TOKEN_FILE=file_with(api.token), AUTH_MOUNT="shop")
+        self.create(cluster)
+        self.round_trip(cluster, "kubernetes")
+
+    def test_disabled_key(self):
+        def set_capability(capability):
+            paths = "transit/decrypt/disabled", "transit/datakey/plaintext/disabled"
+            rules = (f'path "{path}" {{ capabilities = ["{capability}"] }}' for path in paths)
+            vault.post("sys/policies/acl/switch", policy="\n".join(rules))
+
+        vault.create_keys("disabled", "enabled")
+        set_capability("update")
+        cluster = self.cluster(TOKEN_FILE=vault.token_file("switch"))
+        self.create(cluster)
+        for key in "enabled", "disabled":
+            self.put(cluster, key, **kms(key))
+            self.assertEqual(self.read(key, cluster), b"data")
+        set_capability("deny")
+        outlast_the_cache()
+        self.assertEqual(error_code(self.read, key="disabled", store=cluster), "KMS.DisabledException")
+        self.assertEqual(error_code(partial(self.put, cluster, "new"), **kms("disabled")), "KMS.DisabledException")
+        self.assertEqual(self.read("enabled", cluster), b"data")
+        self.assertNotIn("KMS is unavailable", cluster.cli("cluster", "status"))
+        set_capability("update")
+        until(lambda: self.read("disabled", cluster) == b"data")
+
+    def test_sealed_and_stopped_vault(self):
+        own = Vault("vault-outage")
+        own.start()
+        self.addCleanup(own.kill)
+        own.create_keys("main")
+        cluster = self.cluster(own, TOKEN_FILE=own.token_file())
+        self.create(cluster, {"plain": b"data"})
+        self.put(cluster, "ring", ServerSideEncryption="AES256")
+        self.put(cluster, "kms", **kms("main"))
+
+        def check_outage():
+            outlast_the_cache()
+            calls = partial(self.read, "kms", cluster), partial(self.put, cluster, "new", **kms("main"))
+            with ThreadPoolExecutor() as pool:
+                statuses = pool.map(status, calls, timeout=TIMEOUT)
+                self.assertEqual([self.read(key, cluster) for key in ("plain", "ring")], [b"data"] * 2)
+                self.assertEqual(list(statuses), [503, 503])
+            self.assertEqual(encryption(self.head(cluster, "kms")), kms("main"))
+            self.assertEqual(keys(cluster.s3, self.bucket), ["kms", "plain", "ring"])
+            until(lambda: "the KMS is unavailable" in cluster.cli("cluster", "status", status=DEGRADED))
+
+        def check_recovery():
+            until(lambda: self.read("kms", cluster) == b"data")
+            until(lambda: self.put(cluster, "kms", **kms("main")))
+            until(lambda: "KMS is unavailable" not in cluster.cli("cluster", "status"))
+
+        own.post("sys/seal")
+        check_outage()
+        own.post("sys/unseal", key=own.unseal_key)
+        check_recovery()
+        # A development server keeps its keys in memory, so it is suspended instead of restarted.
+        own.process.send_signal(signal.SIGSTOP)
+        check_outage()
+        own.process.send_signal(signal.SIGCONT)
+        check_recovery()
+        own.kill()
+        check_outage()
+
+    def test_rewrap_frees_old_keys(self):
+        vault.create_keys("ledger", "sse-s3")
+        cluster = self.cluster(TOKEN_FILE=vault.token_file())
+        cluster.s3.create_bucket(Bucket=self.bucket, ObjectLockEnabledForBucket=True)
+        versions = {}
+
+        def write(key, **arguments):
+            body = os.urandom(100_000)
+            versions[key, self.put(cluster, key, body, **arguments)["VersionId"]] = body
+
+        write("ring", ServerSideEncryption="AES256")
+        self.restart(cluster, HOLDFAST_KMS_SSE_S3_KEY="sse-s3")
+        write("transit", ServerSideEncryption="AES256")
+        self.assertTrue(vault.responses("transit/datakey/plaintext/sse-s3"))
+        lock = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": datetime.now(timezone.utc) + timedelta(days=1)}
+        write("locked", ChecksumAlgorithm="CRC32", **lock, **kms("ledger"))
+        for _ in range(2):
+            write("replaced", **kms("ledger"))
+        before = cluster.s3.list_object_versions(Bucket=self.bucket)["Versions"]
+
+        for master in "ledger", "sse-s3":
+            vault.post(f"transit/keys/{master}/rotate")
+        report = cluster.cli("encryption", "rewrap", self.bucket)
+        for master in "ledger", "sse-s3":
+            self.assertIn(f"versions of KMS key {master} below 2 are no longer needed", report)
+            vault.post(f"transit/keys/{master}/config", min_decryption_version=2)
+        self.assertIn("ring key k is no longer needed", report)
+
+        self.restart(cluster, HOLDFAST_ENCRYPTION_KEYS=f"other:{'B' * 42}A=")
+        self.assertEqual({(key, version): self.read(key, cluster, VersionId=version) for key, version in versions}, versions)
+        self.assertEqual(cluster.s3.list_object_versions(Bucket=self.bucket)["Versions"], before)
+        self.assertEqual(self.head(cluster, "ring")["ServerSideEncryption"], "AES256")
+
+    def test_migration_from_minio_keeps_kms(self):
+        # This is the name of the key in MINIO_KMS_SECRET_KEY.
+        vault.create_keys("k")
+        cluster = self.cluster(TOKEN_FILE=vault.token_file())
+        self.create(minio, {"plain": b"plain"})
+        self.put(minio, "named", b"named", **kms("k"))
+        self.put(minio, "sse-s3", b"sse-s3", ServerSideEncryption="AES256")
+        mc("encrypt", "set", "sse-kms", "k", f"minio/{self.bucket}")
+        self.put(minio, "default", b"default")
+        until(lambda: cluster.add_remote(minio.name, minio.url))
+        cluster.cli("migrate", self.bucket, "--from", minio.name)
+        cluster.cli("migrate", "finish", self.bucket)
+        self.put(cluster, "new", b"new")
+        self.assertEqual(self.contents(cluster), {key: key.encode() for key in ("plain", "named", "sse-s3", "default", "new")})
+        for key in "named", "default", "new":
+            head = self.head(cluster, key)
+            self.assertEqual((head["ServerSideEncryption"], head["SSEKMSKeyId"].removeprefix("arn:aws:kms:")), ("aws:kms", "k"), key)
+        self.assertEqual(self.head(cluster, "sse-s3")["ServerSideEncryption"], "AES256")
+        self.assertTrue(vault.responses("transit/datakey/plaintext/k"))
