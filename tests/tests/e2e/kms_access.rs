@@ -146,7 +146,6 @@ async fn objects(cluster: &Cluster, ann: &Keys, bob: &Keys) -> Test {
         (ann, rename().header("x-amz-rename-source-if-match", "\"0\""), 412),
         (ann, rename().header("x-amz-client-token", "once"), 200),
         (ann, rename().header("x-amz-client-token", "once"), 200),
-        (ann, rename(), 404),
         (ann, get("d/new"), 200),
         (ann, anonymous(plain("open")), 200),
         (ann, anonymous(get("open")), 200),

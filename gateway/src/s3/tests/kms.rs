@@ -93,7 +93,9 @@ async fn objects_are_encrypted_and_report_their_key() {
     assert_eq!((reported(&get), get.header(CONTEXT.0)), (expected, ""));
     assert!(get.body == body);
 
-    let rename = gateway.put("d/renamed?renameObject", &[("x-amz-rename-source", "/bucket/d/k")], "").await;
+    let source = [("x-amz-rename-source", "/bucket/d/k")];
+    assert_eq!(gateway.put("d/renamed?renameObject", &source, "").await.status, StatusCode::FORBIDDEN);
+    let rename = gateway.as_root("PUT", "/bucket/d/renamed?renameObject", &source, "").await;
     assert_eq!(rename.status, StatusCode::OK, "{}", rename.text());
     let range = gateway.as_root("GET", "/bucket/d/renamed", &[("range", "bytes=70000-70009")], "").await;
     assert_eq!(range.body, body.slice(70_000..70_010));

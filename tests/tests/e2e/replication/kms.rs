@@ -2,7 +2,8 @@
 
 use holdfast_tests::client::raw::{Call, Raw};
 use holdfast_tests::cluster::Options;
-use holdfast_tests::sites::Sites;
+use holdfast_tests::sites::{PARTNER_USER, Sites};
+use serde_json::json;
 
 use super::{
     PRIMARY, STANDBY, configuration, create_versioned, get, on_sites, put, reads, replication_status, rule, under,
@@ -36,7 +37,9 @@ async fn sse_kms_objects_are_encrypted_with_the_keys_of_the_other_site() {
     let (east, west) = (with_keys('E', &["east", "hr", "lonely"]), with_keys('W', &["west", "hr", "copies"]));
     on_sites(east, west, async |sites| -> Test {
         sites.connect("photos=photos-dr,docs").await?;
-        tokio::try_join!(to_a_standby(sites), to_an_ordinary_bucket(sites)).map(drop)
+        // The standby comes first, because its partner needs no permission for keys.
+        to_a_standby(sites).await?;
+        to_an_ordinary_bucket(sites).await
     })
     .await;
 }
@@ -65,6 +68,11 @@ async fn to_a_standby(sites: &Sites) -> Test {
 
 async fn to_an_ordinary_bucket(sites: &Sites) -> Test {
     let (mut east, mut west) = (sites.east.client(), sites.west.client());
+    let statement = json!({ "Effect": "Allow", "Action": ["kms:GenerateDataKey", "kms:Decrypt"], "Resource": "*" });
+    let policy = json!({ "Version": "2012-10-17", "Statement": [statement] });
+    std::fs::write(sites.west.cluster.dir().join("keys.json"), policy.to_string())?;
+    sites.west.run("policy set keys keys.json").await?;
+    sites.west.run(&format!("user set {PARTNER_USER} --policies {PARTNER_USER},keys")).await?;
     create_versioned(&mut east, "docs").await?;
     create_versioned(&mut west, "docs").await?;
     for key in ["mapped/k", "same/k", "skipped/k"] {
