@@ -1,4 +1,4 @@
-//! Answers one request of a visitor, with at most three S3 requests.
+//! Answers one request of a visitor, with at most four S3 requests.
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -100,11 +100,13 @@ impl Visit<'_> {
         };
         let read = self.read(method.clone(), &key, CONDITIONS).await;
         let status = read.as_ref().map_or_else(|failed| failed.status, Response::status);
-        // These responses do not show whether the object redirects. Adding a redirect leaves the ETag unchanged.
-        if matches!(status.as_u16(), 304 | 412 | 416)
-            && let Some(redirect) = self.probe(&key).await.ok().as_ref().and_then(object_redirect)
-        {
-            return redirect;
+        // These responses do not show whether the object redirects or uses SSE-KMS. Neither changes the ETag.
+        if matches!(status.as_u16(), 304 | 412 | 416) {
+            match self.probe(&key).await.map(|headers| object_redirect(&headers)) {
+                Ok(Some(redirect)) => return redirect,
+                Err(refused) if refused.status.is_client_error() => return self.recover(&key, refused).await,
+                Ok(None) | Err(_) => {}
+            }
         }
         match read {
             Ok(object) => object_redirect(object.headers()).unwrap_or(object),

@@ -140,6 +140,9 @@ async fn only_anonymous_reads(web: &mut Raw) -> Test {
         (get("/").query("list-type", 2), 200, "page index.html"),
         (get("/index.html").query("acl", "").query("response-content-type", "a/b"), 200, "page index.html"),
         (get("/kms"), 403, "page error.html"),
+        (get("/kms").header("if-none-match", "*"), 403, "page error.html"),
+        (get("/kms").header("if-match", "\"other\""), 403, "page error.html"),
+        (get("/kms").header("range", "bytes=999-"), 403, "page error.html"),
         (visit(Method::HEAD, HOST, "/kms"), 403, ""),
     ] {
         expect(&web.call(call).await?, status, text)?;
