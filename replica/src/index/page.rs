@@ -1,8 +1,9 @@
 //! Listings: pages of objects, uploads and parts, in S3's order (UTF-8 bytes), with delimiters.
 //!
 //! A common prefix has a constant cost, however many keys it holds: the listing reads a few of its rows and then seeks
-//! past the rest.
+//! past the rest. If the engine has cached the result of that seek, no rows of the next prefix are read either.
 
+use bytes::Bytes;
 use holdfast_wire::id::{BucketId, ObjectKey, UploadId};
 use holdfast_wire::moving::STAGING;
 use holdfast_wire::object::{Part, Upload};
@@ -12,7 +13,7 @@ use super::IndexError;
 use super::engine::{KeySpace, behind};
 use super::key::{self, BEFORE_KEY, Suffix, Table};
 use super::record::{self, UploadPosition};
-use super::rows::{GroupRow, GroupRows, read};
+use super::rows::{GroupRow, GroupRows, OpenRows, read};
 
 /// The number of rows of a common prefix that are read before the listing seeks past it.
 const WALK: usize = 8;
@@ -147,31 +148,53 @@ pub fn parts(
 pub(super) struct RowCursor<'a> {
     rows: GroupRows<'a>,
     to: Suffix,
-    found: Box<dyn Iterator<Item = GroupRow> + Send + 'a>,
+    position: CursorPosition<'a>,
     skipping: Option<Suffix>,
+}
+
+enum CursorPosition<'a> {
+    Open(OpenRows<'a>),
+    /// After this key, which a seek found without opening an iterator.
+    After(Bytes),
 }
 
 impl<'a> RowCursor<'a> {
     pub fn new(rows: GroupRows<'a>, from: Suffix, to: Suffix) -> Self {
-        let found = Box::new(rows.range(KeySpace::Records, &from, &to));
-        Self { rows, to, found, skipping: None }
+        let position = CursorPosition::Open(Box::new(rows.range(KeySpace::Records, &from, &to)));
+        Self { rows, to, position, skipping: None }
     }
 
-    /// Skips all rows that start with `prefix`.
+    /// Skips all rows that start with `prefix`, as the row that was returned last must.
     pub fn skip(&mut self, prefix: Suffix) {
         self.skipping = Some(prefix);
     }
 
     pub fn next(&mut self) -> Option<GroupRow> {
-        let Some(prefix) = self.skipping.take() else { return self.found.next() };
-        for _ in 0..WALK {
-            match self.found.next()? {
-                Ok((suffix, _)) if suffix.starts_with(&prefix) => {}
-                row => return Some(row),
+        let from = match (&mut self.position, self.skipping.take()) {
+            (CursorPosition::Open(open), None) => return open.next(),
+            (CursorPosition::Open(open), Some(prefix)) => {
+                for _ in 0..WALK {
+                    match open.next()? {
+                        Ok((suffix, _)) if suffix.starts_with(&prefix) => {}
+                        row => return Some(row),
+                    }
+                }
+                behind(&prefix)
             }
-        }
-        self.found = Box::new(self.rows.range(KeySpace::Records, &behind(&prefix), &self.to));
-        self.found.next()
+            (CursorPosition::After(_), Some(prefix)) => behind(&prefix),
+            (CursorPosition::After(last), None) => {
+                let mut open = self.rows.range(KeySpace::Records, &just_behind(last.to_vec()), &self.to);
+                let row = open.next();
+                self.position = CursorPosition::Open(Box::new(open));
+                return row;
+            }
+        };
+        let (row, rest) = self.rows.seek(&from, &self.to);
+        self.position = match (&row, rest) {
+            (Some(Ok((suffix, _))), None) => CursorPosition::After(suffix.clone()),
+            (_, rest) => CursorPosition::Open(rest.unwrap_or_else(|| Box::new(std::iter::empty()))),
+        };
+        row
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::IndexError;
-use super::engine::{EngineView, KeySpace};
+use super::engine::{EngineRow, EngineView, KeySpace, SeekResult};
 use super::key::{self, PREFIX};
 use super::record::{self, RecordDecodeError};
 
@@ -16,6 +16,9 @@ pub struct GroupRows<'a> {
 
 /// A row: key without group and generation, and value.
 pub type GroupRow = Result<(Bytes, Bytes), IndexError>;
+
+/// An open iterator over a group's rows.
+pub type OpenRows<'a> = Box<dyn Iterator<Item = GroupRow> + Send + 'a>;
 
 impl<'a> GroupRows<'a> {
     /// Selects the rows under `prefix`, which comes from [`key::generation`].
@@ -40,17 +43,27 @@ impl<'a> GroupRows<'a> {
 
     /// Rows with `from <= key < to`, in order.
     pub fn range(self, space: KeySpace, from: &[u8], to: &[u8]) -> impl Iterator<Item = GroupRow> + Send + use<'a> {
-        let to = if to.is_empty() { super::engine::behind(&self.prefix) } else { self.whole(to) };
-        let rows = self.view.range(space, &self.whole(from), &to);
-        rows.map(|row| {
-            let (key, value) = row?;
-            Ok((key.slice(PREFIX..), value))
-        })
+        self.view.range(space, &self.whole(from), &self.end(to)).map(stripped)
+    }
+
+    /// The first record with `from <= key < to`, and the others if the engine had to open an iterator to find it.
+    pub fn seek(self, from: &[u8], to: &[u8]) -> (Option<GroupRow>, Option<OpenRows<'a>>) {
+        match self.view.seek(&self.whole(from), &self.end(to)) {
+            SeekResult::First(key, value) => (Some(stripped(Ok((key, value)))), None),
+            SeekResult::Rows(rows) => {
+                let mut rows: OpenRows<'a> = Box::new(rows.map(stripped));
+                (rows.next(), Some(rows))
+            }
+        }
     }
 
     /// Records whose keys start with `prefix`, in order.
     pub fn under(self, prefix: &[u8]) -> impl Iterator<Item = GroupRow> + Send + use<'a> {
         self.range(KeySpace::Records, prefix, &super::engine::behind(prefix))
+    }
+
+    fn end(&self, to: &[u8]) -> Vec<u8> {
+        if to.is_empty() { super::engine::behind(&self.prefix) } else { self.whole(to) }
     }
 
     fn whole(&self, suffix: &[u8]) -> Vec<u8> {
@@ -59,6 +72,11 @@ impl<'a> GroupRows<'a> {
         key.extend_from_slice(suffix);
         key
     }
+}
+
+fn stripped(row: EngineRow) -> GroupRow {
+    let (key, value) = row?;
+    Ok((key.slice(PREFIX..), value))
 }
 
 /// Converts a decoding failure into an error that names the row's table.

@@ -85,6 +85,30 @@ fn a_range_shows_one_moment(engine: &dyn Engine) {
     assert!(rest.iter().all(|(_, value)| value == "old"));
 }
 
+fn a_seek_finds_the_first_record_of_its_view(engine: &dyn Engine) {
+    let mut views = Vec::new();
+    let steps = [
+        (put(KeySpace::Records, "m", "1"), Some(("m", "1"))),
+        (put(KeySpace::Records, "m", "2"), Some(("m", "2"))),
+        (put(KeySpace::Bodies, "c", "3"), Some(("m", "2"))),
+        (put(KeySpace::Records, "c", "4"), Some(("c", "4"))),
+        (remove(KeySpace::Records, "c"), Some(("m", "2"))),
+        (remove(KeySpace::Records, "m"), None),
+        (put(KeySpace::Records, "x", "5"), None),
+    ];
+    for (mutation, expected) in steps {
+        engine.write(vec![mutation], Durability::Buffered).unwrap();
+        views.push((engine.snapshot(), expected.map(|(key, value)| (Bytes::from(key), Bytes::from(value)))));
+        for (view, expected) in views.iter().chain(&views) {
+            let found = match view.seek(b"c", b"x") {
+                SeekResult::First(key, value) => Some((key, value)),
+                SeekResult::Rows(mut rows) => rows.next().map(Result::unwrap),
+            };
+            assert_eq!(found, *expected);
+        }
+    }
+}
+
 fn large_values_come_back(engine: &dyn Engine) {
     for len in [0, 1, 511, 512, 4096, 65536, 1 << 20] {
         let value: Bytes = (0..len).map(|i| (i * 7 + len) as u8).collect::<Vec<_>>().into();
@@ -97,11 +121,12 @@ fn large_values_come_back(engine: &dyn Engine) {
 }
 
 fn run(make: &dyn Fn() -> Box<dyn Engine>) {
-    let suite: [fn(&dyn Engine); 5] = [
+    let suite: [fn(&dyn Engine); 6] = [
         spaces_are_apart,
         ranges_are_half_open_and_ordered,
         a_snapshot_stays_as_it_is,
         a_range_shows_one_moment,
+        a_seek_finds_the_first_record_of_its_view,
         large_values_come_back,
     ];
     for case in suite {

@@ -77,11 +77,23 @@ pub struct EngineStats {
 /// One row of a range: key and value.
 pub type EngineRow = Result<(Bytes, Bytes), EngineError>;
 
+/// The result of [`EngineView::seek`].
+pub enum SeekResult<'a> {
+    /// The key and value of only the first record, which the engine knew without searching.
+    First(Bytes, Bytes),
+    /// All records of the range.
+    Rows(Box<dyn Iterator<Item = EngineRow> + Send + 'a>),
+}
+
 /// Read access to an engine's current state or to a snapshot of it.
 pub trait EngineView: Send + Sync {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
     /// Lazily yields the rows with `from <= key < to` in byte order. An empty `to` means no upper bound.
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a>;
+    /// Like a [`range`](Self::range) of records, for a caller that may need only the first one.
+    fn seek(&self, from: &[u8], to: &[u8]) -> SeekResult<'_> {
+        SeekResult::Rows(self.range(KeySpace::Records, from, to))
+    }
 }
 
 /// An ordered key-value engine.

@@ -2,11 +2,13 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use holdfast_wire::request::ListUploads;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Versioning;
+use holdfast_wire::request::{ListUploads, ListVersions};
 
 use super::support::*;
 use super::*;
-use crate::index::engine::{EngineRow, EngineStats, EngineView};
+use crate::index::engine::{EngineRow, EngineStats, EngineView, Lsm, LsmOptions};
 
 /// An engine that counts the rows that it returns.
 struct Counting(MemoryEngine, Arc<AtomicUsize>);
@@ -132,4 +134,45 @@ fn uploads_are_listed_by_key_then_time_then_id() {
     assert_eq!(ids(Some(("b", Some(4))), None, 2), (vec![], vec![], false));
     let page = index.list_uploads(&list_uploads("a/")).unwrap();
     assert_eq!(page.uploads.iter().map(|upload| upload.id.0).collect::<Vec<_>>(), [3, 6]);
+}
+
+/// The embedded engine caches seeks, and the memory engine does not.
+#[test]
+fn repeated_listings_follow_every_write() {
+    let directory = tempfile::tempdir().unwrap();
+    let embedded = Arc::new(Lsm::open(directory.path(), LsmOptions::default()).unwrap());
+    let mut both = [ready(embedded), ready(Arc::new(MemoryEngine::new()))];
+    let mut apply_and_compare = |command: Command| {
+        let [cached, plain] = both.each_mut().map(|(index, log)| {
+            log.apply(index, 2, command.clone());
+            let reader = index.reader();
+            [1000, 1000, 3].map(|limit| {
+                let delimiter = Some("/".to_owned());
+                let versions = ListVersions { delimiter: delimiter.clone(), limit, ..list_versions() };
+                (
+                    reader.list(&list("", Some("/"), limit)).unwrap(),
+                    reader.list_versions(&versions).unwrap(),
+                    reader.list_uploads(&ListUploads { delimiter, limit, ..list_uploads("") }).unwrap(),
+                )
+            })
+        });
+        assert_eq!(cached, plain);
+    };
+    let files = ["a", "c", "e", "g"].into_iter().flat_map(|folder| (0..10).map(move |file| format!("{folder}/{file}")));
+    let names: Vec<String> = files.chain(["b", "bb", "c/", "d/0", "f", "f", "h"].map(String::from)).collect();
+    let mut versioned = Bucket { revision: 2, ..bucket(1) };
+    versioned.configuration.versioning = Versioning::Enabled;
+    for settings in [bucket(1), versioned] {
+        apply_and_compare(Command::InstallBucket(settings));
+        for (id, name) in (1..).zip(&names) {
+            apply_and_compare(put(name, inline(name)));
+            apply_and_compare(create_upload(name, id));
+        }
+        for (id, name) in (1..).zip(&names) {
+            if !name.starts_with('a') {
+                apply_and_compare(delete(&[name.as_str()]));
+                apply_and_compare(abort(name, id));
+            }
+        }
+    }
 }

@@ -17,6 +17,7 @@ mod obsolete_files;
 mod pins;
 mod reclaim;
 mod scan;
+mod seeks;
 mod stored;
 mod throttle;
 
@@ -38,9 +39,11 @@ use self::compaction::{Compactor, WriteStall};
 use self::gaps::Gaps;
 use self::pins::{Pin, ViewPins};
 use self::scan::RangeScan;
+use self::seeks::SeekCache;
 use self::throttle::MergeThrottle;
 use super::{
     Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeySpace, Mutation,
+    SeekResult,
 };
 
 /// Values of at least this many bytes are stored separately from their keys.
@@ -84,6 +87,7 @@ struct LsmShared {
     writer: Mutex<()>,
     pins: Arc<ViewPins>,
     gaps: Gaps,
+    seeks: SeekCache,
     /// Rows removed since the last full compaction.
     removed: AtomicU64,
     /// The engine is closing and waits for the running compaction.
@@ -152,6 +156,7 @@ impl Lsm {
         let shared = Arc::new(LsmShared {
             removed: AtomicU64::new(tree.tombstone_count()),
             gaps,
+            seeks: SeekCache::default(),
             tree,
             cache,
             numbers,
@@ -213,6 +218,7 @@ impl Engine for Lsm {
         let shared = &*self.shared;
         {
             let _writer = shared.writer.lock();
+            shared.seeks.invalidate(&mutations);
             let buffer = shared.tree.active_memtable();
             let number = shared.numbers.next();
             let (mut bytes, mut removed) = (0, 0);
@@ -290,6 +296,10 @@ impl EngineView for LsmView {
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
         rows(&self.shared, self.pin.clone(), space, from, to)
+    }
+
+    fn seek(&self, from: &[u8], to: &[u8]) -> SeekResult<'_> {
+        seeks::seek(self, from, to)
     }
 }
 
