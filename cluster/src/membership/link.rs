@@ -1,5 +1,6 @@
 //! A handle for calling a node, which counts the calls in flight.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -52,7 +53,9 @@ impl NodeLink {
         let (service, kind, node) = (self.service.clone(), request.kind(), self.node.0);
         let call = async move {
             // Make the call inside the span, so that the replica's span becomes its child.
-            context::traced(SpanSide::Client, kind, node, async move { service.call(request, body).await }).await
+            // It is pinned here, because the wrapper would hold two more copies of the request.
+            let work = pin!(async move { service.call(request, body).await });
+            context::traced(SpanSide::Client, kind, node, work).await
         };
         (call, OpenCall { link: self.clone() })
     }

@@ -1,5 +1,6 @@
 //! State and helpers that all router requests share: the view, randomness, backoff, deadlines and error reporting.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -131,7 +132,7 @@ impl RouterCore {
         within: Duration,
     ) -> Result<(Response, Body, OpenCall), CallError> {
         let (answer, open) = link.call(request, body);
-        let answer: ServiceResponse = tokio::time::timeout(within + SLACK, answer)
+        let answer: ServiceResponse = tokio::time::timeout(within + SLACK, pin!(answer))
             .await
             .unwrap_or_else(|_| Err(CallError::Unknown { reason: format!("no response within {within:?}") }));
         if let Err(CallError::Moved(split)) = answer {

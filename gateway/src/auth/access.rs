@@ -377,7 +377,7 @@ pub(crate) fn token(headers: &HeaderMap, uri: &Uri) -> Option<String> {
 
 /// Whether the signature is scoped to a service other than S3.
 fn signed_for_another(headers: &HeaderMap, uri: &Uri) -> bool {
-    let in_header = headers.get("authorization").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
-    let Some(text) = in_header.or_else(|| parameter(uri, "X-Amz-Credential")) else { return false };
-    !text.contains("/s3/aws4_request")
+    let in_header = headers.get("authorization").map(|value| String::from_utf8_lossy(value.as_bytes()));
+    let text = in_header.or_else(|| parameter(uri, "X-Amz-Credential").map(Into::into));
+    text.is_some_and(|text| !text.contains("/s3/aws4_request"))
 }

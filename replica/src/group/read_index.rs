@@ -10,6 +10,7 @@
 //! in one request. The two must also agree on the newest membership: at least one member of a majority receives each
 //! membership change before later entries can be committed without that majority.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
@@ -59,7 +60,8 @@ impl ReadIndex {
     /// Obtains the read index, whether this member or another one is the leader.
     pub async fn ask(&self, deadline: Instant) -> Result<u64, CallError> {
         let leader = self.raft.server_metrics().borrow_watched().current_leader.map(NodeId);
-        let asked = async {
+        // Pinned, because the timeout would keep a second copy of the future.
+        let asked = pin!(async {
             match leader {
                 Some(leader) if leader == self.own => self.here(None).await,
                 Some(leader) => match self.beside(leader).await {
@@ -73,7 +75,7 @@ impl ReadIndex {
                 },
                 None => Err(CallError::NotFresh),
             }
-        };
+        });
         timeout_at(deadline, asked).await.unwrap_or(Err(CallError::NotFresh))
     }
 
@@ -147,7 +149,7 @@ impl ReadIndex {
             return Err(CallError::NotLeader { leader: None });
         };
         let Some(index) = self.commits.read_index(ballot.term, ballot.node) else {
-            return self.by_heartbeats().await;
+            return Box::pin(self.by_heartbeats()).await;
         };
         let membership = self.membership();
         let sets = membership.get_joint_config();
@@ -174,14 +176,14 @@ impl ReadIndex {
                         }
                     }
                     Some(_) => asked.extend(waiting.drain(..).map(ask)),
-                    None => return self.by_heartbeats().await,
+                    None => return Box::pin(self.by_heartbeats()).await,
                 },
                 () = sleep(SLOW_THRESHOLD), if !waiting.is_empty() => asked.extend(waiting.drain(..).map(ask)),
             }
         }
     }
 
-    /// Falls back to openraft's own method, a round of heartbeats.
+    /// Falls back to openraft's own method, a round of heartbeats. Callers box it, because it is rare.
     async fn by_heartbeats(&self) -> Result<u64, CallError> {
         if self.timers.is_silent() {
             return Err(CallError::NotFresh);
