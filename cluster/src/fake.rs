@@ -258,6 +258,7 @@ impl FakeNode {
             durable: Vec::new(),
             may_bootstrap: false,
             quiescent: Vec::new(),
+            takes_fragments: false,
         }
     }
 

@@ -480,7 +480,7 @@ pub const KEYS: &[ConfigKey] = &[
         "SECONDS",
         "60",
         REPLICA,
-        "How long a new object stays in whole copies before erasure coding reduces it to fragments (docs/erasure.md)."
+        "How long erasure coding waits before it reduces an object that was uploaded as copies (docs/erasure.md)."
     ),
     key!(
         "enable-faults",

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,14 @@ pub const FORMAT: u8 = 3;
 pub const VOTERS_MIN: usize = 3;
 /// The most voters with which a shard can be coded, and the number of seats.
 pub const VOTERS_MAX: usize = 7;
+/// The longest blob that is uploaded as fragments, in bytes. It bounds the time that falling back to copies takes.
+pub const UPLOAD_LEN_MAX: u64 = 512 << 20;
+
+/// How much longer a request about an uploaded blob may take if its fragments have to be replaced by copies: a second for
+/// every 8 MiB.
+pub fn restore_allowance(len: u64) -> Duration {
+    Duration::from_secs(if len <= UPLOAD_LEN_MAX { len / (8 << 20) } else { 0 })
+}
 
 /// A member's place in the code, from 0 to 6. It says which fragment of each blob the member keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -4,7 +4,9 @@
 //! ```text
 //! data  0x01 | length u32 LE | bytes
 //! end   0x02 | total u64 LE  | xxh3-64 of all bytes, u64 LE
+//! idle  0x04
 //! ```
+//! An idle frame says that the sender is alive, and is read as an empty chunk. Releases before format 3 reject it.
 
 use std::collections::VecDeque;
 use std::hash::Hasher;
@@ -22,6 +24,7 @@ use crate::error::CallError;
 
 const DATA: u8 = 1;
 const END: u8 = 2;
+const IDLE: u8 = 4;
 const DATA_HEAD: usize = 5;
 const END_FRAME: usize = 17;
 /// Maximum size of a data frame. Longer chunks are split.
@@ -46,12 +49,24 @@ impl Frames {
         let mut frames = Vec::with_capacity(2);
         while !chunk.is_empty() {
             let piece = chunk.split_to(chunk.len().min(FRAME_MAX));
-            let mut head = BytesMut::with_capacity(DATA_HEAD);
-            head.put_u8(DATA);
-            head.put_u32_le(piece.len() as u32);
-            frames.extend([head.freeze(), piece]);
+            frames.extend([data_head(piece.len()), piece]);
         }
         frames
+    }
+
+    /// As [`data`](Self::data) for several chunks, which share one frame if they fit.
+    pub fn gathered(&mut self, chunks: &[Bytes]) -> Vec<Bytes> {
+        let len: usize = chunks.iter().map(Bytes::len).sum();
+        if !(1..=FRAME_MAX).contains(&len) {
+            return chunks.iter().flat_map(|chunk| self.data(chunk.clone())).collect();
+        }
+        chunks.iter().for_each(|chunk| self.0.update(chunk));
+        std::iter::once(data_head(len)).chain(chunks.iter().filter(|chunk| !chunk.is_empty()).cloned()).collect()
+    }
+
+    /// Returns an idle frame.
+    pub fn idle() -> Bytes {
+        Bytes::from_static(&[IDLE])
     }
 
     /// Returns the end frame.
@@ -61,6 +76,13 @@ impl Frames {
         self.0.close().into_iter().for_each(|part| end.put_u64_le(part));
         end.freeze()
     }
+}
+
+fn data_head(len: usize) -> Bytes {
+    let mut head = BytesMut::with_capacity(DATA_HEAD);
+    head.put_u8(DATA);
+    head.put_u32_le(len as u32);
+    head.freeze()
 }
 
 /// The length and hash that an end frame carries. Unlike [`Framer`], it is not generic, so it is compiled in this
@@ -176,6 +198,10 @@ impl Unframer {
                     Err(malformed("body length or checksum mismatch"))
                 })
             }
+            IDLE => {
+                self.buffer.advance(1);
+                Some(Ok(Some(Bytes::new())))
+            }
             DATA | END => None,
             _ => Some(Err(malformed("unknown frame type"))),
         }
@@ -233,6 +259,18 @@ mod tests {
         let pieces: Vec<_> = bytes.chunks(cut.max(1)).map(|c| Ok(Bytes::copy_from_slice(c))).collect();
         let unframer = Unframer::new(futures::stream::iter(pieces).boxed());
         futures::executor::block_on_stream(unframer).collect::<Result<Vec<_>, _>>().map(|all| all.concat())
+    }
+
+    #[test]
+    fn gathered_chunks_and_idle_frames_leave_the_body_unchanged() {
+        for lens in [&[][..], &[0], &[3, 0, 5], &[FRAME_MAX, 1]] {
+            let chunks: Vec<Bytes> = lens.iter().map(|len| vec![*len as u8; *len].into()).collect();
+            let mut frames = Frames::default();
+            let mut all = vec![Frames::idle()];
+            all.extend(frames.gathered(&chunks));
+            all.extend([Frames::idle(), frames.end()]);
+            assert!(unframed(&all.concat(), 1000).unwrap() == chunks.concat(), "{lens:?}");
+        }
     }
 
     proptest! {

@@ -98,9 +98,12 @@ pub struct Heartbeat {
     #[serde(skip)]
     pub may_bootstrap: bool,
     /// Groups whose Raft heartbeats this heartbeat replaces, in ascending order: those that the node leads and offers
-    /// to quiesce, and those in which it has stopped its election timer. Sent last, so it is empty for older releases.
+    /// to quiesce, and those in which it has stopped its election timer. Sent next, so it is empty for older releases.
     #[serde(skip)]
     pub quiescent: Vec<GroupId>,
+    /// Whether the node can take part in an upload of fragments. Sent last, so it is false for older releases.
+    #[serde(skip)]
+    pub takes_fragments: bool,
 }
 
 /// A lower bound on a replica's Raft state that no crash or power cut can undo. A data directory that is below a mark

@@ -130,11 +130,17 @@ pub enum PlantedBug {
     ParityZero,
     /// The halves of a split shard forget which blobs are coded.
     KLostInSplit,
+    /// A write is committed as coded when only a majority of the voters has its fragment.
+    PutOnMajority,
+    /// An ordinary write counts the fragments of an upload as copies, and nobody restores copies.
+    FallbackSkipped,
+    /// A coded write is admitted and applied whatever has happened to the seats, the voters or a planned split.
+    SeatsUnchecked,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 63] = [
+    pub const ALL: [(&'static str, Self); 66] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -198,6 +204,9 @@ impl PlantedBug {
         ("padding-dirty", Self::PaddingDirty),
         ("parity-zero", Self::ParityZero),
         ("k-lost-in-split", Self::KLostInSplit),
+        ("put-on-majority", Self::PutOnMajority),
+        ("fallback-skipped", Self::FallbackSkipped),
+        ("seats-unchecked", Self::SeatsUnchecked),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -14,9 +14,10 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::erasure::restore_allowance;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, ObjectKey};
-use holdfast_wire::request::{Request, Response};
+use holdfast_wire::request::{Request, Response, TrailingField};
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -74,6 +75,8 @@ struct ReplayBuffer {
     on_client: bool,
     /// When the last byte came in.
     ended: Option<Instant>,
+    /// The extra time for the response, and for the commit, in case the voters must replace fragments by copies.
+    allowance: Duration,
 }
 
 impl ReplayBuffer {
@@ -82,6 +85,7 @@ impl ReplayBuffer {
     /// still while the nodes that must store it are alive (`at_work`).
     fn stalled(&self, attempt: Duration, late: bool, at_work: bool) -> bool {
         let limit = match (self.consumed, self.taken) {
+            (true, _) if at_work && self.ended.is_some() => BUSY_STALL_TIMEOUT + self.allowance,
             (true, _) if at_work => BUSY_STALL_TIMEOUT,
             (true, _) => STALL_TIMEOUT,
             _ if late => LATE_STALL_TIMEOUT,
@@ -94,7 +98,9 @@ impl ReplayBuffer {
 
 impl ReplayableBody {
     /// Buffers the start of the body.
-    async fn collect(mut body: BoxStream<'static, Result<Bytes, CallError>>) -> Result<Self, RouteError> {
+    async fn collect(body: Body) -> Result<Self, RouteError> {
+        let allowance = body.len.map_or(Duration::ZERO, restore_allowance);
+        let mut body = body.stream;
         let mut start = Vec::new();
         let mut len = 0;
         let mut rest = None;
@@ -110,7 +116,7 @@ impl ReplayableBody {
         let moved = Instant::now();
         let ended = rest.is_none().then_some(moved);
         let (consumed, broken, taken, on_client) = (false, false, false, false);
-        let source = ReplayBuffer { start, rest, consumed, broken, moved, taken, on_client, ended };
+        let source = ReplayBuffer { start, rest, consumed, broken, moved, taken, on_client, ended, allowance };
         Ok(Self { shared: Arc::new(Mutex::new(source)) })
     }
 
@@ -133,8 +139,8 @@ impl ReplayableBody {
     /// The deadline for the write that references the blob, counted from the client's last byte.
     fn commit_deadline(&self, patience: Duration) -> Instant {
         let now = Instant::now();
-        let since = self.shared.lock().ended.unwrap_or(now);
-        (since + patience).max(now + COMMIT_TIMEOUT_MIN)
+        let source = self.shared.lock();
+        (source.ended.unwrap_or(now) + patience).max(now + COMMIT_TIMEOUT_MIN) + source.allowance
     }
 
     /// Resolves when the replica has stopped making progress on the upload.
@@ -191,13 +197,9 @@ impl Stream for BodyAttempt {
 }
 
 impl RouterCore {
-    async fn upload(
-        &self,
-        bucket: &Bucket,
-        key: &ObjectKey,
-        body: BoxStream<'static, Result<Bytes, CallError>>,
-    ) -> Result<UploadedBlob, RouteError> {
+    async fn upload(&self, bucket: &Bucket, key: &ObjectKey, body: Body) -> Result<UploadedBlob, RouteError> {
         metrics::count(&self.metrics.uploads);
+        let len = TrailingField(body.len);
         let kept = ReplayableBody::collect(body).await?;
         let point = point_of(bucket, key);
         let deadline = self.deadline();
@@ -222,7 +224,7 @@ impl RouterCore {
             };
             // Every attempt uses a new id, so whatever an earlier attempt left behind stays unreferenced.
             let blob = BlobId(self.seams.random.next_u128());
-            let request = Request::UploadBlob { group, blob };
+            let request = Request::UploadBlob { group, blob, len };
             let body = Body::streamed(kept.send());
             let at_work = || self.view().can_keep(group, link.node, Instant::now());
             let answer = tokio::select! {
@@ -276,17 +278,13 @@ impl RouterCore {
 
 impl Router {
     /// Streams a large body to a replica of the key's shard, and returns once a majority has it on disk. A failed
-    /// attempt is retried as long as nothing beyond the first mebibyte has been consumed.
+    /// attempt is retried as long as nothing beyond the first mebibyte has been consumed. Only a body of known length
+    /// can be stored as fragments at once, and it must have that length.
     ///
     /// # Errors
     /// [`RouteError::Aborted`] if the body itself failed, and [`RouteError::SlowDown`] otherwise. Nothing references
     /// the uploaded data in either case.
-    pub async fn upload(
-        &self,
-        bucket: &Bucket,
-        key: &ObjectKey,
-        body: BoxStream<'static, Result<Bytes, CallError>>,
-    ) -> Result<UploadedBlob, RouteError> {
+    pub async fn upload(&self, bucket: &Bucket, key: &ObjectKey, body: Body) -> Result<UploadedBlob, RouteError> {
         self.core.upload(bucket, key, body).await
     }
 

@@ -142,6 +142,8 @@ fn uploads(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let (came, held) = measured(|| wait(Unframer::new(stream).collect::<Vec<_>>()));
     assert!(held <= (64 << 10) + 64 * bytes.len(), "{held} bytes for {}", bytes.len());
     match came.into_iter().collect::<Result<Vec<_>, _>>() {
+        // An edit may have inserted an idle frame, which changes no data.
+        Ok(came) if came.iter().any(Bytes::is_empty) => assert_eq!(came.concat(), chunks.concat()),
         // Bytes after the end frame belong to the connection.
         Ok(came) => {
             assert!(bytes.starts_with(&sound) || came.concat() != chunks.concat(), "taken, though changed: {bytes:?}")

@@ -65,6 +65,17 @@ impl EncoderPlan {
     }
 }
 
+/// A seat's block of a stripe. Parity is returned only if a data block can be rebuilt from it.
+pub(super) fn tested_block(blob: &BlobTrailer, kind: FragmentKind, stripe: &[Bytes]) -> Result<Bytes, BlobError> {
+    let block = code::encode(kind, stripe);
+    let untested = PlantedBug::ParityZero.is_planted() || PlantedBug::PaddingDirty.is_planted();
+    if code::data_column(kind).is_none() && !untested && !code::rebuilds_from(kind, &block, stripe) {
+        let reason = "a parity block failed its test, so memory or CPU may be faulty";
+        return Err(BlobError::Unencodable { group: blob.group, id: blob.id, reason });
+    }
+    Ok(block)
+}
+
 /// Encodes the stripes of one blob, in order.
 pub(super) struct FileEncoder {
     plan: EncoderPlan,
@@ -91,16 +102,9 @@ impl FileEncoder {
     pub fn encode(&mut self, blocks: &[Bytes]) -> Result<Bytes, BlobError> {
         let kind = self.plan.kind();
         let block = match (self.plan.input, code::data_column(kind)) {
-            (EncoderInput::Whole, column) => {
+            (EncoderInput::Whole, _) => {
                 self.check(0, blocks)?;
-                let block = code::encode(kind, blocks);
-                let untested = PlantedBug::ParityZero.is_planted() || PlantedBug::PaddingDirty.is_planted();
-                if column.is_none() && !untested && !code::rebuilds_from(kind, &block, blocks) {
-                    return Err(self
-                        .plan
-                        .unencodable("a parity block failed its test, so memory or CPU may be faulty"));
-                }
-                block
+                tested_block(&self.plan.trailer, kind, blocks)?
             }
             (EncoderInput::Share, column) => {
                 column.map_or(Ok(()), |column| self.check(column, blocks))?;

@@ -55,14 +55,83 @@ fn full_stripe(k: CodeWidth) -> u64 {
 
 /// The checksum of a seat's block of a stripe.
 pub fn block_sum(id: BlobId, kind: FragmentKind, stripe: u64, bytes: &[u8]) -> u32 {
+    let mut digest = seeded(id, kind, stripe);
+    digest.update(bytes);
+    digest.finalize() as u32
+}
+
+fn seeded(id: BlobId, kind: FragmentKind, stripe: u64) -> Digest {
     let mut seed = [0; 26];
     seed[..16].copy_from_slice(&id.0.to_le_bytes());
     seed[16..18].copy_from_slice(&[kind.k.0, kind.seat.0]);
     seed[18..].copy_from_slice(&stripe.to_le_bytes());
     let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
     digest.update(&seed);
-    digest.update(bytes);
-    digest.finalize() as u32
+    digest
+}
+
+/// Computes a fragment's footer incrementally from the seat's blocks, followed by the table of the copy.
+pub(super) struct FragmentFooterBuilder {
+    trailer: BlobTrailer,
+    kind: FragmentKind,
+    block: Digest,
+    /// The number of bytes processed, of blocks and beyond.
+    taken: u64,
+    table: Vec<u8>,
+    original: Vec<u8>,
+}
+
+impl FragmentFooterBuilder {
+    pub fn new(trailer: BlobTrailer, kind: FragmentKind) -> Self {
+        Self { trailer, kind, block: seeded(trailer.id, kind, 0), taken: 0, table: Vec::new(), original: Vec::new() }
+    }
+
+    /// Processes the next bytes, and returns those that belong to the blocks.
+    pub fn update<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
+        let left = blocks_len(self.trailer.len, self.kind).saturating_sub(self.taken);
+        let (blocks, original) = bytes.split_at(left.min(bytes.len() as u64) as usize);
+        let mut rest = blocks;
+        while !rest.is_empty() {
+            let room = BLOCK - (self.taken % BLOCK as u64) as usize;
+            let (piece, after) = rest.split_at(rest.len().min(room));
+            self.block.update(piece);
+            self.taken += piece.len() as u64;
+            rest = after;
+            if piece.len() == room {
+                self.close_block();
+            }
+        }
+        self.taken += original.len() as u64;
+        if self.taken <= self.expected() {
+            self.original.extend_from_slice(original);
+        }
+        blocks
+    }
+
+    /// Finishes the footer; [`Damage::Differs`] if there were too few or too many bytes.
+    pub fn footer(mut self) -> Result<FragmentFooter, Damage> {
+        if self.taken != self.expected() {
+            return Err(Damage::Differs);
+        }
+        // The last block is short or empty.
+        if self.closed() < stripes(self.trailer.len, self.kind.k) {
+            self.close_block();
+        }
+        FragmentFooter::new(self.trailer, self.kind, &self.table, &self.original)
+    }
+
+    fn expected(&self) -> u64 {
+        blocks_len(self.trailer.len, self.kind).saturating_add(format::blocks(self.trailer.len) * SUM as u64)
+    }
+
+    fn closed(&self) -> u64 {
+        (self.table.len() / SUM) as u64
+    }
+
+    fn close_block(&mut self) {
+        self.table.extend_from_slice(&(self.block.finalize() as u32).to_le_bytes());
+        self.block = seeded(self.trailer.id, self.kind, self.closed());
+    }
 }
 
 /// A validated footer of a fragment.

@@ -54,7 +54,8 @@ async fn upload(
         .collect();
     let body = body(data, CHUNK);
     let majority = followers.len().div_ceil(2) + 1;
-    let receiving = fanout::receive(&own.store, client, targets, NodeId(1), GROUP, BlobId(id), body, majority);
+    let form = fanout::UploadForm::Copies { len: None };
+    let receiving = fanout::receive(&own.store, client, targets, NodeId(1), GROUP, BlobId(id), form, body, majority);
     let got = receiving.await.unwrap();
     assert!(got.0.len() >= majority);
 }

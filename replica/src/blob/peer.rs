@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::error::CallError;
 use holdfast_wire::frame::Unframer;
 use holdfast_wire::id::{BlobId, GroupId};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::error::BlobError;
+use super::format::BlobTrailer;
 use super::store::BlobStore;
 use super::stored::{BlobForm, HeldBlob};
 use super::writer::BlobWriter;
@@ -21,6 +23,8 @@ use crate::custody::DeletionProof;
 
 /// The RPC path for sending a blob to a follower.
 pub const WRITE: &str = "/blob/write";
+/// The RPC path for sending a follower its fragment of a new blob: the seat's blocks, then the table of the copy.
+pub const WRITE_FRAGMENT: &str = "/blob/write-fragment";
 /// The RPC path for reading a blob from a holder.
 pub const READ: &str = "/blob/read";
 /// The RPC path for deleting a blob that was never committed.
@@ -37,6 +41,14 @@ pub(super) struct WriteHead {
     pub group: GroupId,
     pub id: BlobId,
     pub created_ms: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct FragmentWriteHead {
+    pub blob: WriteHead,
+    /// The length of the whole blob.
+    pub len: u64,
+    pub kind: FragmentKind,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -96,7 +108,23 @@ impl FetchError {
 /// is stored without a valid end frame.
 pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let WriteHead { group, id, created_ms } = decode(&head)?;
-    let mut writer = store.create_copy(group, id, created_ms)?;
+    write_frames(store, group, id, store.create_copy(group, id, created_ms)?, payload).await
+}
+
+/// Handles [`WRITE_FRAGMENT`], with the guarantees of [`serve_write`].
+pub async fn serve_write_fragment(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
+    let FragmentWriteHead { blob: WriteHead { group, id, created_ms }, len, kind } = decode(&head)?;
+    let writer = BlobWriter::create_fragment(&store.0, BlobTrailer { group, id, len, created_ms }, kind)?;
+    write_frames(store, group, id, writer, payload).await
+}
+
+async fn write_frames(
+    store: &BlobStore,
+    group: GroupId,
+    id: BlobId,
+    mut writer: BlobWriter,
+    payload: Body,
+) -> Result<(Bytes, Body), CallError> {
     let mut chunks = Unframer::new(payload.stream);
     let contested = writer.contested();
     loop {

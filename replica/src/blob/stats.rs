@@ -23,6 +23,10 @@ pub struct BlobStats {
     pub refused: u64,
     /// Followers dropped from an upload because they fell behind or failed.
     pub followers_dropped: u64,
+    /// Uploads that this node received and that every voter stored as a fragment.
+    pub fragment_uploads: u64,
+    /// Uploads that this node received and that only some voters stored as a fragment, so that copies were needed.
+    pub fragment_fallbacks: u64,
 }
 
 #[derive(Default)]
@@ -36,6 +40,8 @@ pub(super) struct Counters {
     pub repaired: AtomicU64,
     pub refused: AtomicU64,
     pub followers_dropped: AtomicU64,
+    pub fragment_uploads: AtomicU64,
+    pub fragment_fallbacks: AtomicU64,
 }
 
 pub(super) fn count(counter: &AtomicU64, by: u64) {
@@ -55,6 +61,8 @@ impl Counters {
             repaired: of(&self.repaired),
             refused: of(&self.refused),
             followers_dropped: of(&self.followers_dropped),
+            fragment_uploads: of(&self.fragment_uploads),
+            fragment_fallbacks: of(&self.fragment_fallbacks),
         }
     }
 }

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::assemble::{FRAGMENT, serve_fragment};
-use super::peer::{self, DROP, READ, WRITE};
+use super::peer::{self, DROP, READ, WRITE, WRITE_FRAGMENT};
 use super::{BlobError, BlobOptions, BlobStore};
 use crate::file::{DirEntry, DiskSpace, File, Files, Lane, OpenMode, RealFiles};
 
@@ -260,7 +260,7 @@ impl PeerHandler for BlobTestHandler {
         let (store, stalled, path) = (self.0.clone(), self.1.clone(), path.to_owned());
         async move {
             match path.as_str() {
-                WRITE => {
+                WRITE | WRITE_FRAGMENT => {
                     let stream = payload.stream.then(move |chunk| {
                         let stalled = stalled.clone();
                         async move {
@@ -270,7 +270,10 @@ impl PeerHandler for BlobTestHandler {
                             chunk
                         }
                     });
-                    peer::serve_write(&store, head, Body::streamed(stream)).await
+                    match path.as_str() {
+                        WRITE => peer::serve_write(&store, head, Body::streamed(stream)).await,
+                        _ => peer::serve_write_fragment(&store, head, Body::streamed(stream)).await,
+                    }
                 }
                 READ => peer::serve_read(&store, head).await,
                 FRAGMENT if stalled.load(Ordering::Relaxed) => std::future::pending().await,

@@ -1,4 +1,4 @@
-//! Writes one blob. Its bytes are checksummed and buffered as they arrive, and go to a lane in batches.
+//! Writes a copy or a fragment. Its bytes are checksummed and buffered as they arrive, and go to a lane in batches.
 //!
 //! Each byte is copied once, into a buffer suitable for direct I/O, while it is still in the CPU cache. At most two
 //! batches are held: one on the lane and one being filled. A blob that fits in one batch takes a single trip to a lane,
@@ -12,12 +12,14 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::id::{BlobId, GroupId};
 use tokio::sync::Notify;
 
 use super::buffer::{BufferBatch, RUN};
 use super::error::{BlobError, Damage};
-use super::format::FooterBuilder;
+use super::format::{BlobTrailer, FooterBuilder};
+use super::fragment::FragmentFooterBuilder;
 use super::lanes::begun;
 use super::staged::{StagedFile, StagingPurpose};
 use super::stats::count;
@@ -35,11 +37,16 @@ pub struct BlobWriter {
     claim: WriteClaim,
     created_ms: u64,
     /// The checksums of all bytes received.
-    sums: FooterBuilder,
+    sums: FileSums,
     batch: BufferBatch,
     /// The batch is written once it exceeds this size.
     limit: usize,
     file: BlobWriterState,
+}
+
+enum FileSums {
+    Copy(FooterBuilder),
+    Fragment(FragmentFooterBuilder),
 }
 
 enum BlobWriterState {
@@ -102,11 +109,26 @@ impl BlobWriter {
         Ok(Self {
             claim,
             created_ms,
-            sums: FooterBuilder::new(id),
+            sums: FileSums::Copy(FooterBuilder::new(id)),
             batch: BufferBatch::default(),
             limit: share(shared),
             file,
         })
+    }
+
+    /// Starts a fragment of a new blob. The writer takes the seat's blocks, followed by the table of the copy.
+    pub(super) fn create_fragment(
+        shared: &Arc<BlobStoreShared>,
+        trailer: BlobTrailer,
+        kind: FragmentKind,
+    ) -> Result<Self, BlobError> {
+        let BlobTrailer { group, id, created_ms, .. } = trailer;
+        if !kind.is_valid() {
+            return Err(BlobError::Unencodable { group, id, reason: "there is no such code or seat" });
+        }
+        let mut writer = Self::create(shared, group, id, created_ms, StagingPurpose::New)?;
+        writer.sums = FileSums::Fragment(FragmentFooterBuilder::new(trailer, kind));
+        Ok(writer)
     }
 
     /// When the blob was first written, Unix milliseconds.
@@ -145,8 +167,14 @@ impl BlobWriter {
     /// Appends `chunk` without waiting. Call it after [`ready`](Self::ready) has returned.
     pub fn push(&mut self, chunk: &[u8]) {
         for piece in chunk.chunks(PIECE) {
-            self.batch.extend(&self.claim.shared.buffers, piece);
-            self.sums.update(piece);
+            let buffers = &self.claim.shared.buffers;
+            match &mut self.sums {
+                FileSums::Copy(sums) => {
+                    self.batch.extend(buffers, piece);
+                    sums.update(piece);
+                }
+                FileSums::Fragment(sums) => self.batch.extend(buffers, sums.update(piece)),
+            }
         }
     }
 
@@ -165,13 +193,22 @@ impl BlobWriter {
         let staged = self.staged().await?;
         let Self { claim, created_ms, sums, batch, .. } = self;
         let (shared, (group, id)) = (claim.shared.clone(), claim.of);
-        let footer = sums.footer(group, created_ms);
-        if expected.is_some_and(|expected| expected != footer.table()) {
-            return Err(BlobError::Corrupt { group, id, damage: Damage::Differs });
+        let corrupt = |damage| BlobError::Corrupt { group, id, damage };
+        let matches = |table: &[u8]| expected.as_deref().is_none_or(|expected| expected == table);
+        let (len, footer) = match sums {
+            FileSums::Copy(sums) => {
+                let footer = sums.footer(group, created_ms);
+                matches(footer.table()).then(|| (footer.trailer().len, footer.bytes().to_vec()))
+            }
+            FileSums::Fragment(sums) => {
+                let footer = sums.footer().map_err(corrupt)?;
+                matches(footer.original()).then(|| (footer.trailer().len, footer.bytes().to_vec()))
+            }
         }
+        .ok_or(corrupt(Damage::Differs))?;
         let work = move || {
             let _until_it_has_its_name = claim;
-            staged.finish(batch, footer.bytes()).map(|()| footer.trailer().len)
+            staged.finish(batch, &footer).map(|()| len)
         };
         shared.syncing.run(work).await
     }

@@ -132,8 +132,7 @@ enum Evidence {
 
 async fn has_share(custody: &Custody, group: &RaftGroup, voter: NodeId, blob: BlobId) -> bool {
     let (ask, coding) = (BlobQuery { group: group.id(), blob }, group.index().coding());
-    let is_coded = || group.index().reader().blob_row(blob).is_ok_and(|row| row.is_some_and(|row| row.k.is_coded()));
-    if coding.coded.is_empty() || !is_coded() {
+    if coding.coded.is_empty() || !share::is_coded(group, blob) {
         return held_by(custody, voter, ask, TIMEOUT).await.is_some();
     }
     let held = match voter == custody.member.id() {

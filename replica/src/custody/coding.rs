@@ -107,9 +107,14 @@ impl Custody {
     pub fn applied(&self, id: GroupId, index: u64, effects: Effects) {
         if !effects.referenced.is_empty() {
             let queue = |backlog: &mut CodingBacklog| {
-                effects.referenced.iter().for_each(|blob| backlog.referenced(*blob, Instant::now()));
+                let copied = effects.referenced.iter().filter(|blob| effects.arrived_coded != Some(**blob));
+                copied.for_each(|blob| backlog.referenced(*blob, Instant::now()));
             };
             self.coding.with_backlog(id, queue);
+        }
+        if effects.seats {
+            // The encoder prepares the blob store for coded writes.
+            self.coding.unreduced.work.notify_one();
         }
         self.coding.unreduced.remove(id, &effects.released);
         self.coding.unreduced.remove(id, &effects.uncoded);

@@ -159,7 +159,7 @@ async fn fetch_from_any(
 /// The nodes that may have a blob, the most likely first: the group's live members, all other live nodes (one may have
 /// only the shard's parent), and nodes that were removed from the cluster and therefore send no heartbeats. A restart
 /// forgets the removed nodes, so configured `peers` that are not members are included too.
-fn sources(custody: &Custody, group: GroupId) -> Vec<PeerTarget> {
+pub(super) fn sources(custody: &Custody, group: GroupId) -> Vec<PeerTarget> {
     let (members, layout) = (custody.member.peers_in(group), custody.member.layout());
     let removed = |node: NodeId| layout.nodes.iter().all(|listed| listed.id != node);
     let mut nodes = custody.member.peers().known();

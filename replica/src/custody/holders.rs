@@ -1,24 +1,30 @@
-//! Counts the copies of a blob before an entry may reference it.
+//! Counts the copies or fragments of a blob before an entry may reference it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::bucket::AckMode;
+use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::race::Race;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::direct::{self, DirectPlan};
 use super::fetch::{self, BlobQuery};
-use super::{Custody, living_nodes_upgraded};
+use super::{Custody, living_nodes_upgraded, restore};
+use crate::blob::{BlobForm, HeldBlob};
 use crate::group::quorum::{self, is_quorum};
 use crate::group::{Holders, ProposalPermit, RaftGroup};
 
 /// The RPC path for checking whether a node holds a blob. It takes a [`BlobQuery`] and returns the blob's length as
 /// `Option<u64>`.
 pub const HOLDS: &str = "/blob/holds";
+/// As [`HOLDS`] for shards that have seats. It returns a copy or a fragment, as `Option<HeldBlob>`.
+pub const HOLDS_FORM: &str = "/blob/holds-form";
 /// The RPC path for making a node fetch a blob that no entry references yet. It takes a [`BlobQuery`] and returns a
 /// `bool`, whether the node now has the blob.
 pub const PULL: &str = "/blob/pull";
@@ -37,13 +43,38 @@ const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
 
 /// Uploads that this node has received as the leader, with their holders and length. They save the first count.
 #[derive(Default)]
-pub(super) struct Uploads(Mutex<HashMap<BlobQuery, (Holders, u64)>>);
+pub(super) struct Uploads(Mutex<HashMap<BlobQuery, CountedUpload>>);
 
-/// Records which nodes have confirmed an upload.
+struct CountedUpload {
+    holders: Holders,
+    len: u64,
+    /// The fragments that the holders have; `None` for copies.
+    code: Option<DirectPlan>,
+}
+
+impl Uploads {
+    fn insert(&self, blob: BlobQuery, upload: CountedUpload) {
+        let mut uploads = self.0.lock();
+        uploads.retain(|_, upload| upload.holders.counted.elapsed() < UPLOAD_RETENTION);
+        uploads.insert(blob, upload);
+    }
+}
+
+/// Records which nodes have confirmed their copies of an upload.
 pub fn uploaded(custody: &Custody, blob: BlobQuery, holders: Holders, len: u64) {
-    let mut uploads = custody.uploads.0.lock();
-    uploads.retain(|_, (holders, _)| holders.counted.elapsed() < UPLOAD_RETENTION);
-    uploads.insert(blob, (holders, len));
+    custody.uploads.insert(blob, CountedUpload { holders, len, code: None });
+}
+
+/// Records which nodes have confirmed their fragments of an upload.
+pub fn uploaded_fragments(
+    custody: &Custody,
+    blob: BlobQuery,
+    holders: Holders,
+    len: u64,
+    k: CodeWidth,
+    seats: BTreeMap<NodeId, Seat>,
+) {
+    custody.uploads.insert(blob, CountedUpload { holders, len, code: Some(DirectPlan { k, seats }) });
 }
 
 /// Handles [`HOLDS`]. The blob is pinned, because the leader is about to rely on the response.
@@ -63,6 +94,33 @@ pub(super) async fn held_by(custody: &Custody, node: NodeId, blob: BlobQuery, wi
     held.ok().flatten()
 }
 
+/// Handles [`HOLDS_FORM`]. The blob is pinned, as for [`holds`].
+pub async fn holds_form(
+    custody: &Custody,
+    BlobQuery { group, blob }: BlobQuery,
+) -> Result<Option<HeldBlob>, CallError> {
+    if !custody.blobs.pin(group, blob) {
+        return Ok(None);
+    }
+    let held = custody.blobs.durable(group, blob).await?;
+    if held.is_some_and(|held| held.form != BlobForm::Copy) {
+        if custody.blobs.is_damaged(group, blob) {
+            return Ok(None);
+        }
+        // This node may have restarted since the upload, and a coded blob has no file to spare.
+        custody.blobs.sync_earlier_names().await?;
+    }
+    Ok(held)
+}
+
+async fn form_held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<HeldBlob> {
+    let held = match node == custody.member.id() {
+        true => holds_form(custody, blob).await,
+        false => custody.member.ask_peer(node, HOLDS_FORM, &blob, within).await,
+    };
+    held.ok().flatten()
+}
+
 /// The voters that the map gives a group, if they are not its voters yet.
 pub fn next_voters(custody: &Custody, group: GroupId, sets: &[BTreeSet<u64>]) -> Option<Vec<NodeId>> {
     let layout = custody.member.layout();
@@ -72,27 +130,43 @@ pub fn next_voters(custody: &Custody, group: GroupId, sets: &[BTreeSet<u64>]) ->
     (!arrived).then(|| voters.clone())
 }
 
-/// Obtains the permit for an entry that references a blob of `len` bytes, and the nodes known to hold the blob. This
-/// node may lack it, like any follower: each node fetches the blobs that its index references.
+/// The permit for an entry that references a new blob.
+pub struct Admission<'a> {
+    pub permit: ProposalPermit<'a>,
+    /// The nodes that are known to hold the blob.
+    pub holders: Vec<NodeId>,
+    /// Set if they were counted for a coded write. Otherwise they have copies.
+    pub code: Option<DirectPlan>,
+}
+
+/// Obtains the permit for an entry that references a blob of `len` bytes. This node may lack the blob, like any
+/// follower: each node fetches the blobs that its index references.
+///
+/// A blob that was uploaded as fragments is admitted as coded if every voter has its share and the caller `may_code`.
+/// Otherwise a majority restores copies first.
 ///
 /// # Errors
-/// Fails if no majority of the voters has the blob or can fetch it in time.
+/// Fails if no majority of the voters has the blob or can get it in time.
 pub async fn admit<'a>(
     custody: &Custody,
     group: &'a RaftGroup,
     (blob, len): (BlobId, u64),
     ack: AckMode,
+    may_code: bool,
     deadline: Instant,
-) -> Result<(ProposalPermit<'a>, Vec<NodeId>), CallError> {
+) -> Result<Admission<'a>, CallError> {
     let blob = BlobQuery { group: group.id(), blob };
     let other_length = || CallError::Malformed { reason: "the blob has an unexpected length".to_owned() };
+    let admissible = || direct::admissible(custody, group).filter(|_| may_code);
     let upload = custody.uploads.0.lock().remove(&blob);
-    if let Some((holders, held)) = upload {
+    if let Some(CountedUpload { holders, len: held, code }) = upload {
         if held != len {
             return Err(other_length());
         }
-        if let Some(permit) = group.admit(&holders).await? {
-            return Ok((permit, holders.nodes));
+        if (code.is_none() || code == admissible() || may_code && PlantedBug::SeatsUnchecked.is_planted())
+            && let Some(admission) = permit(group, holders, code).await?
+        {
+            return Ok(admission);
         }
     }
     // Older releases do not send uploads to learners, so each of theirs would reset the barrier.
@@ -103,16 +177,37 @@ pub async fn admit<'a>(
         // A copy that is not counted resets the barrier, or makes `ack=all` ask again.
         let mut wanted = next_voters(custody, group.id(), &sets).unwrap_or_default();
         wanted.extend(voters.iter().filter(|_| ack == AckMode::All));
-        wanted.retain(|node| *node == custody.member.id() || custody.member.peer(*node).is_some());
-        let found = count(custody, blob, &sets, &wanted, deadline).await;
-        if found.iter().any(|(_, held)| *held != len) {
+        wanted.retain(|node| is_alive(custody, *node));
+        let seated = !group.index().coding().seats.is_empty();
+        let found = count(custody, blob, &sets, &wanted, seated, deadline).await;
+        if found.iter().any(|(_, held)| held.len != len) {
             return Err(other_length());
         }
-        let nodes: Vec<NodeId> = found.into_iter().map(|(node, _)| node).collect();
+        let mut nodes: Vec<NodeId> =
+            found.iter().filter(|(_, held)| held.form == BlobForm::Copy).map(|(node, _)| *node).collect();
+        if !is_quorum(&sets, &nodes) {
+            if let Some(plan) = admissible() {
+                let holders = Holders { nodes: plan.served_by(&found), membership, counted: Instant::now() };
+                if let Some(admission) = permit(group, holders, Some(plan)).await? {
+                    return Ok(admission);
+                }
+            }
+            if nodes.len() < found.len() {
+                direct::fell_back(custody, group.id());
+            }
+            if PlantedBug::FallbackSkipped.is_planted() {
+                nodes = found.iter().map(|(node, _)| *node).collect();
+            }
+        }
         if !is_quorum(&sets, &nodes) {
             // The voters may have changed during the upload. The former ones still have the blob.
             let lacking: Vec<NodeId> = voters.iter().copied().filter(|voter| !nodes.contains(voter)).collect();
-            if pull(custody, blob, &lacking, deadline).await {
+            if !seated && pull(custody, blob, &lacking, deadline).await {
+                continue;
+            }
+            // Even a shard without seats may have had them when the upload began.
+            let living: Vec<NodeId> = voters.iter().copied().filter(|voter| is_alive(custody, *voter)).collect();
+            if is_quorum(&sets, &Box::pin(restore::copies(custody, blob, len, &living, deadline)).await) {
                 continue;
             }
             let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());
@@ -125,52 +220,80 @@ pub async fn admit<'a>(
             continue;
         }
         let holders = Holders { nodes, membership, counted: Instant::now() };
-        if let Some(permit) = group.admit(&holders).await? {
-            return Ok((permit, holders.nodes));
+        if let Some(admission) = permit(group, holders, None).await? {
+            return Ok(admission);
         }
     }
     Err(CallError::Unavailable { reason: "the voters kept changing while the blob's copies were counted".to_owned() })
 }
 
-/// Returns the nodes that have the blob on disk, with the length of each copy. Queries a quorum of `sets` and all of
-/// `wanted`, and other voters only if that is not enough. An unresponsive node causes only a short delay.
+/// Returns `None` if `holders` do not suffice, or have to be counted again.
+async fn permit(
+    group: &RaftGroup,
+    holders: Holders,
+    code: Option<DirectPlan>,
+) -> Result<Option<Admission<'_>>, CallError> {
+    let permit = match &code {
+        Some(plan) => group.admit_coded(&holders, &plan.voters()).await?,
+        None => group.admit(&holders).await?,
+    };
+    Ok(permit.map(|permit| Admission { permit, holders: holders.nodes, code }))
+}
+
+fn is_alive(custody: &Custody, node: NodeId) -> bool {
+    node == custody.member.id() || custody.member.peer(node).is_some()
+}
+
+/// Returns the nodes that have the blob on disk, with their files. Queries a quorum of `sets` and all of `wanted`, and
+/// other voters only if that does not yield a quorum of copies. An unresponsive node causes only a short delay.
+/// Fragments are asked for only if the shard is `seated`, and not of older releases, which do not know the request.
 async fn count(
     custody: &Custody,
     blob: BlobQuery,
     sets: &[BTreeSet<u64>],
     wanted: &[NodeId],
+    seated: bool,
     deadline: Instant,
-) -> Vec<(NodeId, u64)> {
+) -> Vec<(NodeId, HeldBlob)> {
     let within = deadline.saturating_duration_since(Instant::now()).min(TIMEOUT);
-    let ask = |node: NodeId| async move { (node, held_by(custody, node, blob, within).await) };
+    let ask = |node: NodeId| async move {
+        let held = match seated && custody.member.peer(node).is_none_or(|peer| peer.takes_fragments) {
+            true => form_held_by(custody, node, blob, within).await,
+            false => held_by(custody, node, blob, within).await.map(|len| HeldBlob { len, form: BlobForm::Copy }),
+        };
+        (node, held)
+    };
     let mut spare: Vec<NodeId> =
         sets.iter().flatten().collect::<BTreeSet<_>>().into_iter().copied().map(NodeId).collect();
+    // A fallback costs more than a wait, but it has to begin before the deadline.
+    let patience = if seated && spare.iter().all(|voter| is_alive(custody, *voter)) { within / 2 } else { GRACE };
     spare.sort_by_cached_key(|voter| (*voter != custody.member.id(), custody.member.peer(*voter).is_none()));
     let mut awaited: BTreeSet<NodeId> = wanted.iter().copied().collect();
     let mut first = awaited.clone();
     first.extend(quorum::missing(sets, wanted, &spare).unwrap_or_default());
     spare.retain(|voter| !first.contains(voter));
     let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
-    let (mut holders, mut lens, mut grace) = (Vec::new(), Vec::new(), None);
+    let (mut holders, mut files, mut copies, mut grace) = (Vec::new(), Vec::new(), Vec::new(), None);
     loop {
-        if is_quorum(sets, &holders) {
+        if is_quorum(sets, &copies) {
             if awaited.is_empty() {
                 break;
             }
             spare.clear();
             grace.get_or_insert_with(|| Instant::now() + GRACE);
+        } else if is_quorum(sets, &holders) {
+            grace.get_or_insert_with(|| Instant::now() + patience);
         }
         tokio::select! {
             biased;
             answer = asked.next() => match answer {
                 Some((node, held)) => {
                     awaited.remove(&node);
+                    holders.extend(held.map(|_| node));
+                    files.extend(held);
                     match held {
-                        Some(len) => {
-                            holders.push(node);
-                            lens.push(len);
-                        }
-                        None => asked.extend(spare.drain(..).map(ask)),
+                        Some(HeldBlob { form: BlobForm::Copy, .. }) => copies.push(node),
+                        Some(_) | None => asked.extend(spare.drain(..).map(ask)),
                     }
                 }
                 None => break,
@@ -179,7 +302,7 @@ async fn count(
             () = sleep_until(grace.unwrap_or(deadline)), if grace.is_some() => break,
         }
     }
-    holders.into_iter().zip(lens).collect()
+    holders.into_iter().zip(files).collect()
 }
 
 /// Makes the live nodes among `nodes` fetch a blob from any holder. Returns whether any succeeded.

@@ -15,7 +15,8 @@
 //! With erasure coding the promise is that any majority of the voters can rebuild the blob, so every voter needs its
 //! [`share`]. A blob is coded only when all voters [`confirm`] their copies, and a file is then [`replace`]d only in
 //! one order, by the encoder or by [`refill`]. [`coding`] has the queues: a leader's [`backlog`], and the copies that are
-//! still [`unreduced`].
+//! still [`unreduced`]. An upload may also be stored as fragments at once ([`direct`]). Its write is committed as coded
+//! only if all voters have theirs; otherwise a majority has to [`restore`] copies first.
 //!
 //! A missing response is never evidence, and a report counts only for the log index and hash range that it covers.
 
@@ -24,6 +25,7 @@ pub(crate) mod backlog;
 pub(crate) mod coding;
 pub(crate) mod confirm;
 mod descendants;
+pub(crate) mod direct;
 pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
@@ -33,6 +35,7 @@ pub(crate) mod read;
 mod refill;
 pub(crate) mod replace;
 pub(crate) mod report;
+pub(crate) mod restore;
 pub(crate) mod share;
 pub(crate) mod unreduced;
 pub(crate) mod wanted;
@@ -57,6 +60,8 @@ pub(crate) struct Custody {
     /// Runs long scans of the index.
     lane: Lane,
     uploads: holders::Uploads,
+    fallbacks: direct::Fallbacks,
+    restorations: restore::Restorations,
     handovers: handover::HandoverMarks,
     heirs: descendants::DescendantCache,
     missing: missing::MissingScanCache,
@@ -71,6 +76,8 @@ impl Custody {
             coding: Arc::default(),
             lane,
             uploads: Default::default(),
+            fallbacks: Default::default(),
+            restorations: Default::default(),
             handovers: Default::default(),
             heirs: Default::default(),
             missing: Default::default(),

@@ -43,6 +43,11 @@ pub fn serves(form: BlobForm, wanted: Option<BlobForm>) -> bool {
         || wanted == Some(BlobForm::Copy) && PlantedBug::FragmentCounts.is_planted()
 }
 
+/// Whether the applied state references a blob and has it coded.
+pub fn is_coded(group: &RaftGroup, blob: BlobId) -> bool {
+    matches!(group.index().reader().blob_row(blob), Ok(Some(row)) if row.references > 0 && row.k.is_coded())
+}
+
 /// Whether intact files of these forms are enough to rebuild their blob.
 pub fn rebuilds(forms: &[BlobForm]) -> bool {
     let mut kinds = BTreeSet::new();

@@ -141,6 +141,38 @@ impl RaftGroup {
         Ok(Some(ProposalPermit { leadership, _order: order }))
     }
 
+    /// Admits a coded write whose fragments were made for `voters`, in ascending order. Returns `None` unless they are
+    /// the only members and all among `holders`. A later change of voters then raises its barrier behind the write.
+    ///
+    /// # Errors
+    /// Fails if this member is not the leader.
+    pub(crate) async fn admit_coded(
+        &self,
+        holders: &Holders,
+        voters: &[NodeId],
+    ) -> Result<Option<ProposalPermit<'_>>, CallError> {
+        let order = self.gate.order.read().await;
+        let leadership = self.leadership()?;
+        let mut barrier = self.gate.barrier.lock();
+        let GroupMembership { id, sets, nodes } = self.membership();
+        barrier.take_if(|barrier| (barrier.leadership, barrier.membership) != (leadership, id));
+        let complete = voters.iter().all(|voter| holders.nodes.contains(voter))
+            || PlantedBug::PutOnMajority.is_planted() && is_quorum(&sets, &holders.nodes);
+        if !complete {
+            return Ok(None);
+        }
+        if !PlantedBug::SeatsUnchecked.is_planted() {
+            let current = holders.membership == id && holders.counted.elapsed() < COUNT_VALIDITY;
+            let alone = nodes.iter().eq(voters) && matches!(&sets[..], [set] if set.len() == nodes.len());
+            if !alone || !current || barrier.as_ref().is_some_and(|barrier| barrier.sealed) {
+                return Ok(None);
+            }
+            // A change that was taken back may have left a barrier, which nothing else would remove.
+            *barrier = None;
+        }
+        Ok(Some(ProposalPermit { leadership, _order: order }))
+    }
+
     fn valid_barrier(&self) -> Option<Barrier> {
         let barrier = self.gate.barrier.lock().clone()?;
         (self.leadership().ok()? == barrier.leadership && self.membership().id == barrier.membership).then_some(barrier)

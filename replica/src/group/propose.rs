@@ -63,6 +63,8 @@ impl RaftGroup {
         self.timers.wake().await;
         let now_ms = self.clock.unix_millis();
         let early = match (command.write(), request, ack) {
+            // `apply` may refuse a coded write, and its blob needs a majority of the disks anyway.
+            _ if matches!(command, Command::CodedWrite(_)) => None,
             (Some(write), Some(request), AckMode::Leader) => self.early_outcome(write, now_ms, request),
             _ => None,
         };

@@ -36,6 +36,8 @@ use crate::format::NEWEST;
 
 /// The format versions that an envelope can have.
 const FORMAT_VERSIONS: RangeInclusive<u8> = 1..=NEWEST as u8;
+/// The variant index of [`Command::CodedWrite`].
+const CODED_WRITE: u32 = 20;
 
 /// A command with the metadata that the leader adds to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +68,12 @@ impl Envelope {
         const WRITE: u32 = 0;
         /// The variant index of [`Command::AttributedWrite`].
         const ATTRIBUTED_WRITE: u32 = 14;
-        Self::head(bytes).map(|(request, command)| (request, matches!(command, WRITE | ATTRIBUTED_WRITE)))
+        Self::head(bytes).map(|(request, command)| (request, matches!(command, WRITE | ATTRIBUTED_WRITE | CODED_WRITE)))
+    }
+
+    /// Whether `bytes` are a coded write. The rest of the envelope is not decoded.
+    pub fn is_coded_write(bytes: &[u8]) -> bool {
+        Self::head(bytes).is_some_and(|(_, command)| command == CODED_WRITE)
     }
 
     /// Whether `bytes` are a command that splits a shard. The rest of the envelope is not decoded.
@@ -167,6 +174,22 @@ pub enum Command {
     /// Sets the code of those of `blobs` that are referenced (shards). Returns [`CommandOutcome::None`] and changes
     /// nothing while a split is planned, and for `k` > 1 if there are no seats or a blob has another `k` > 1.
     Code { blobs: Vec<BlobId>, k: CodeWidth },
+    /// A client's write whose blob was uploaded as fragments (shards). Returns [`CommandOutcome::None`] while a split
+    /// is planned, and if one of its seats is no longer current. It then changes nothing, and its request is not
+    /// remembered.
+    CodedWrite(Box<CodedWrite>),
+}
+
+/// A write, and the fragments of its blob that all voters have confirmed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CodedWrite {
+    pub write: Write,
+    /// As in [`Command::AttributedWrite`].
+    pub actor: Option<Arc<Actor>>,
+    /// The code that the blob gets, if this write is the first to reference it.
+    pub k: CodeWidth,
+    /// The seat of every voter.
+    pub seats: BTreeMap<NodeId, Seat>,
 }
 
 /// A change to a feed, other than recording a change.
@@ -228,6 +251,7 @@ impl Command {
             | Self::Root(RootCommand::ChangeReplication { .. }) => 3,
             Self::Seat(_)
             | Self::Code { .. }
+            | Self::CodedWrite(_)
             | Self::Root(RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. }) => erasure::FORMAT,
             Self::InstallBucket(bucket) if Era::is_used_by(bucket) || bucket.document(Document::KeyMap).is_some() => 3,
             Self::Root(RootCommand::ChangeBucket { change: BucketChange::Document(Document::KeyMap, _), .. }) => 3,
@@ -279,6 +303,7 @@ impl Command {
     pub fn write(&self) -> Option<&Write> {
         match self {
             Self::Write(write) | Self::AttributedWrite(write, _) => Some(write),
+            Self::CodedWrite(coded) => Some(&coded.write),
             _ => None,
         }
     }

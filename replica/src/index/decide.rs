@@ -5,7 +5,7 @@ use holdfast_wire::id::{GroupId, RequestId};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::apply::{self, Draft, EntryChanges, EntryContext};
-use super::command::{CommandOutcome, Envelope};
+use super::command::{Command, CommandOutcome, Envelope};
 use super::engine::KeySpace;
 use super::key::{self, Table};
 use super::record::AppliedRequest;
@@ -59,7 +59,12 @@ pub fn decide(
         let outcome = seen.ok_or(IndexError::Corrupt { table: Table::Requests as u8 })?.outcome;
         return Ok(Decided { outcome, changes: draft.finish(), entering: None, leaving: 0 });
     }
+    let is_coded_write = matches!(command, Command::CodedWrite(_));
     let outcome = apply::apply(&mut draft, command)?;
+    if is_coded_write && outcome == CommandOutcome::None {
+        // The same request follows as an ordinary write.
+        return Ok(Decided { outcome, changes: EntryChanges::default(), entering: None, leaving: 0 });
+    }
     draft.need(form);
     let mut leaving = 0;
     for index in requests.leaving(now_ms) {

@@ -52,7 +52,12 @@ impl EarlyAcks {
                 self.change.fetch_max(index, Ordering::Release);
             }
             let Some(request) = request else { continue };
-            if let Some(sender) = self.waiting.lock().remove(&request) {
+            let mut waiting = self.waiting.lock();
+            // A coded write is an earlier attempt of the waiting request, and `apply` may refuse it.
+            if waiting.contains_key(&request)
+                && !Envelope::is_coded_write(payload)
+                && let Some(sender) = waiting.remove(&request)
+            {
                 // The receiver may have been dropped.
                 let _ = sender.send(index);
             }

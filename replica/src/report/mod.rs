@@ -117,6 +117,7 @@ impl Reporter {
             durable: groups.iter().filter_map(|group| durable_mark(group)).collect(),
             may_bootstrap: self.may_bootstrap(&layout),
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
+            takes_fragments: true,
             layout,
         }
     }

@@ -90,7 +90,9 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             let deadline = deadline(write.deadline_ms);
             done(Box::pin(write::write(&handler, write, deadline)).await?)
         }
-        Request::UploadBlob { group, blob } => done(Box::pin(upload::upload(&handler, group, blob, body)).await?),
+        Request::UploadBlob { group, blob, len } => {
+            done(Box::pin(upload::upload(&handler, group, blob, Body { len: len.0, ..body })).await?)
+        }
         Request::DropBlob { group, blob } => {
             Box::pin(upload::drop_blob(&handler, group, blob)).await?;
             done(Response::Done)

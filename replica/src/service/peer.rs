@@ -26,9 +26,10 @@ use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::confirm::{self, CONFIRM_COPIES};
 use crate::custody::fetch::{self, BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
-use crate::custody::holders::{self, HOLDS, PULL};
+use crate::custody::holders::{self, HOLDS, HOLDS_FORM, PULL};
 use crate::custody::missing;
 use crate::custody::report::{self, REPORT};
+use crate::custody::restore::{self, RESTORE};
 use crate::custody::share::{self, HOLDS_SHARE};
 use crate::member::marks::MARKS;
 use crate::raft::message::{
@@ -115,6 +116,14 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         HOLDS => {
             async move { Ok((encode(&holders::holds(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
         }
+        HOLDS_FORM => {
+            async move { Ok((encode(&holders::holds_form(&handler.custody, decode(&head)?).await?), Body::empty())) }
+                .boxed()
+        }
+        RESTORE => {
+            async move { Ok((encode(&restore::respond(&handler.custody, decode(&head)?).await), Body::empty())) }
+                .boxed()
+        }
         PULL => {
             async move { Ok((encode(&fetch::pull(&handler.custody, decode(&head)?).await), Body::empty())) }.boxed()
         }
@@ -142,6 +151,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         }
         .boxed(),
         blob_peer::WRITE => async move { blob_peer::serve_write(&handler.custody.blobs, head, payload).await }.boxed(),
+        blob_peer::WRITE_FRAGMENT => {
+            async move { blob_peer::serve_write_fragment(&handler.custody.blobs, head, payload).await }.boxed()
+        }
         blob_peer::READ => async move { blob_peer::serve_read(&handler.custody.blobs, head).await }.boxed(),
         assemble::FRAGMENT => async move { assemble::serve_fragment(&handler.custody.blobs, head).await }.boxed(),
         other => {

@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_wire::erasure::restore_allowance;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::Response;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{PeerTarget, encode};
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::blob::fanout::{self, FollowerRole};
-use crate::custody::DeletionProof;
+use crate::blob::fanout::{self, FollowerRole, UploadForm};
+use crate::custody::direct::{self, DirectPlan};
 use crate::custody::fetch::BlobQuery;
-use crate::custody::holders;
+use crate::custody::{DeletionProof, holders, restore};
 use crate::group::{Holders, RaftGroup, quorum};
 use crate::task::members::keeps_up;
 
@@ -23,8 +25,11 @@ use crate::task::members::keeps_up;
 pub const RECLAIM: &str = "/blob/reclaim";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the voters may take to replace their fragments by copies, besides the allowance for the blob's length.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Receives a body and replicates it. Responds once a majority of the voters, including this node, has it on disk.
+/// Receives a body and replicates it. Responds once every voter has its fragment on disk, or a majority has copies.
+/// `body.len` is the length that the gateway announced.
 pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) -> Result<Response, CallError> {
     let group = handler.member.group(id)?;
     let (membership, sets) = (group.membership().id, group.voter_sets());
@@ -36,22 +41,47 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
         }
     }
     let (followers, majority) = (followers(handler, &group, &sets), quorum::enough(&sets));
-    let (nodes, len) = fanout::receive(
-        &handler.custody.blobs,
-        handler.member.client(),
-        followers,
-        handler.member.id(),
-        id,
-        blob,
-        body.stream,
-        majority,
-    )
-    .await?;
+    let (form, plan) = match fragments(handler, &group, &followers, body.len) {
+        Some((form, plan)) => (form, Some(plan)),
+        None => (UploadForm::Copies { len: body.len }, None),
+    };
+    let (store, client, own) = (&handler.custody.blobs, handler.member.client(), handler.member.id());
+    let (mut nodes, len) =
+        fanout::receive(store, client, followers.clone(), own, id, blob, form, body.stream, majority).await?;
+    let query = BlobQuery { group: id, blob };
+    let is_complete = nodes.len() > followers.len() || PlantedBug::PutOnMajority.is_planted();
+    if plan.is_some() && !is_complete && !PlantedBug::FallbackSkipped.is_planted() {
+        direct::fell_back(&handler.custody, id);
+        let deadline = Instant::now() + RESTORE_TIMEOUT + restore_allowance(len);
+        nodes = restore::copies(&handler.custody, query, len, &nodes, deadline).await;
+        if !quorum::is_quorum(&sets, &nodes) {
+            fanout::discard(store, client, &followers, id, blob).await;
+            return Err(CallError::Unavailable { reason: "too few replicas restored a copy of the blob".to_owned() });
+        }
+    }
     if group.leads() {
         let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
-        holders::uploaded(&handler.custody, BlobQuery { group: id, blob }, holders, len);
+        match plan.filter(|_| is_complete) {
+            Some(plan) => holders::uploaded_fragments(&handler.custody, query, holders, len, plan.k, plan.seats),
+            None => holders::uploaded(&handler.custody, query, holders, len),
+        }
     }
     Ok(Response::Uploaded { holders: nodes })
+}
+
+/// The form and plan of an upload of fragments, if the shard allows one and its seats are those of this node and
+/// `followers`.
+fn fragments(
+    handler: &Handler,
+    group: &RaftGroup,
+    followers: &[(NodeId, PeerTarget, FollowerRole)],
+    len: Option<u64>,
+) -> Option<(UploadForm, DirectPlan)> {
+    let len = len?;
+    let plan = direct::plan(&handler.custody, group, len)?;
+    let nodes = std::iter::once(handler.member.id()).chain(followers.iter().map(|(node, ..)| *node));
+    let seats: Vec<_> = nodes.map(|node| plan.seats.get(&node).copied()).collect::<Option<_>>()?;
+    (seats.len() == plan.seats.len()).then_some((UploadForm::Fragments { len, k: plan.k, seats }, plan))
 }
 
 /// The nodes that get a copy: the voters and, while the shard moves, its future voters. A node that is known to be down

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
-use holdfast_wire::id::{BlobId, RequestId};
+use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
@@ -15,9 +15,11 @@ use tokio::time::Instant;
 use super::Handler;
 use crate::coordinator::{format, quota};
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
-use crate::custody::holders;
-use crate::group::RaftGroup;
-use crate::index::command::{Command, CommandOutcome};
+use crate::custody::direct::DirectPlan;
+use crate::custody::holders::{self, Admission};
+use crate::custody::{Custody, share};
+use crate::group::{Proposed, RaftGroup};
+use crate::index::command::{CodedWrite, Command, CommandOutcome};
 
 /// The log space that a write needs in addition to its inline body, in bytes.
 const ENTRY_OVERHEAD: u64 = 64 << 10;
@@ -84,19 +86,14 @@ async fn propose(
     ack: AckMode,
     deadline: Instant,
 ) -> Result<Response, CallError> {
-    let (permit, holders) = match new_blob(group, bucket, &write)? {
-        Some(blob) => {
-            let (permit, holders) = Box::pin(holders::admit(&handler.custody, group, blob, ack, deadline)).await?;
-            (Some(permit), holders)
-        }
-        None => (None, Vec::new()),
-    };
     let awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
-    let command = match actor {
-        Some(actor) => Command::AttributedWrite(write, actor),
-        None => Command::Write(write),
+    let (proposed, holders) = match new_blob(group, bucket, &write)? {
+        Some(blob) => {
+            let custody = &handler.custody;
+            Box::pin(propose_blob(custody, group, request, (write, actor), blob, ack, deadline)).await?
+        }
+        None => (group.propose_with(None, request, command(write, actor), ack, deadline).await?, Vec::new()),
     };
-    let proposed = group.propose_with(permit, request, command, ack, deadline).await?;
     let CommandOutcome::Written(mut outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
@@ -111,6 +108,43 @@ async fn propose(
         *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
     }
     Ok(Response::Written { outcome, ack: proposed.ack })
+}
+
+/// Proposes a write that brings a new blob. Also returns the nodes that are known to have their share of it.
+async fn propose_blob(
+    custody: &Custody,
+    group: &RaftGroup,
+    request: Option<RequestId>,
+    (write, actor): (Write, Option<Arc<Actor>>),
+    blob: (BlobId, u64),
+    ack: AckMode,
+    deadline: Instant,
+) -> Result<(Proposed, Vec<NodeId>), CallError> {
+    let mut may_code = true;
+    loop {
+        let Admission { permit, holders: mut nodes, code } =
+            holders::admit(custody, group, blob, ack, may_code, deadline).await?;
+        let Some(DirectPlan { k, seats }) = code else {
+            return Ok((group.propose_with(Some(permit), request, command(write, actor), ack, deadline).await?, nodes));
+        };
+        let coded = Command::CodedWrite(Box::new(CodedWrite { write: write.clone(), actor: actor.clone(), k, seats }));
+        let proposed = group.propose_with(Some(permit), request, coded, ack, deadline).await?;
+        if proposed.outcome != CommandOutcome::None {
+            // An earlier attempt may have been committed as an ordinary write, for which fragments do not count.
+            if ack == AckMode::All && !share::is_coded(group, blob.0) {
+                nodes.clear();
+            }
+            return Ok((proposed, nodes));
+        }
+        may_code = false;
+    }
+}
+
+fn command(write: Write, actor: Option<Arc<Actor>>) -> Command {
+    match actor {
+        Some(actor) => Command::AttributedWrite(write, actor),
+        None => Command::Write(write),
+    }
 }
 
 /// The blob that this write would be the first to reference, and its length.

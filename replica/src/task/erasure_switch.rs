@@ -1,4 +1,5 @@
-//! Reads the switch of erasure coding from the root group while this node leads a shard. A read wakes no idle group.
+//! Reads the switch of erasure coding from the root group while this node leads a shard, or could receive an upload
+//! as fragments. A read wakes no idle group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,6 +7,7 @@ use std::time::Duration;
 use holdfast_wire::id::GroupId;
 
 use crate::custody::Custody;
+use crate::group::RaftGroup;
 use crate::worker::{Activity, Next, Worker};
 
 /// Keeps the node's knowledge of the switch recent, or clears it.
@@ -21,7 +23,8 @@ impl Worker for ErasureSwitchReader {
     async fn work(&mut self, _: &Activity) -> Next {
         let member = &self.0.member;
         let mut enabled = None;
-        if member.groups().iter().any(|group| group.id() != GroupId::ROOT && group.leads()) {
+        let needs_switch = |group: &Arc<RaftGroup>| group.leads() || !group.index().coding().seats.is_empty();
+        if member.groups().iter().any(|group| group.id() != GroupId::ROOT && needs_switch(group)) {
             match member.router().erasure().await {
                 Ok(setting) => enabled = Some(setting.enabled),
                 // This is not the worker's error: the root group may be without a leader.

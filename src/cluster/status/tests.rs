@@ -59,6 +59,7 @@ pub fn healthy() -> ClusterView {
         durable: Vec::new(),
         may_bootstrap: false,
         quiescent: Vec::new(),
+        takes_fragments: false,
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();
     ClusterView { cluster: ClusterId(7), layout: layout.clone(), heartbeats }

@@ -23,6 +23,10 @@ const COUNTERS: &[Metric<NodeMetrics>] = &[
     ("holdfast_blob_repaired_total", "Corrupt blob copies repaired.", |m| m.blobs.repaired),
     ("holdfast_blob_refused_total", "Blobs rejected for lack of space.", |m| m.blobs.refused),
     ("holdfast_blob_followers_dropped_total", "Followers dropped from uploads.", |m| m.blobs.followers_dropped),
+    ("holdfast_blob_fragment_uploads_total", "Uploads stored as fragments.", |m| m.blobs.fragment_uploads),
+    ("holdfast_blob_fragment_fallbacks_total", "Uploads of fragments that fell back to copies.", |m| {
+        m.blobs.fragment_fallbacks
+    }),
     ("holdfast_lifecycle_objects_total", "Objects that lifecycle rules expired.", |m| m.lifecycle.objects),
     ("holdfast_lifecycle_versions_total", "Noncurrent versions that lifecycle rules removed.", |m| {
         m.lifecycle.versions

@@ -123,7 +123,10 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::FragmentUnsynced
         | PlantedBug::PaddingDirty
         | PlantedBug::ParityZero
-        | PlantedBug::KLostInSplit => Finder::Seeds(Scenario::Recode),
+        | PlantedBug::KLostInSplit
+        | PlantedBug::PutOnMajority
+        | PlantedBug::FallbackSkipped
+        | PlantedBug::SeatsUnchecked => Finder::Seeds(Scenario::Recode),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }

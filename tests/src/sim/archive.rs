@@ -15,6 +15,7 @@ use holdfast_wire::id::{BlobId, BucketName, ObjectKey};
 use holdfast_wire::object::{Attributes, NewBody};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{GetObject, PutObject, RangeSpec, RootRefusal, Write};
+use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -50,6 +51,8 @@ pub struct Archive(Arc<Mutex<State>>);
 struct State {
     /// One blob in so many is large, if any is.
     large_every: Option<u64>,
+    /// Set once the bucket exists.
+    target: Option<(Router, Arc<Bucket>)>,
     paused: bool,
     next: u64,
     acknowledged: Vec<u64>,
@@ -57,6 +60,15 @@ struct State {
     filled: bool,
     finishing: bool,
     verdict: Option<Result<u64, String>>,
+}
+
+/// An object whose blob is uploaded, and not referenced yet.
+pub struct PendingWrite {
+    pub blob: BlobId,
+    number: u64,
+    /// The deadline of the write, if it had been sent at once.
+    name_by: Instant,
+    uploaded_at: Instant,
 }
 
 impl Archive {
@@ -94,18 +106,19 @@ impl Archive {
     /// Writes the backlog, uploads until [`finish`](Self::finish), and reads everything.
     pub async fn write(self, router: Router, setup: Setup) {
         let bucket = create_bucket(&router, "archive").await;
-        let backlog = (0..setup.backlog).map(|_| self.put(&router, &bucket, AckMode::Majority, Duration::ZERO));
+        self.0.lock().target = Some((router.clone(), bucket.clone()));
+        let backlog = (0..setup.backlog).map(|_| self.put(AckMode::Majority, Duration::ZERO));
         stream::iter(backlog.collect::<Vec<_>>()).buffer_unordered(PARALLEL).collect::<Vec<_>>().await;
         self.0.lock().filled = true;
         let mut writers = vec![(AckMode::Majority, setup.upload_every, 0)];
         writers.extend(setup.ack_all.then_some((AckMode::All, setup.upload_every * ALL_RARER, 0)));
         writers.extend((0..STALLING).map(|_| (AckMode::Majority, setup.upload_every, STALL_MAX_MS)));
         let writers = writers.into_iter().zip(0..).map(|((ack, pause, stall_max_ms), number)| {
-            let (archive, router, bucket, mut rng) = (&self, &router, &bucket, Rng::new(setup.seed ^ number << 32));
+            let (archive, mut rng) = (&self, Rng::new(setup.seed ^ number << 32));
             async move {
                 while !archive.0.lock().finishing {
                     if !archive.0.lock().paused {
-                        archive.put(router, bucket, ack, Duration::from_millis(rng.below(stall_max_ms + 1))).await;
+                        archive.put(ack, Duration::from_millis(rng.below(stall_max_ms + 1))).await;
                     }
                     sleep(pause).await;
                 }
@@ -126,19 +139,44 @@ impl Archive {
     }
 
     /// A failed write guarantees nothing, and its key is not reused.
-    async fn put(&self, router: &Router, bucket: &Bucket, ack: AckMode, stall: Duration) {
-        let number = {
-            let mut state = self.0.lock();
-            state.next += 1;
-            state.next
-        };
-        let len = self.len_of(number);
-        let (key, body) = (key(number), stream::iter([Ok(body::make(number, len))]).boxed());
-        let Ok(uploaded) = router.upload(bucket, &key, body).await else { return };
-        let stalled_until = Instant::now() + stall;
-        while Instant::now() < stalled_until && !self.0.lock().finishing {
+    async fn put(&self, ack: AckMode, stall: Duration) {
+        let Some(pending) = self.upload(self.next_number(1)).await else { return };
+        while pending.uploaded_at.elapsed() < stall && !self.0.lock().finishing {
             sleep(RETRY_DELAY).await;
         }
+        self.commit_with(pending, ack).await;
+    }
+
+    /// Uploads a blob that is large enough to be coded, even while the archive is paused. Returns `None` if that fails.
+    pub async fn upload_large(&self) -> Option<PendingWrite> {
+        let every = self.0.lock().large_every?;
+        self.upload(self.next_number(every)).await
+    }
+
+    /// Sends the write that references an uploaded blob.
+    pub async fn commit(&self, pending: PendingWrite) {
+        self.commit_with(pending, AckMode::Majority).await;
+    }
+
+    fn next_number(&self, multiple_of: u64) -> u64 {
+        let mut state = self.0.lock();
+        state.next = (state.next + 1).next_multiple_of(multiple_of);
+        state.next
+    }
+
+    fn target(&self) -> (Router, Arc<Bucket>) {
+        self.0.lock().target.clone().expect("the bucket is created before the first upload")
+    }
+
+    async fn upload(&self, number: u64) -> Option<PendingWrite> {
+        let (router, bucket) = self.target();
+        let body = Body::from(body::make(number, self.len_of(number)));
+        let uploaded = router.upload(&bucket, &key(number), body).await.ok()?;
+        Some(PendingWrite { number, blob: uploaded.id, name_by: uploaded.name_by, uploaded_at: Instant::now() })
+    }
+
+    async fn commit_with(&self, PendingWrite { number, blob, name_by, uploaded_at }: PendingWrite, ack: AckMode) {
+        let ((router, bucket), key) = (self.target(), key(number));
         let put = PutObject {
             bucket: bucket.id,
             key: key.clone(),
@@ -147,13 +185,14 @@ impl Archive {
             attributes: Attributes::default(),
             etag: format!("{number:032x}"),
             checksum: None,
-            body: NewBody::Blob { id: uploaded.id, len: len as u64 },
+            body: NewBody::Blob { id: blob, len: self.len_of(number) as u64 },
         };
         let modes = RequestModes { ack: Some(ack), ..RequestModes::default() };
-        if let Ok(written) = router.write_by(uploaded.name_by + stall, bucket, &key, modes, Write::Put(put)).await {
+        let deadline = name_by + uploaded_at.elapsed();
+        if let Ok(written) = router.write_by(deadline, &bucket, &key, modes, Write::Put(put)).await {
             let mut state = self.0.lock();
             state.acknowledged.push(number);
-            state.acked_by_all.extend((written.ack == AckMode::All).then_some(uploaded.id));
+            state.acked_by_all.extend((written.ack == AckMode::All).then_some(blob));
         }
     }
 }

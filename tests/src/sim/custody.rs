@@ -1,8 +1,8 @@
 //! Checks the invariant *durable copies*: every blob that a committed entry references is on the disks of a majority of
 //! its shard's voters (of both sets during joint consensus), and after `ack=all` on all remaining voters.
 //!
-//! With erasure coding a fragment counts as a voter's file, and *majority rebuilds* must hold too: any majority of each
-//! set of voters has a copy, or `k` fragments of different seats.
+//! Once an entry has coded a blob, a fragment counts as a voter's file, and *majority rebuilds* must hold too: any
+//! majority of each set of voters has a copy, or `k` fragments of different seats.
 //!
 //! Both are checked in each tick in which a blob is first referenced, the voters change, a blob file is deleted, a
 //! fragment is written or `ack=all` is acknowledged. A file counts if it would survive a power cut and its node would
@@ -14,6 +14,7 @@ mod shares;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use holdfast_replica::blob::BlobForm;
 use holdfast_replica::index::BlobRow;
 use holdfast_wire::erasure::ShardCoding;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
@@ -21,6 +22,7 @@ use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use super::cluster::{Cluster, name};
 use super::coding::contents::UploadedBlobs;
 use super::coding::file::SimBlobFile;
+use super::coding::history::CodingHistory;
 use super::coding::rules::{self, FormerShares};
 
 /// How many copies of each blob there must be.
@@ -58,6 +60,7 @@ pub struct Custody {
     /// Every group that has applied an entry.
     pub groups: BTreeMap<GroupId, Shard>,
     pub(super) uploads: UploadedBlobs,
+    pub(super) history: CodingHistory,
     former: FormerShares,
     acked_by_all: BTreeSet<BlobId>,
     demand: CopyRequirement,
@@ -66,8 +69,8 @@ pub struct Custody {
 impl Custody {
     /// Creates a checker with no committed state.
     pub fn new(demand: CopyRequirement) -> Self {
-        let (groups, uploads, former, acked_by_all) = Default::default();
-        Self { groups, uploads, former, acked_by_all, demand }
+        let (groups, uploads, history, former, acked_by_all) = Default::default();
+        Self { groups, uploads, history, former, acked_by_all, demand }
     }
 
     /// The voter sets of all groups.
@@ -84,7 +87,7 @@ impl Custody {
         furthest: &BTreeMap<GroupId, (u64, usize)>,
         acked_by_all: Vec<BlobId>,
     ) -> Result<Vec<String>, String> {
-        let mut events = Vec::new();
+        let (mut events, fragments) = (Vec::new(), self.uploads.check(cluster)?);
         for (&group, &(applied, at)) in furthest {
             if self.groups.get(&group).map_or(0, |shard| shard.applied) == applied {
                 continue;
@@ -108,7 +111,7 @@ impl Custody {
                 self.check_blob(cluster, group, *blob, when)?;
             }
         }
-        for fragment in self.uploads.check(cluster)? {
+        for fragment in fragments {
             self.check_fragment(cluster, &fragment)?;
             self.check_blobs(cluster, &[fragment.blob], &format!("when {} wrote a fragment", name(fragment.at)))?;
         }
@@ -147,11 +150,13 @@ impl Custody {
         };
         let nodes = || cluster.machines.iter().filter_map(|machine| machine.id).chain(cluster.lost.keys().copied());
         let by_all = self.acked_by_all.contains(&blob);
+        // The fragments that a fallback leaves behind are no copies.
+        let counts = |form: &BlobForm| *form == BlobForm::Copy || self.history.was_coded(blob);
         let is_enough = |voters: &BTreeSet<NodeId>| {
             // A committed joint change can only end in its new set, and the leader may have appended that already.
             let needed =
                 if by_all && Some(voters) == shard.voters.last() { voters.len() } else { voters.len() / 2 + 1 };
-            voters.iter().filter_map(|voter| form(*voter)).take(needed).count() == needed
+            voters.iter().filter_map(|voter| form(*voter)).filter(counts).take(needed).count() == needed
         };
         let rebuilds = |voters: &BTreeSet<NodeId>| {
             rules::every_majority_rebuilds(&voters.iter().map(|voter| form(*voter)).collect::<Vec<_>>())

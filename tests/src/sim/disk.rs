@@ -16,6 +16,8 @@ pub struct NamedFile {
     pub bytes: Arc<Vec<u8>>,
     /// Whether its bytes were durable by then.
     pub synced: bool,
+    /// Whether another file had that name.
+    pub replaces: bool,
 }
 
 /// A machine's storage device. It syncs one blob at a time.
@@ -83,10 +85,10 @@ struct Attached {
 }
 
 impl Attached {
-    fn blob_file(&self, path: &Path) -> Option<NamedFile> {
+    fn blob_file(&self, path: &Path, replaces: bool) -> Option<NamedFile> {
         let mut names = path.strip_prefix("/data/blobs").ok()?.iter().filter_map(|name| name.to_str());
         let (group, blob) = (GroupId(names.next()?.parse().ok()?), names.nth(1)?.parse().ok()?);
-        Some(NamedFile { group, blob, bytes: self.disk.bytes_of(path)?, synced: self.disk.is_synced(path) })
+        Some(NamedFile { group, blob, bytes: self.disk.bytes_of(path)?, synced: self.disk.is_synced(path), replaces })
     }
 }
 
@@ -104,8 +106,9 @@ impl Files for Attached {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        let replaces = self.disk.len_of(to).is_some();
         self.disk.rename(from, to)?;
-        self.named.lock().extend(self.blob_file(to));
+        self.named.lock().extend(self.blob_file(to, replaces));
         Ok(())
     }
 

@@ -24,7 +24,7 @@ use super::scenario::Scenario;
 use super::setup::Setup;
 use super::sites;
 use super::source::SOURCE;
-use super::stats::RunStats;
+use super::stats::{RunStats, SimCodingStats};
 use super::undelete::{self, UndeleteState};
 use crate::check::Report;
 use crate::client::raw::{Raw, Wire};
@@ -119,7 +119,8 @@ pub fn run(options: &Options) -> Run {
     figures.faults = simulation.adversary.installed;
     figures.checks = simulation.watch.checks;
     figures.purged = simulation.durable.purged.len() as u64;
-    figures.coding = simulation.cluster.erasure.then(|| simulation.custody.uploads.stats());
+    let coding = SimCodingStats { paths: Some(simulation.custody.history.paths), ..simulation.custody.uploads.stats() };
+    figures.coding = simulation.cluster.erasure.then_some(coding);
     Run { trace: simulation.trace, violation, figures }
 }
 
@@ -358,7 +359,9 @@ impl Simulation {
         let late = rng.percent(20).then(|| Duration::from_millis(rng.below(1000)));
         self.cluster.clients.spawn(coding::turn_on(admin, late.unwrap_or_default()));
         let end = self.cluster.now_ms() + if late.is_some() { 0 } else { CODED_WITHIN };
-        while self.cluster.now_ms() < end && self.custody.uploads.stats().fragments == 0 {
+        let has_begun =
+            |custody: &Custody| custody.history.paths.background > 0 && custody.uploads.stats().fragments > 0;
+        while self.cluster.now_ms() < end && !has_begun(&self.custody) {
             self.tick()?;
         }
         Ok(())
@@ -426,6 +429,7 @@ impl Simulation {
             return Err(format!("the history violates an invariant:\n{report}"));
         }
         self.agreement()?;
+        self.took_every_path()?;
         self.one_owner()?;
         figures.shards = self.cluster.shards().len() as u64;
         self.sound()

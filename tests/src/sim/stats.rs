@@ -34,10 +34,9 @@ impl fmt::Display for RunStats {
             Some(sites) => sites.fmt(f)?,
             None => write!(f, "{checks} group checks, {purged} logs purged, {shards} shards")?,
         }
-        match coding {
-            Some(coding) => write!(f, ", {} blobs coded, {} fragments written", coding.blobs, coding.fragments),
-            None => write!(f, ", no erasure coding"),
-        }
+        let Some(SimCodingStats { blobs, fragments, paths }) = coding else { return write!(f, ", no erasure coding") };
+        write!(f, ", {blobs} blobs coded, {fragments} fragments written")?;
+        paths.map_or(Ok(()), |paths| write!(f, ", {paths}"))
     }
 }
 
@@ -48,6 +47,29 @@ pub struct SimCodingStats {
     pub blobs: u64,
     /// The fragment files that were written, on all machines.
     pub fragments: u64,
+    /// Set in a run of one cluster.
+    pub paths: Option<CodingPaths>,
+}
+
+/// How many large blobs took each path to fragments or back.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CodingPaths {
+    /// Blobs that were coded at their first reference.
+    pub in_put: u64,
+    /// Blobs that were uploaded as fragments, and first referenced as copies.
+    pub fallbacks: u64,
+    /// Blobs that were first referenced as copies, and coded later.
+    pub background: u64,
+}
+
+impl fmt::Display for CodingPaths {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { in_put, fallbacks, background } = self;
+        write!(
+            f,
+            "{in_put} stored as fragments in the PUT, {fallbacks} fallbacks, {background} coded in the background"
+        )
+    }
 }
 
 /// The further counters of a run of two sites.

@@ -91,6 +91,9 @@ fn blobs_are_coded_moved_and_decoded_again() {
     let (sound, text) = sim(&["recode", "--seed", "6", "--safety", "1", "--trace", &path.display().to_string()]);
     assert!(sound, "{text}");
     assert!(text.contains(" blobs coded") && !text.contains(" 0 blobs coded"), "{text}");
+    for path in [" stored as fragments in the PUT", " fallbacks", " coded in the background"] {
+        assert!(text.contains(path) && !text.contains(&format!(" 0{path}")), "{text}");
+    }
     let trace = std::fs::read_to_string(path).expect("a trace was written");
     assert_eq!(trace.matches("has no seats").count(), 2, "the shard gives up its seats after each `off`");
     assert!(trace.contains("FewerVoters"), "no removal was refused");

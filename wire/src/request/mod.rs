@@ -40,6 +40,8 @@ pub enum Request {
         group: GroupId,
         /// A fresh id, chosen by the gateway.
         blob: BlobId,
+        /// The length of the body; any other fails the upload. Without it, the voters get copies and never fragments.
+        len: TrailingField<u64>,
     },
     /// A blob that was uploaded will not be committed: reclaim it at once.
     DropBlob { group: GroupId, blob: BlobId },

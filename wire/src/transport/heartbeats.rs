@@ -68,6 +68,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             HeartbeatTrailer { full: heartbeat.full, layout_unchanged },
             custody,
             &heartbeat.quiescent,
+            heartbeat.takes_fragments,
         ));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
@@ -102,9 +103,10 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (HeartbeatTrailer { full, layout_unchanged }, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (CustodyTrailer { custody, hashes, durable, may_bootstrap }, rest) =
         postcard::take_from_bytes(rest).unwrap_or_default();
-    let quiescent = postcard::from_bytes(rest).unwrap_or_default();
+    let (quiescent, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let takes_fragments = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
-    Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, quiescent, layout, ..heartbeat })
+    Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, quiescent, takes_fragments, layout, ..heartbeat })
 }
 
 #[cfg(test)]
@@ -136,6 +138,7 @@ mod tests {
             durable: Vec::new(),
             may_bootstrap: false,
             quiescent: Vec::new(),
+            takes_fragments: false,
         }
     }
 
@@ -166,9 +169,12 @@ mod tests {
             durable,
             may_bootstrap: true,
             quiescent: vec![GroupId(1)],
+            takes_fragments: true,
             ..old.clone()
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
+        let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
+        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None), Some(before_fragments));
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 
         let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();

@@ -84,7 +84,7 @@ async fn writes_reads_and_uploads_survive_the_leaders_end() {
         }))
     });
     let body = futures::stream::iter((0..128).map(|_| Ok(Bytes::from(vec![1; 64 << 10])))).boxed();
-    router.upload(&bucket, &key("k"), body).await.unwrap();
+    router.upload(&bucket, &key("k"), Body { len: Some(8 << 20), stream: body }).await.unwrap();
 
     fleet.node(2).script(|_| ScriptedReply::Soundly);
     for _ in 0..20 {

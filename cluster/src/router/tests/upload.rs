@@ -57,7 +57,7 @@ fn take(bytes: usize, into: Arc<Mutex<Vec<BytesMut>>>, answer: ServiceResponse) 
 
 impl Bench {
     async fn upload(&self, body: Chunks) -> Result<BlobId, RouteError> {
-        Ok(self.router.upload(&self.bucket, &key("k"), body).await?.id)
+        Ok(self.router.upload(&self.bucket, &key("k"), Body::streamed(body)).await?.id)
     }
 }
 
@@ -287,6 +287,25 @@ async fn a_leader_that_takes_all_and_never_answers_does_not_hang_the_client() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_body_is_announced_and_its_voters_get_time_to_restore_copies() {
+    let bench = bench(1).await;
+    bench.fleet.node(1).script(|_| {
+        ScriptedReply::Body(Box::new(|body| {
+            async move {
+                body.stream.count().await;
+                tokio::time::sleep(Duration::from_secs(22)).await;
+                uploaded()
+            }
+            .boxed()
+        }))
+    });
+    let body = Body { len: Some(32 << 20), stream: chunks(512).0 };
+    bench.router.upload(&bench.bucket, &key("k"), body).await.unwrap();
+    let calls = bench.fleet.node(1).calls();
+    assert!(matches!(&calls[..], [Request::UploadBlob { len, .. }] if len.0 == Some(32 << 20)), "{calls:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_slow_client_is_not_a_stalled_leader() {
     let bench = bench(1).await;
     bench.fleet.node(1).script(|_| take(usize::MAX, Arc::default(), uploaded()));
@@ -367,7 +386,8 @@ async fn an_upload_and_the_write_that_names_it_share_their_time() {
             _ => unknown(),
         });
         let both = async {
-            let uploaded = bench.router.upload(&bench.bucket, &key("k"), chunks(count).0).await.unwrap();
+            let uploaded =
+                bench.router.upload(&bench.bucket, &key("k"), Body::streamed(chunks(count).0)).await.unwrap();
             let write = Write::Delete { bucket: bench.bucket.id, keys: vec![], bypass_governance: false };
             bench.router.write_by(uploaded.name_by, &bench.bucket, &key("k"), RequestModes::default(), write).await
         };
@@ -388,6 +408,6 @@ async fn a_late_upload_can_still_be_named() {
         true => take(usize::MAX, Arc::default(), uploaded()),
         false => unreachable(),
     });
-    let uploaded = bench.router.upload(&bench.bucket, &key("k"), chunks(1).0).await.unwrap();
+    let uploaded = bench.router.upload(&bench.bucket, &key("k"), Body::streamed(chunks(1).0)).await.unwrap();
     assert_eq!(uploaded.name_by, Instant::now() + Duration::from_secs(1));
 }

@@ -13,6 +13,7 @@ use holdfast_wire::object::{Attributes, NewBody, Upload};
 use holdfast_wire::replication::{ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteId};
 use holdfast_wire::request::{PutPart, Refusal, Write};
 use holdfast_wire::seam::scheduler;
+use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
 use super::error::PartnerCallError;
@@ -149,7 +150,7 @@ impl Replicator {
             verdict.get_or_init(|| result);
             result.map(|()| None).map_err(|_| CallError::Aborted)
         });
-        let uploaded = self.router().upload(bucket, key, verified.boxed()).await;
+        let uploaded = self.router().upload(bucket, key, Body { len: Some(len), stream: verified.boxed() }).await;
         let verdict = verdict.get().copied();
         if let (Ok(blob), None | Some(Err(_))) = (&uploaded, verdict) {
             local.reclaim(bucket, key, blob.id);

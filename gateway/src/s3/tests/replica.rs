@@ -494,5 +494,6 @@ fn heartbeat() -> Heartbeat {
         durable: Vec::new(),
         may_bootstrap: false,
         quiescent: Vec::new(),
+        takes_fragments: false,
     }
 }

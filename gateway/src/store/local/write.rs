@@ -9,6 +9,7 @@ use holdfast_wire::object::{Attributes, NewBody, Part, Upload};
 use holdfast_wire::request::{PutObject, PutPart, Write};
 use holdfast_wire::sealed::{Encryption, stored_len};
 use holdfast_wire::seam::scheduler;
+use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
 use super::keys::NewObjectKey;
@@ -143,10 +144,10 @@ impl LocalStore {
         if let Some(key) = encryption {
             stream = seal::seal_stream(key.segment(), plain, stream);
         }
-        let uploaded = self.router.upload(bucket, key, stream).await;
+        let len = if encryption.is_some() { stored_len(plain) } else { plain };
+        let uploaded = self.router.upload(bucket, key, Body { len: Some(len), stream }).await;
         match (uploaded, verification.take()) {
             (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => {
-                let len = if encryption.is_some() { stored_len(received.len) } else { received.len };
                 Ok(IngestedBody { body: NewBody::Blob { id, len }, received, name_by: Some(name_by) })
             }
             (Ok(UploadedBlob { id, .. }), Some(Err(error))) => {

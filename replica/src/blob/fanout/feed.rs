@@ -25,7 +25,9 @@ enum FeedEnd {
 
 struct FeedQueue {
     chunks: VecDeque<Bytes>,
+    /// The length of the chunks, times `weight`.
     bytes: usize,
+    weight: usize,
     taken: Option<Instant>,
     end: FeedEnd,
     waker: Option<Waker>,
@@ -41,9 +43,10 @@ pub(super) struct FeedReceiver {
     moved: Arc<Notify>,
 }
 
-/// Creates a feed. `moved` is notified when the backlog falls to [`WINDOW`] bytes or less.
-pub(super) fn feed(moved: Arc<Notify>) -> (FeedSender, FeedReceiver) {
-    let queue = FeedQueue { chunks: VecDeque::new(), bytes: 0, taken: None, end: FeedEnd::Open, waker: None };
+/// Creates a feed. `moved` is notified when the backlog falls to [`WINDOW`] bytes or less. Each queued byte
+/// counts `weight` times, for the memory that it keeps in use.
+pub(super) fn feed(moved: Arc<Notify>, weight: usize) -> (FeedSender, FeedReceiver) {
+    let queue = FeedQueue { chunks: VecDeque::new(), bytes: 0, weight, taken: None, end: FeedEnd::Open, waker: None };
     let queue = Arc::new(Mutex::new(queue));
     (FeedSender(queue.clone()), FeedReceiver { queue, moved })
 }
@@ -52,7 +55,8 @@ impl FeedSender {
     pub fn put(&self, chunks: &[Bytes]) {
         let mut queue = self.0.lock();
         if queue.end == FeedEnd::Open {
-            queue.bytes += chunks.iter().map(Bytes::len).sum::<usize>();
+            let added = chunks.iter().map(Bytes::len).sum::<usize>() * queue.weight;
+            queue.bytes += added;
             queue.chunks.extend(chunks.iter().cloned());
             queue.wake();
         }
@@ -111,7 +115,7 @@ impl Stream for FeedReceiver {
         let mut queue = self.queue.lock();
         if let Some(chunk) = queue.chunks.pop_front() {
             let before = queue.bytes;
-            queue.bytes -= chunk.len();
+            queue.bytes = before - chunk.len() * queue.weight;
             queue.taken = Some(Instant::now());
             if before > WINDOW && queue.bytes <= WINDOW {
                 self.moved.notify_one();
@@ -137,7 +141,7 @@ mod tests {
     #[test]
     fn an_end_is_sound_only_when_it_was_said() {
         for said in [true, false] {
-            let (feed, mut fed) = feed(Arc::default());
+            let (feed, mut fed) = feed(Arc::default(), 1);
             feed.put(&[Bytes::from_static(b"abc")]);
             assert_eq!(fed.next().now_or_never(), Some(Some(Ok(Bytes::from_static(b"abc")))));
             assert_eq!(fed.next().now_or_never(), None);
@@ -153,8 +157,8 @@ mod tests {
     #[test]
     fn coming_back_on_pace_is_told_once() {
         let moved = Arc::new(Notify::new());
-        let (feed, mut fed) = feed(moved.clone());
-        (0..3).for_each(|_| feed.put(&[vec![0; WINDOW].into()]));
+        let (feed, mut fed) = feed(moved.clone(), 2);
+        (0..3).for_each(|_| feed.put(&[vec![0; WINDOW / 2].into()]));
         assert_eq!(feed.backlog(), (3 * WINDOW, None));
         fed.next().now_or_never();
         assert!(moved.notified().now_or_never().is_none());

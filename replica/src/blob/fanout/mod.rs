@@ -1,5 +1,5 @@
-//! The receiving voter's side of an upload: writes its own copy and passes every chunk on, as it arrives, to the
-//! others.
+//! The receiving voter's side of an upload: writes its own file and passes the body on, as it arrives, to the others.
+//! Each node gets a copy or its fragment ([`UploadForm`]).
 //!
 //! ```text
 //! client ──▶ receive ──▶ own writer ──▶ disk
@@ -10,7 +10,13 @@
 //! and this file performs the I/O.
 
 mod feed;
+mod form;
+#[cfg(test)]
+mod fragment_tests;
 mod state;
+#[cfg(test)]
+mod state_tests;
+mod stripes;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +28,6 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::frame::Frames;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::race::Race;
 use holdfast_wire::service::Body;
@@ -31,10 +36,12 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use self::feed::{FeedSender, feed};
+use self::form::Distributor;
+pub use self::form::UploadForm;
 pub use self::state::FollowerRole;
 use self::state::{FanoutState, FanoutStep};
 use super::error::BlobError;
-use super::peer::{BlobWriteResponse, DROP, DropHead, WRITE, WriteHead};
+use super::peer::{BlobWriteResponse, DROP, DropHead, WriteHead};
 use super::stats::count;
 use super::store::BlobStore;
 use super::writer::BlobWriter;
@@ -47,7 +54,7 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(1);
 
 type FollowerResult = (usize, Result<u64, CallError>);
 
-/// The state of this node's copy.
+/// The state of this node's copy or fragment.
 enum LocalCopy {
     Receiving(Box<BlobWriter>),
     Finishing(BoxFuture<'static, Result<u64, BlobError>>),
@@ -79,12 +86,13 @@ enum FanoutEvent {
 }
 
 /// Stores a large body from the client's stream on this node and on `followers`. Once `majority` voters including this
-/// one have it on disk, returns the nodes that have it, `own` first, and its length.
+/// one have it on disk, returns the nodes that have it, `own` first, and its length. Fragments are enough
+/// for a commit only if all nodes are returned.
 ///
 /// # Errors
-/// The error of the client's stream ([`CallError::Aborted`] if it stalls), [`CallError::NoSpace`], or
-/// [`CallError::Unavailable`] if this node or too many others cannot store the blob. Nothing is stored then, except
-/// that unreachable nodes may keep an unreferenced copy.
+/// The error of the client's stream ([`CallError::Aborted`] if it stalls), [`CallError::Malformed`] if it does not have
+/// the announced length, [`CallError::NoSpace`], or [`CallError::Unavailable`] if this node or too many others cannot
+/// store the blob. Nothing is stored then, except that unreachable nodes may keep an unreferenced file.
 #[expect(clippy::too_many_arguments, reason = "all of them are facts of one upload")]
 pub async fn receive(
     store: &BlobStore,
@@ -93,20 +101,22 @@ pub async fn receive(
     own: NodeId,
     group: GroupId,
     id: BlobId,
+    form: UploadForm,
     body: BoxStream<'static, Result<Bytes, CallError>>,
     majority: usize,
 ) -> Result<(Vec<NodeId>, u64), CallError> {
-    let writer = store.create(group, id)?;
+    let (writer, distributor) = form.begin(store, group, id)?;
     let moved = Arc::new(Notify::new());
-    let (mut feeds, mut answers) = (Vec::new(), Race::default());
-    let head = encode(&WriteHead { group, id, created_ms: writer.created_ms() });
+    let (mut feeds, mut cancels, mut answers) = (Vec::new(), Vec::new(), Race::default());
     for (index, (_, target, _)) in followers.iter().enumerate() {
-        let (feed, fed) = feed(moved.clone());
+        let (feed, fed) = feed(moved.clone(), form.backlog_weight());
         let dropped = Arc::new(Notify::new());
-        feeds.push((feed, dropped.clone()));
-        let (client, target, head) = (client.clone(), target.clone(), head.clone());
+        feeds.push(feed);
+        cancels.push(dropped.clone());
+        let (path, head) = form.request(index, WriteHead { group, id, created_ms: writer.created_ms() });
+        let (client, target) = (client.clone(), target.clone());
         answers.push(async move {
-            let sending = client.exchange(&target, WRITE, head, Body::streamed(fed), TIMEOUT);
+            let sending = client.exchange(&target, path, head, Body::streamed(fed), TIMEOUT);
             let answer = tokio::select! {
                 answer = sending => answer.and_then(|(head, _)| decode::<BlobWriteResponse>(&head)),
                 () = dropped.notified() => Err(CallError::Aborted),
@@ -115,15 +125,18 @@ pub async fn receive(
         });
     }
     let course = FanoutState::new(majority, followers.iter().map(|(.., part)| *part), Instant::now());
+    let is_coded = matches!(form, UploadForm::Fragments { .. });
     let mut upload = FanoutUpload {
         body,
         own: LocalCopy::Receiving(Box::new(writer)),
-        frames: Frames::default(),
+        distributor,
         feeds,
+        cancels,
         answers,
-        course,
+        course: if is_coded { course.for_fragments() } else { course },
         moved,
         len: 0,
+        announced: form.announced(),
         heard: Instant::now(),
         silence: store.0.options.silence,
     };
@@ -131,7 +144,11 @@ pub async fn receive(
         Ok(holders) => {
             store.pin(group, id);
             let dropped = followers.len() - holders.len();
-            count(&store.0.counters.followers_dropped, dropped as u64);
+            let counters = &store.0.counters;
+            count(&counters.followers_dropped, dropped as u64);
+            if is_coded {
+                count(if dropped == 0 { &counters.fragment_uploads } else { &counters.fragment_fallbacks }, 1);
+            }
             let holders = holders.into_iter().map(|index| followers[index].0);
             Ok((std::iter::once(own).chain(holders).collect(), upload.len))
         }
@@ -143,16 +160,45 @@ pub async fn receive(
     }
 }
 
+/// Deletes what [`receive`] has stored, for an upload that fails after all. Its success must not have been reported.
+pub async fn discard(
+    store: &BlobStore,
+    client: &Client,
+    followers: &[(NodeId, PeerTarget, FollowerRole)],
+    group: GroupId,
+    id: BlobId,
+) {
+    if let Err(error) = store.delete(DeletionProof::never_proposed(group, id)).await {
+        tracing::warn!(%error, %group, blob = %id, "failed to remove the blob of a failed upload");
+    }
+    discard_on_followers(client, followers, group, id).await;
+}
+
+async fn discard_on_followers(
+    client: &Client,
+    followers: &[(NodeId, PeerTarget, FollowerRole)],
+    group: GroupId,
+    id: BlobId,
+) {
+    let head = encode(&DropHead { group, id });
+    let tell =
+        followers.iter().map(|(_, target, _)| client.ask(target, DROP, head.clone(), Bytes::new(), DROP_TIMEOUT));
+    futures::future::join_all(tell).await;
+}
+
 struct FanoutUpload {
     body: BoxStream<'static, Result<Bytes, CallError>>,
     own: LocalCopy,
-    frames: Frames,
-    /// For each follower, its queue of frames and the signal that cancels its request.
-    feeds: Vec<(FeedSender, Arc<Notify>)>,
+    distributor: Distributor,
+    /// For each follower, its queue of frames.
+    feeds: Vec<FeedSender>,
+    /// For each follower, the signal that cancels its request.
+    cancels: Vec<Arc<Notify>>,
     answers: Race<'static, FollowerResult>,
     course: FanoutState,
     moved: Arc<Notify>,
     len: u64,
+    announced: Option<u64>,
     /// When the client last sent data, or was last held back by backpressure.
     heard: Instant,
     silence: Duration,
@@ -163,7 +209,7 @@ impl FanoutUpload {
     async fn run(&mut self) -> Result<Vec<usize>, CallError> {
         loop {
             let now = Instant::now();
-            for (index, (feed, _)) in self.feeds.iter().enumerate() {
+            for (index, feed) in self.feeds.iter().enumerate() {
                 let (behind, taken) = feed.backlog();
                 self.course.saw(index, behind, taken, now);
             }
@@ -171,8 +217,8 @@ impl FanoutUpload {
                 FanoutStep::Take(look) => (true, look),
                 FanoutStep::Hold(look) => (false, Some(look)),
                 FanoutStep::Drop(index) => {
-                    self.feeds[index].0.abort();
-                    self.feeds[index].1.notify_one();
+                    self.feeds[index].abort();
+                    self.cancels[index].notify_one();
                     continue;
                 }
                 FanoutStep::Done(holders) => return Ok(holders),
@@ -182,8 +228,8 @@ impl FanoutUpload {
                 self.heard = now;
             }
             match self.event(take, look).await? {
-                FanoutEvent::Chunk(Some(chunk)) => self.pass_on(chunk),
-                FanoutEvent::Chunk(None) => self.end(),
+                FanoutEvent::Chunk(Some(chunk)) => self.pass_on(chunk)?,
+                FanoutEvent::Chunk(None) => self.end()?,
                 FanoutEvent::Kept => self.course.own_done(),
                 FanoutEvent::Answer((index, answer)) => self.answered(index, answer),
                 FanoutEvent::Look => {}
@@ -224,28 +270,29 @@ impl FanoutUpload {
         }
     }
 
-    fn pass_on(&mut self, chunk: Bytes) {
+    fn pass_on(&mut self, chunk: Bytes) -> Result<(), CallError> {
         self.heard = Instant::now();
         self.len += chunk.len() as u64;
+        if let Some(announced) = self.announced.filter(|announced| self.len > *announced) {
+            return Err(CallError::Malformed { reason: format!("the body exceeds the announced {announced} bytes") });
+        }
         if let LocalCopy::Receiving(writer) = &mut self.own {
-            writer.push(&chunk);
+            self.distributor.pass_on(chunk, writer, &self.feeds)?;
         }
-        if !self.feeds.is_empty() {
-            let frames = self.frames.data(chunk);
-            self.feeds.iter().for_each(|(feed, _)| feed.put(&frames));
-        }
+        Ok(())
     }
 
-    fn end(&mut self) {
-        for (feed, _) in &self.feeds {
-            feed.put(&[self.frames.end()]);
-            feed.end();
+    fn end(&mut self) -> Result<(), CallError> {
+        if let Some(announced) = self.announced.filter(|announced| self.len != *announced) {
+            let reason = format!("the body ended after {} of the announced {announced} bytes", self.len);
+            return Err(CallError::Malformed { reason });
+        }
+        if let LocalCopy::Receiving(mut writer) = std::mem::replace(&mut self.own, LocalCopy::Failed) {
+            self.distributor.end(&mut writer, &self.feeds)?;
+            self.own = LocalCopy::Finishing(writer.finish().boxed());
         }
         self.course.ended(Instant::now());
-        self.own = match std::mem::replace(&mut self.own, LocalCopy::Failed) {
-            LocalCopy::Receiving(writer) => LocalCopy::Finishing(writer.finish().boxed()),
-            other => other,
-        };
+        Ok(())
     }
 
     fn answered(&mut self, index: usize, answer: Result<u64, CallError>) {
@@ -256,7 +303,7 @@ impl FanoutUpload {
         };
         if let Err(error) = &answer {
             tracing::debug!(%error, index, "a follower failed to store the blob");
-            self.feeds[index].0.abort();
+            self.feeds[index].abort();
         }
         self.course.answered(index, answer);
     }
@@ -270,26 +317,16 @@ impl FanoutUpload {
         group: GroupId,
         id: BlobId,
     ) {
-        self.feeds.iter().for_each(|(feed, _)| feed.abort());
+        self.feeds.iter().for_each(FeedSender::abort);
         self.answers = Race::default();
         // A copy that is finished or finishing may have its final name. A copy still being received does not.
         if let LocalCopy::Finishing(finishing) = &mut self.own {
             self.own = LocalCopy::after(&finishing.await);
         }
-        let removed = match std::mem::replace(&mut self.own, LocalCopy::Failed) {
-            LocalCopy::Kept => store.delete(DeletionProof::never_proposed(group, id)).await,
-            LocalCopy::Taken => return,
-            LocalCopy::Receiving(_) | LocalCopy::Finishing(_) | LocalCopy::Failed => Ok(()),
-        };
-        if let Err(error) = removed {
-            tracing::warn!(%error, %group, blob = %id, "failed to remove the blob of a failed upload");
-        }
-        if self.course.is_ended() {
-            let head = encode(&DropHead { group, id });
-            let tell = followers
-                .iter()
-                .map(|(_, target, _)| client.ask(target, DROP, head.clone(), Bytes::new(), DROP_TIMEOUT));
-            futures::future::join_all(tell).await;
+        match std::mem::replace(&mut self.own, LocalCopy::Failed) {
+            LocalCopy::Kept => discard(store, client, followers, group, id).await,
+            LocalCopy::Failed if self.course.is_ended() => discard_on_followers(client, followers, group, id).await,
+            LocalCopy::Receiving(_) | LocalCopy::Finishing(_) | LocalCopy::Failed | LocalCopy::Taken => {}
         }
     }
 }

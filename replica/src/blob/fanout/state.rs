@@ -30,6 +30,8 @@ pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Once a majority has the blob, the other followers get a grace period: as long as the majority took to sync, or half
 /// of the upload's duration if that is longer. This is its minimum.
 pub const GRACE_MIN: Duration = Duration::from_millis(50);
+/// Replaces [`GRACE_MIN`] in an upload of fragments, because going on without a follower then means restoring copies.
+pub const FRAGMENT_GRACE_MIN: Duration = Duration::from_secs(1);
 /// The maximum of the grace period described at [`GRACE_MIN`].
 pub const GRACE_MAX: Duration = Duration::from_secs(5);
 
@@ -74,6 +76,7 @@ enum TransferState {
 pub(super) struct FanoutState {
     /// The number of copies required, including this node's.
     majority: usize,
+    grace_min: Duration,
     began: Instant,
     followers: Vec<Follower>,
     /// When the last byte came in.
@@ -113,6 +116,7 @@ impl FanoutState {
         };
         Self {
             majority,
+            grace_min: GRACE_MIN,
             began: now,
             followers: followers.into_iter().map(follower).collect(),
             ended: None,
@@ -120,6 +124,11 @@ impl FanoutState {
             enough: None,
             holding: None,
         }
+    }
+
+    /// Makes this the state of an upload of fragments.
+    pub fn for_fragments(self) -> Self {
+        Self { grace_min: FRAGMENT_GRACE_MIN, ..self }
     }
 
     /// Records that a follower has a backlog of `behind` bytes and last accepted data at `taken`.
@@ -224,7 +233,7 @@ impl FanoutState {
         }
         let enough = *self.enough.get_or_insert(now);
         let (syncs, all) = (enough.saturating_duration_since(ended), enough.saturating_duration_since(self.began));
-        let least = if self.find(|f| f.is_in_progress() && f.part.awaited).is_some() { IDLE } else { GRACE_MIN };
+        let least = if self.find(|f| f.is_in_progress() && f.part.awaited).is_some() { IDLE } else { self.grace_min };
         let grace = enough + syncs.max(all / 2).clamp(least, GRACE_MAX);
         if going && now < grace { FanoutStep::Hold(grace) } else { FanoutStep::Done(holders) }
     }
@@ -283,220 +292,5 @@ impl Follower {
 
     fn idle(&self) -> Duration {
         if self.begun { IDLE } else { IDLE_AT_FIRST }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ms(count: u64) -> Duration {
-        Duration::from_millis(count)
-    }
-
-    /// Three voters, both followers on pace.
-    fn three() -> (FanoutState, Instant) {
-        let now = Instant::now();
-        (FanoutState::new(2, [FollowerRole::VOTER; 2], now), now)
-    }
-
-    #[test]
-    fn a_follower_behind_is_dropped_after_patience_when_the_rest_is_a_majority() {
-        let (mut course, t) = three();
-        course.saw(0, 100, Some(t), t);
-        course.saw(1, WINDOW + 1, Some(t), t);
-        assert_eq!(course.next(t), FanoutStep::Hold(t + FOLLOWER_WAIT_MAX));
-        course.saw(1, WINDOW + 1, Some(t + ms(99)), t + ms(100));
-        assert_eq!(
-            course.next(t + ms(100)),
-            FanoutStep::Hold(t + FOLLOWER_WAIT_MAX),
-            "time adds up, it does not begin again"
-        );
-        assert_eq!(course.next(t + FOLLOWER_WAIT_MAX), FanoutStep::Drop(1));
-        assert!(matches!(course.next(t + FOLLOWER_WAIT_MAX), FanoutStep::Take(_)));
-    }
-
-    #[test]
-    fn a_learner_never_makes_a_majority() {
-        let t = Instant::now();
-        let mut course = FanoutState::new(2, [FollowerRole::VOTER, FollowerRole { votes: false, awaited: false }], t);
-        course.ended(t);
-        course.own_done();
-        course.answered(1, Ok(()));
-        assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Hold(_)));
-        course.answered(0, Err(CallError::Overloaded));
-        assert!(matches!(course.next(t + GRACE_MAX), FanoutStep::Fail(_)));
-    }
-
-    #[test]
-    fn an_awaited_learner_is_dropped_only_when_it_stands_still() {
-        let t = Instant::now();
-        let mut course = FanoutState::new(1, [FollowerRole { votes: false, awaited: true }], t);
-        for second in 0..5 {
-            let now = t + ms(1000 * second);
-            course.saw(0, WINDOW + 1, Some(now), now);
-            assert_eq!(course.next(now), FanoutStep::Hold(now + IDLE));
-        }
-        assert_eq!(course.next(t + ms(4000) + IDLE), FanoutStep::Drop(0));
-
-        let mut course = FanoutState::new(1, [FollowerRole { votes: false, awaited: true }], t);
-        course.ended(t);
-        course.own_done();
-        assert_eq!(course.next(t), FanoutStep::Hold(t + IDLE));
-        assert_eq!(course.next(t + IDLE), FanoutStep::Done(vec![]), "its failure does not fail the upload");
-    }
-
-    #[test]
-    fn one_that_never_began_is_given_less() {
-        let (mut course, t) = three();
-        course.saw(0, WINDOW + 1, None, t);
-        assert_eq!(course.next(t), FanoutStep::Hold(t + IDLE_AT_FIRST));
-        assert_eq!(course.next(t + IDLE_AT_FIRST), FanoutStep::Drop(0));
-    }
-
-    #[test]
-    fn who_had_nothing_to_take_has_not_stood_still() {
-        let (mut course, t) = three();
-        course.saw(1, 0, Some(t), t);
-        let later = t + Duration::from_secs(60);
-        course.saw(1, WINDOW + 1, Some(t), later);
-        assert_eq!(course.next(later), FanoutStep::Hold(later + IDLE));
-        course.saw(1, WINDOW + 2, Some(t), later + ms(1));
-        assert_eq!(course.next(later + ms(1)), FanoutStep::Hold(later + IDLE), "more that waits is no progress");
-    }
-
-    #[test]
-    fn time_is_charged_while_a_follower_lags_and_not_while_it_is_on_pace() {
-        let (mut course, t) = three();
-        course.saw(1, WINDOW + 1, Some(t), t);
-        course.next(t);
-        course.saw(1, 0, Some(t + ms(100)), t + ms(100));
-        assert!(matches!(course.next(t + ms(100)), FanoutStep::Take(_)));
-        course.saw(1, WINDOW + 1, Some(t + ms(900)), t + ms(900));
-        assert_eq!(course.next(t + ms(900)), FanoutStep::Hold(t + ms(900) + FOLLOWER_WAIT_MAX - ms(100)));
-    }
-
-    #[test]
-    fn a_slow_follower_may_double_a_long_upload_but_not_stand_still() {
-        let (mut course, t) = three();
-        let now = t + Duration::from_secs(60);
-        course.saw(1, WINDOW + 1, Some(now), now);
-        assert_eq!(course.next(now), FanoutStep::Hold(now + IDLE));
-        let moved = now + ms(1500);
-        course.saw(1, WINDOW + 1, Some(moved), moved);
-        assert_eq!(course.next(moved), FanoutStep::Hold(moved + IDLE), "more than a second in all, of a minute");
-        assert_eq!(course.next(moved + IDLE), FanoutStep::Drop(1));
-    }
-
-    #[test]
-    fn the_client_waits_for_a_follower_without_whom_there_is_no_majority() {
-        let (mut course, t) = three();
-        course.answered(0, Err(CallError::Overloaded));
-        course.saw(1, WINDOW + 1, Some(t), t);
-        assert_eq!(course.next(t), FanoutStep::Hold(t + STALL_TIMEOUT));
-        assert_eq!(course.next(t + IDLE * 2), FanoutStep::Hold(t + STALL_TIMEOUT));
-        assert_eq!(course.next(t + STALL_TIMEOUT), FanoutStep::Drop(1));
-        assert!(matches!(course.next(t + STALL_TIMEOUT), FanoutStep::Fail(CallError::Unavailable { .. })));
-    }
-
-    #[test]
-    fn both_behind_together_are_waited_for() {
-        let (mut course, t) = three();
-        course.saw(0, WINDOW + 1, Some(t), t);
-        course.saw(1, WINDOW + 1, Some(t), t);
-        assert_eq!(course.next(t), FanoutStep::Hold(t + STALL_TIMEOUT));
-        assert_eq!(course.next(t + IDLE * 2), FanoutStep::Hold(t + STALL_TIMEOUT));
-        course.saw(0, 0, Some(t + IDLE * 2), t + IDLE * 2);
-        assert_eq!(course.next(t + IDLE * 2), FanoutStep::Drop(1), "now the first suffices");
-    }
-
-    #[test]
-    fn a_full_disk_is_said_so() {
-        let (mut course, t) = three();
-        course.answered(0, Err(CallError::NoSpace));
-        assert!(matches!(course.next(t), FanoutStep::Take(_)));
-        course.answered(1, Err(CallError::Overloaded));
-        assert_eq!(course.next(t), FanoutStep::Fail(CallError::NoSpace));
-    }
-
-    #[test]
-    fn a_majority_needs_this_nodes_copy_and_all_are_waited_for_a_little() {
-        let (mut course, t) = three();
-        assert!(!course.is_ended());
-        course.ended(t);
-        assert!(course.is_ended());
-        course.answered(0, Ok(()));
-        assert!(matches!(course.next(t + ms(80)), FanoutStep::Hold(_)), "a follower and no own copy");
-        course.own_done();
-        assert_eq!(course.next(t + ms(100)), FanoutStep::Hold(t + ms(200)), "as long again");
-        assert_eq!(course.next(t + ms(200)), FanoutStep::Done(vec![0]));
-        course.answered(1, Ok(()));
-        assert_eq!(course.next(t + ms(101)), FanoutStep::Done(vec![0, 1]));
-    }
-
-    #[test]
-    fn a_window_may_wait_and_no_byte_more() {
-        let (mut course, t) = three();
-        course.saw(0, WINDOW, Some(t), t);
-        assert_eq!(course.next(t), FanoutStep::Take(Some(t + STALL_TIMEOUT)));
-        course.saw(0, WINDOW + 1, Some(t), t);
-        assert!(matches!(course.next(t), FanoutStep::Hold(_)));
-    }
-
-    #[test]
-    fn behind_the_last_byte_bytes_that_wait_must_move_and_an_answer_has_longer() {
-        let (mut course, t) = three();
-        course.saw(0, 0, Some(t), t);
-        course.saw(1, 1, Some(t + ms(100)), t + ms(100));
-        let ended = t + ms(1000);
-        course.ended(ended);
-        let stalled = t + ms(100) + STALL_TIMEOUT;
-        assert_eq!(course.next(ended), FanoutStep::Hold(stalled), "the one with bytes left is due first");
-        assert!(matches!(course.next(stalled - ms(1)), FanoutStep::Hold(_)));
-        assert_eq!(course.next(stalled), FanoutStep::Drop(1));
-        let late = ended + RESPONSE_TIMEOUT;
-        assert_eq!(course.next(late - ms(1)), FanoutStep::Hold(late));
-        assert_eq!(course.next(late), FanoutStep::Drop(0));
-
-        // One that took its last bytes behind the client's has the time from then on.
-        let (mut course, t) = three();
-        course.saw(0, 1, Some(t), t);
-        course.answered(1, Err(CallError::Overloaded));
-        course.ended(t);
-        let moved = t + ms(3000);
-        course.saw(0, 0, Some(moved), moved);
-        let late = moved + RESPONSE_TIMEOUT;
-        assert_eq!(course.next(late - ms(1)), FanoutStep::Hold(late));
-        assert_eq!(course.next(late), FanoutStep::Drop(0));
-    }
-
-    #[test]
-    fn a_node_that_waits_for_its_own_disk_alone_looks_again_in_time() {
-        let (mut course, t) = three();
-        course.ended(t);
-        course.answered(0, Ok(()));
-        course.answered(1, Ok(()));
-        assert_eq!(course.next(t + ms(10)), FanoutStep::Hold(t + ms(10) + STALL_TIMEOUT));
-    }
-
-    #[test]
-    fn without_followers_the_own_copy_is_the_majority() {
-        let t = Instant::now();
-        let mut course = FanoutState::new(1, [], t);
-        assert_eq!(course.next(t), FanoutStep::Take(None));
-        course.ended(t);
-        course.own_done();
-        assert_eq!(course.next(t), FanoutStep::Done(vec![]));
-    }
-
-    #[test]
-    fn a_follower_that_does_not_answer_fails_the_upload_that_needs_it() {
-        let (mut course, t) = three();
-        course.answered(0, Err(CallError::Overloaded));
-        course.ended(t);
-        course.own_done();
-        assert!(matches!(course.next(t), FanoutStep::Hold(_)));
-        assert_eq!(course.next(t + RESPONSE_TIMEOUT), FanoutStep::Drop(1));
-        assert!(matches!(course.next(t + RESPONSE_TIMEOUT), FanoutStep::Fail(_)));
     }
 }

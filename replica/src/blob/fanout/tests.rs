@@ -15,20 +15,20 @@ use super::super::peer::{self, FetchError};
 use super::super::rebuild;
 use super::super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
 use super::super::{BlobError, Damage};
-use super::receive;
+use super::{UploadForm, receive};
 
-const ID: BlobId = BlobId(0xabc << 100);
+pub const ID: BlobId = BlobId(0xabc << 100);
 
 /// This node and two followers.
-struct ThreeNodes {
-    own: Rig,
-    followers: [BlobTestNode; 2],
+pub struct ThreeNodes {
+    pub own: Rig,
+    pub followers: [BlobTestNode; 2],
     client: Client,
     tasks: TaskTracker,
 }
 
 impl ThreeNodes {
-    async fn new() -> Self {
+    pub async fn new() -> Self {
         let tasks = TaskTracker::new();
         let followers = [BlobTestNode::new(&tasks).await, BlobTestNode::new(&tasks).await];
         Self { own: Rig::new().await, followers, client: client(), tasks }
@@ -38,24 +38,32 @@ impl ThreeNodes {
         &self,
         body: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> Result<(Vec<NodeId>, u64), CallError> {
+        self.receive_as(UploadForm::Copies { len: None }, body).await
+    }
+
+    pub async fn receive_as(
+        &self,
+        form: UploadForm,
+        body: BoxStream<'static, Result<Bytes, CallError>>,
+    ) -> Result<(Vec<NodeId>, u64), CallError> {
         let targets =
             [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), super::FollowerRole::VOTER));
-        let receiving = receive(&self.own.store, &self.client, targets.into(), NodeId(1), GROUP, ID, body, 2);
+        let receiving = receive(&self.own.store, &self.client, targets.into(), NodeId(1), GROUP, ID, form, body, 2);
         tokio::time::timeout(Duration::from_secs(60), receiving).await.expect("an upload does not hang")
     }
 
-    async fn kill(&mut self, n: usize) {
+    pub async fn kill(&mut self, n: usize) {
         self.followers[n].stop.cancel();
         self.followers[n].target = dead();
     }
 
-    async fn nothing_is_kept(&self) {
+    pub async fn nothing_is_kept(&self) {
         for rig in [&self.own, &self.followers[0].rig, &self.followers[1].rig] {
             rig.becomes_empty().await;
         }
     }
 
-    async fn end(self) {
+    pub async fn end(self) {
         self.followers.iter().for_each(|node| node.stop.cancel());
         drop(self.client);
         self.tasks.close();
@@ -67,7 +75,7 @@ fn dead() -> PeerTarget {
     PeerTarget { address: "127.0.0.1:1".to_owned(), cluster: None, node: None }
 }
 
-fn nodes(ids: &[u64]) -> Vec<NodeId> {
+pub fn nodes(ids: &[u64]) -> Vec<NodeId> {
     ids.iter().copied().map(NodeId).collect()
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat, VOTERS_MAX};
 use holdfast_wire::id::{BlobId, NodeId};
+use holdfast_wire::planted::PlantedBug;
 
 use super::draft::Draft;
 use crate::index::IndexError;
-use crate::index::command::CommandOutcome;
+use crate::index::command::{CodedWrite, Command, CommandOutcome};
 
 pub fn seat(draft: &mut Draft<'_>, seats: BTreeMap<NodeId, Seat>) -> CommandOutcome {
     let is_needed = seats.is_empty() && !draft.coding().coded.is_empty();
@@ -16,6 +17,26 @@ pub fn seat(draft: &mut Draft<'_>, seats: BTreeMap<NodeId, Seat>) -> CommandOutc
     }
     draft.put_seats(seats);
     CommandOutcome::Done
+}
+
+/// Applies a write whose blob was uploaded as fragments. It leaves `changed` alone, because no file has to follow.
+pub fn write(draft: &mut Draft<'_>, coded: CodedWrite) -> Result<CommandOutcome, IndexError> {
+    let CodedWrite { write, actor, k, seats } = coded;
+    // A learner may have got a seat since. It fetches its share before it votes.
+    let is_current =
+        seats.iter().all(|(node, seat)| draft.coding().seats.get(node) == Some(seat)) && draft.planned().is_none();
+    if CodeWidth::for_voters(seats.len()) != Some(k) || !(is_current || PlantedBug::SeatsUnchecked.is_planted()) {
+        // The blob stays out of the trash, because the leader proposes the write again.
+        draft.start_over();
+        return Ok(CommandOutcome::None);
+    }
+    let blob = super::brought(&write);
+    draft.actor = actor;
+    let outcome = super::apply(draft, Command::Write(write))?;
+    if let Some((blob, _)) = blob {
+        draft.code_new_blob(blob, k);
+    }
+    Ok(outcome)
 }
 
 pub fn code(draft: &mut Draft<'_>, blobs: &[BlobId], k: CodeWidth) -> Result<CommandOutcome, IndexError> {

@@ -53,6 +53,8 @@ impl EntryContext {
 pub struct Effects {
     /// Blobs that are referenced now and were not before.
     pub referenced: Vec<BlobId>,
+    /// The one among `referenced` that was uploaded as fragments, and is coded from the start.
+    pub arrived_coded: Option<BlobId>,
     /// Blobs that lost their last reference, or that a rejected or duplicate write uploaded but did not use.
     pub released: Vec<BlobId>,
     /// Referenced blobs that were kept in copies and are coded now.

@@ -88,6 +88,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::Split { child, round } => Ok(split::split(draft, child, round)),
         Command::Seat(seats) => Ok(code::seat(draft, seats)),
         Command::Code { blobs, k } => code::code(draft, &blobs, k),
+        Command::CodedWrite(coded) => code::write(draft, *coded),
     }
 }
 

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use holdfast_wire::erasure::{CodeWidth, CodedUsage, Seat, ShardCoding};
-use holdfast_wire::id::NodeId;
+use holdfast_wire::id::{Epoch, NodeId};
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::split::Split;
 
 use super::support::*;
 use super::*;
+use crate::index::command::CodedWrite;
 use crate::index::transplant::Transplant;
 
 pub fn seats(count: u8) -> Command {
@@ -102,6 +105,74 @@ fn only_referenced_blobs_are_counted_and_none_is_coded_without_seats() {
         log.apply(&index, 5, command);
     }
     assert_eq!((counters(&index), k_of(&index, 2)), (vec![], 1));
+}
+
+/// A write of the object `c` with blob 3, counted for three voters.
+fn coded_put(k: u8) -> Command {
+    let (Command::Write(write), Command::Seat(counted)) = (put("c", blob(3, 500)), seats(3)) else { unreachable!() };
+    Command::CodedWrite(Box::new(CodedWrite { write, actor: None, k: CodeWidth(k), seats: counted }))
+}
+
+#[test]
+fn a_coded_write_codes_its_blob_and_calls_for_no_other_file() {
+    let (index, mut log) = filled();
+    // The fourth seat is a learner's.
+    log.apply(&index, 1, seats(4));
+    let changed = index.coding().changed;
+    log.request(&index, Some(7), 2, coded_put(2));
+    assert_eq!((counters(&index), index.coding().changed), (vec![(2, 1, 500)], changed));
+    let effects = Effects { referenced: vec![BlobId(3)], arrived_coded: Some(BlobId(3)), ..Effects::default() };
+    assert_eq!(log.effects, effects);
+
+    let bytes = Envelope { request: None, now_ms: 2, command: coded_put(2) }.encode();
+    assert_eq!((bytes[0], Envelope::peek(&bytes)), (3, Some((None, true))));
+    assert!(Envelope::is_coded_write(&bytes));
+}
+
+#[test]
+fn a_refused_coded_write_changes_nothing_and_is_not_remembered() {
+    let whole = Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) };
+    let split = Command::PlanSplit(Split { parent: SHARD, child: GroupId(9), at: 1 << 63 });
+    let swapped = Command::Seat([(1, 1), (2, 0), (3, 2)].map(|(node, seat)| (NodeId(node), Seat(seat))).into());
+    for (case, before, k) in [
+        ("no seats", vec![], 2),
+        ("a voter has no seat", vec![seats(2)], 2),
+        ("other seats", vec![swapped], 2),
+        ("not a majority", vec![seats(3)], 3),
+        ("a planned split", vec![seats(3), whole, split], 2),
+    ] {
+        let (index, mut log) = filled();
+        for command in before {
+            log.apply(&index, 1, command);
+        }
+        assert_eq!(log.request(&index, Some(7), 2, coded_put(k)), CommandOutcome::None, "{case}");
+        assert!(log.effects.is_empty() && !index.reader().knows(BlobId(3)).unwrap(), "{case}");
+        log.request(&index, Some(7), 2, put("c", blob(3, 500)));
+        assert_eq!((index.references(BlobId(3)).unwrap(), k_of(&index, 3)), (1, 1), "{case}");
+    }
+}
+
+#[test]
+fn the_first_reference_decides_the_code() {
+    let ordinary = || put("c", blob(3, 500));
+    for (first, second, k) in [(coded_put(2), ordinary(), 2), (ordinary(), coded_put(2), 1)] {
+        let (index, mut log) = filled();
+        log.apply(&index, 1, seats(3));
+        let outcome = log.request(&index, Some(7), 2, first);
+        assert_eq!(log.request(&index, Some(7), 2, second.clone()), outcome);
+        assert_eq!((log.effects.is_empty(), k_of(&index, 3)), (true, k));
+        assert_ne!(log.request(&index, Some(8), 2, second), outcome, "another request with the same blob");
+        assert_eq!((counters(&index).len(), k_of(&index, 3)), (usize::from(k - 1), k));
+    }
+}
+
+#[test]
+fn a_coded_write_that_is_rejected_leaves_its_blob_uncoded_in_the_trash() {
+    let (index, mut log) = (shard(Arc::new(MemoryEngine::new())), Log::default());
+    log.apply(&index, 1, seats(3));
+    let no_bucket = log.request(&index, Some(7), 2, coded_put(2));
+    assert!(matches!(no_bucket, CommandOutcome::Written(_)), "{no_bucket}");
+    assert_eq!((&log.effects.released[..], counters(&index), k_of(&index, 3)), (&[BlobId(3)][..], vec![], 1));
 }
 
 #[test]

@@ -74,7 +74,7 @@ proptest! {
             let position = log.position();
             match Envelope::decode(&bytes) {
                 Ok(envelope) => {
-                    let write = matches!(envelope.command, Command::Write(_));
+                    let write = envelope.command.write().is_some();
                     prop_assert_eq!(Envelope::peek(&bytes), Some((envelope.request, write)));
                     prop_assert_eq!(Envelope::decode(&envelope.encode()), Ok(envelope.clone()));
                     let first = one.apply(position, CommittedEntry::Command(&bytes));

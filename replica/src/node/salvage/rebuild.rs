@@ -73,6 +73,9 @@ impl Salvage {
             for Envelope { command, .. } in entries.iter().filter_map(|entry| Envelope::decode(&entry.payload).ok()) {
                 if let Some(NewBody::Blob { id, len }) = command.write().and_then(|write| write.new_body()) {
                     blobs.uploaded.insert(*id, *len);
+                    if let Command::CodedWrite(coded) = &command {
+                        blobs.coded.insert(*id, coded.k);
+                    }
                 }
                 if let Command::Code { blobs: coded, k } = command {
                     blobs.coded.extend(coded.into_iter().map(|blob| (blob, k)));

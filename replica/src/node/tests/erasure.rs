@@ -40,11 +40,33 @@ impl CodedStand {
     }
 
     async fn put(&mut self, len: usize) -> BlobId {
+        let object = self.upload(len).await;
+        self.commit(object).await
+    }
+
+    async fn upload(&self, len: usize) -> (String, BlobId, Bytes) {
         let key = (0..).map(|number| format!("o{len}-{number}/k")).find(|key| self.shard_of(key) == SHARD).unwrap();
         let bytes: Bytes = (0..len).map(|at| (at % 251 + at / 4096) as u8).collect();
-        let blob = self.stand.cluster.put_blob(self.stand.bucket.id, &key, bytes.clone()).await;
+        let blob = self.stand.cluster.upload(self.stand.bucket.id, &key, bytes.clone()).await;
+        (key, blob, bytes)
+    }
+
+    async fn commit(&mut self, (key, blob, bytes): (String, BlobId, Bytes)) -> BlobId {
+        self.stand.cluster.commit(self.stand.bucket.id, &key, blob, bytes.len() as u64).await;
         self.objects.push((key, blob, bytes));
         blob
+    }
+
+    /// The `k` of a referenced blob on the leader of [`SHARD`].
+    fn code_of(&self, blob: BlobId) -> CodeWidth {
+        self.stand.leader().unwrap().index().reader().blob_row(blob).unwrap().unwrap().k
+    }
+
+    async fn assert_fragments(&self, blob: BlobId) {
+        for at in VOTERS {
+            let expected = share::called_for(CodeWidth(2), Some(self.seats()[&self.stand.id(at)]));
+            assert_eq!(self.form(at, SHARD, blob).await, expected, "node {at}");
+        }
     }
 
     fn shard_of(&self, key: &str) -> GroupId {
@@ -144,6 +166,40 @@ async fn blobs_are_coded_while_all_voters_live_and_become_copies_again() {
 
     coded.objects.push(single_object);
     coded.turn_off(&[SHARD]).await;
+    coded.reads_all(1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_is_stored_as_fragments_unless_a_voter_falls_silent() {
+    let mut coded = CodedStand::coded(4).await;
+    let object = coded.upload(300_000).await;
+    coded.assert_fragments(object.1).await;
+    let direct = coded.commit(object).await;
+    assert_eq!(coded.code_of(direct), CodeWidth(2));
+
+    // The others still take it for alive, so the upload begins as fragments.
+    coded.stand.isolate(3, true);
+    let fallen_back = coded.put(310_000).await;
+    assert_eq!(coded.code_of(fallen_back), CodeWidth::COPIES);
+    for at in [1, 2] {
+        assert_eq!(coded.form(at, SHARD, fallen_back).await, Some(BlobForm::Copy), "node {at}");
+    }
+    coded.stand.isolate(3, false);
+    coded.until_stored(&VOTERS, 2).await;
+    coded.stand.cluster.kill(2);
+    let leader = coded.stand.cluster.leading(SHARD).await;
+    coded.reads_all(leader).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn fragments_whose_seats_are_gone_before_their_write_become_copies() {
+    let mut coded = CodedStand::coded(4).await;
+    let object = coded.upload(300_000).await;
+    coded.assert_fragments(object.1).await;
+    coded.turn_off(&[SHARD]).await;
+    let blob = coded.commit(object).await;
+    assert_eq!(coded.code_of(blob), CodeWidth::COPIES);
+    coded.until_stored(&VOTERS, 1).await;
     coded.reads_all(1).await;
 }
 

@@ -42,8 +42,8 @@ use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::{Attributes, NewBody};
 use holdfast_wire::placement::{Placement, hash};
 use holdfast_wire::request::{
-    Freshness, GetObject, PutObject, RangeSpec, Read, ReadRequest, Request, Response, RootRequest, Write, WriteOutcome,
-    WriteRequest,
+    Freshness, GetObject, PutObject, RangeSpec, Read, ReadRequest, Request, Response, RootRequest, TrailingField,
+    Write, WriteOutcome, WriteRequest,
 };
 use holdfast_wire::seam::{MemoryNet, OsRandom, Random, Seams, SystemClock};
 use holdfast_wire::service::{Body, ServiceResponse};
@@ -260,7 +260,8 @@ impl Cluster {
         let chunks: Vec<_> = bytes.chunks(100_000).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
         let body = Body::streamed(futures::stream::iter(chunks));
         let service = self.nodes[at].as_ref().expect("it runs").service();
-        service.call(Request::UploadBlob { group, blob }, body).await.map(|_| blob)
+        let len = TrailingField(Some(bytes.len() as u64));
+        service.call(Request::UploadBlob { group, blob, len }, body).await.map(|_| blob)
     }
 
     /// Writes the object that names a blob.

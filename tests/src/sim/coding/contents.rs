@@ -1,5 +1,5 @@
 //! Checks the bytes of blob files against those of the upload: each file when it gets its name, and at the end of a run
-//! what the fragments decode to.
+//! what the fragments decode to. The first fragments of an upload are checked as soon as there are enough to decode.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,16 +19,62 @@ pub struct NewFragment {
     pub group: GroupId,
     pub blob: BlobId,
     pub kind: FragmentKind,
+    /// Whether it may be part of the upload: the blob began as fragments, this is the machine's first one, and it has
+    /// replaced no file.
+    pub is_uploaded: bool,
+}
+
+/// What the files of one blob have shown so far.
+#[derive(Default)]
+struct UploadedBlob {
+    /// The first copy, or what the first fragments decode to. Clients check that these are the bytes that they sent.
+    bytes: Option<Vec<u8>>,
+    /// The files that came while `bytes` was unknown.
+    unchecked: Vec<SimBlobFile>,
+    began_as_fragments: bool,
+    /// The machines that have written a fragment.
+    coded_on: BTreeSet<usize>,
+}
+
+impl UploadedBlob {
+    fn add(&mut self, file: SimBlobFile) -> Result<(), String> {
+        if self.bytes.is_none() && self.unchecked.is_empty() {
+            self.began_as_fragments = file.kind().is_some();
+        }
+        self.unchecked.push(file);
+        if self.bytes.is_none() {
+            self.bytes = rebuild(&self.unchecked);
+        }
+        let Some(upload) = &self.bytes else { return Ok(()) };
+        let is_intact = |file: &SimBlobFile| {
+            let matches = match file.kind() {
+                Some(kind) => file.blocks() == arithmetic::share(upload, kind),
+                None => file.blocks() == upload,
+            };
+            matches && file.len == upload.len() as u64
+        };
+        match self.unchecked.drain(..).find(|file| !is_intact(file)) {
+            Some(file) => Err(format!("the bytes of {} do not follow from the upload", file.form)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The bytes of a blob, if the last of `files` is a copy or they are `k` fragments.
+fn rebuild(files: &[SimBlobFile]) -> Option<Vec<u8>> {
+    let last = files.last()?;
+    if last.kind().is_none() {
+        return Some(last.blocks().to_vec());
+    }
+    let shares: Vec<_> = files.iter().filter_map(|file| Some((file.kind()?, file.blocks()))).collect();
+    arithmetic::decode(last.len as usize, &shares)
 }
 
 /// The uploads of a cluster that uses erasure coding.
 #[derive(Default)]
 pub struct UploadedBlobs {
-    /// The first copy of each blob. Clients check that it has the bytes that they sent.
-    first_copies: BTreeMap<BlobId, SimBlobFile>,
-    /// The blobs of which a fragment was written.
-    coded: BTreeSet<BlobId>,
-    fragments: u64,
+    blobs: BTreeMap<BlobId, UploadedBlob>,
+    stats: SimCodingStats,
 }
 
 impl UploadedBlobs {
@@ -38,43 +84,41 @@ impl UploadedBlobs {
         for (at, machine) in cluster.machines.iter().enumerate() {
             for file in machine.device.take_named().into_iter().filter(|_| cluster.erasure) {
                 let (group, blob) = (file.group, file.blob);
-                let failed = |why| format!("one share: {} wrote blob {blob} of group {group} as {why}", name(at));
-                let kind = self.check_file(file).map_err(failed)?;
-                fragments.extend(kind.map(|kind| NewFragment { at, group, blob, kind }));
+                let failed = |why| format!("one share: {} wrote blob {blob} of group {group}, and {why}", name(at));
+                fragments.extend(self.check_file(at, file).map_err(failed)?);
             }
         }
-        self.coded.extend(fragments.iter().map(|fragment| fragment.blob));
-        self.fragments += fragments.len() as u64;
         Ok(fragments)
     }
 
-    fn check_file(&mut self, NamedFile { blob, bytes, synced, .. }: NamedFile) -> Result<Option<FragmentKind>, String> {
-        let file = SimBlobFile::parse(bytes).ok_or("a file without a valid footer")?;
+    fn check_file(&mut self, at: usize, named: NamedFile) -> Result<Option<NewFragment>, String> {
+        let NamedFile { group, blob, bytes, synced, replaces } = named;
+        let file = SimBlobFile::parse(bytes).ok_or("the file has no valid footer")?;
         if !synced {
-            return Err(format!("{}, which got its name before it was synced", file.form));
+            return Err(format!("{} got its name before it was synced", file.form));
         }
-        if file.kind().is_none() {
-            self.first_copies.entry(blob).or_insert_with(|| file.clone());
-        }
-        let upload = self.bytes(blob).ok_or("a fragment, before any node had a copy")?;
-        let intact = match file.kind() {
-            Some(kind) => file.blocks() == arithmetic::share(upload, kind),
-            None => file.blocks() == upload,
-        };
-        if !intact || file.len != upload.len() as u64 {
-            return Err(format!("{}, with bytes that do not follow from the upload", file.form));
-        }
-        Ok(file.kind())
+        let (upload, kind) = (self.blobs.entry(blob).or_default(), file.kind());
+        upload.add(file)?;
+        let Some(kind) = kind else { return Ok(None) };
+        self.stats.blobs += u64::from(upload.coded_on.is_empty());
+        self.stats.fragments += 1;
+        let is_first = upload.coded_on.insert(at);
+        Ok(Some(NewFragment { at, group, blob, kind, is_uploaded: upload.began_as_fragments && is_first && !replaces }))
     }
 
     /// Whether a fragment of a blob was ever written.
     pub fn is_coded(&self, blob: BlobId) -> bool {
-        self.coded.contains(&blob)
+        self.blobs.get(&blob).is_some_and(|upload| !upload.coded_on.is_empty())
+    }
+
+    /// Whether the first file of a blob was a fragment.
+    pub fn began_as_fragments(&self, blob: BlobId) -> bool {
+        self.blobs.get(&blob).is_some_and(|upload| upload.began_as_fragments)
     }
 
     /// The bytes of a blob's upload.
     pub fn bytes(&self, blob: BlobId) -> Option<&[u8]> {
-        self.first_copies.get(&blob).map(SimBlobFile::blocks)
+        self.blobs.get(&blob)?.bytes.as_deref()
     }
 
     /// Whether `fragments`, which must be `k` files, decode to the upload.
@@ -84,6 +128,6 @@ impl UploadedBlobs {
     }
 
     pub fn stats(&self) -> SimCodingStats {
-        SimCodingStats { blobs: self.coded.len() as u64, fragments: self.fragments }
+        self.stats
     }
 }

@@ -2,11 +2,12 @@
 //!
 //! The checks share no code with the product. `arithmetic` spells out the formula and `file` the format.
 //! `contents` compares every new file with the upload, and `rules` has the invariants about seats and majorities,
-//! which [`custody`](super::custody) applies.
+//! which [`custody`](super::custody) applies with what `history` remembers.
 
 mod arithmetic;
 pub(super) mod contents;
 pub(super) mod file;
+pub(super) mod history;
 pub(super) mod rules;
 
 use std::time::Duration;

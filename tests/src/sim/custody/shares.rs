@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use holdfast_replica::blob::BlobForm;
-use holdfast_wire::erasure::FragmentKind;
+use holdfast_wire::erasure::{CodeWidth, FragmentKind};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 
 use super::{Custody, Shard};
@@ -38,6 +38,10 @@ impl Custody {
         let shard = &self.groups[&group];
         let place = format!("group {group} at entry {}", shard.applied);
         rules::check_change(before, shard).map_err(|violation| format!("{violation}, in {place}"))?;
+        for blob in self.history.record(group, shard, |blob| self.uploads.began_as_fragments(blob)) {
+            self.check_coded_write(cluster, group, blob, before)
+                .map_err(|violation| format!("{violation}, in {place}"))?;
+        }
         if shard.coding.changed == before.coding.changed {
             return Ok(None);
         }
@@ -46,7 +50,9 @@ impl Custody {
             let seats: Vec<_> = shard.coding.seats.iter().map(|(node, seat)| (node.0, seat.0)).collect();
             return Ok(Some(format!("{place} has {} coded blobs, and the seats {seats:?}", shard.coded_blobs())));
         }
-        for blob in shard.blobs.keys().filter(|blob| before.blobs.contains_key(blob)) {
+        // A fallback may leave a fragment of a blob that was never coded. Nothing relies on it, and repair replaces it.
+        let was_coded = |blob: &&BlobId| before.blobs.contains_key(*blob) && self.history.was_coded(**blob);
+        for blob in shard.blobs.keys().filter(was_coded) {
             let has_fragment = |voter: &&NodeId| {
                 SimBlobFile::on(cluster, **voter, group, *blob).is_some_and(|file| file.kind().is_some())
             };
@@ -57,14 +63,49 @@ impl Custody {
         Ok(Some(format!("{place} has no seats")))
     }
 
-    /// *One share*. A write may finish after the state has moved on. But a process has confirmed a state of its own
+    /// Checks a blob that is coded at its first reference: every voter must have its fragment or a copy.
+    fn check_coded_write(&self, cluster: &Cluster, group: GroupId, blob: BlobId, before: &Shard) -> Result<(), String> {
+        let shard = &self.groups[&group];
+        if !self.uploads.began_as_fragments(blob) {
+            return Err(format!("codes stay: blob {blob} was uploaded as copies, but is coded at its first reference"));
+        }
+        // The voters may have changed later in the same tick. The check of all blobs covers that.
+        if shard.voters != before.voters {
+            return Ok(());
+        }
+        let k = shard.blobs[&blob].k;
+        if !matches!(&shard.voters[..], [voters] if CodeWidth::for_voters(voters.len()) == Some(k)) {
+            return Err(format!("codes stay: blob {blob} begins with k = {} for the voters {:?}", k.0, shard.voters));
+        }
+        for voter in shard.voters.iter().flatten() {
+            let found = SimBlobFile::on(cluster, *voter, group, blob).map(|file| file.form);
+            if found != Some(BlobForm::Copy) && found != shard.called_for(blob, *voter) {
+                return Err(format!("majority rebuilds: blob {blob} is committed as coded, but {voter} has {found:?}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// *One share*. An upload may deliver the fragment of any seat that the node has had, however late.
+    ///
+    /// Any other write may finish after the state has moved on. But a process has confirmed a state of its own
     /// lifetime first, and no shard gives up its seats while a voter is writing.
     pub(super) fn check_fragment(&self, cluster: &Cluster, fragment: &NewFragment) -> Result<(), String> {
-        let NewFragment { at, group, blob, kind } = *fragment;
+        let NewFragment { at, group, blob, kind, is_uploaded } = *fragment;
         let (machine, form) = (&cluster.machines[at], BlobForm::Fragment(kind));
+        let Some(node) = machine.id else { return Ok(()) };
+        let violation =
+            |why: &str| format!("one share: {} wrote blob {blob} of group {group} as {form}, but {why}", name(at));
+        if is_uploaded && self.history.was_seated(group, node, kind) {
+            return Ok(());
+        }
+        if !self.history.was_referenced(blob) {
+            return Err(violation("neither its upload nor an entry has called for it"));
+        }
         // The blob may have been deleted or split off meanwhile.
-        let shard = self.groups.get(&group).filter(|shard| shard.blobs.contains_key(&blob));
-        let Some((shard, node)) = shard.zip(machine.id) else { return Ok(()) };
+        let Some(shard) = self.groups.get(&group).filter(|shard| shard.blobs.contains_key(&blob)) else {
+            return Ok(());
+        };
         let why = match self.former.until_ms(group, blob, node, kind) {
             _ if shard.called_for(blob, node) == Some(form) => return Ok(()),
             None => "no committed state has called for it",
@@ -72,7 +113,7 @@ impl Custody {
             Some(_) if shard.coding.seats.is_empty() && shard.is_voter(node) => "the shard has given up its seats",
             Some(_) => return Ok(()),
         };
-        Err(format!("one share: {} wrote blob {blob} of group {group} as {form}, but {why}", name(at)))
+        Err(violation(why))
     }
 
     /// Describes a voter that lacks the very file that is called for, among the blobs that `matters` selects.

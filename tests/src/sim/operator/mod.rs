@@ -7,6 +7,7 @@
 mod nodes;
 mod recode;
 mod shards;
+mod uploads;
 mod volumes;
 mod windows;
 

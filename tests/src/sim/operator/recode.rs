@@ -1,7 +1,7 @@
 //! The script of [`Scenario::Recode`](crate::sim::scenario::Scenario::Recode).
 //!
 //! ```text
-//! on ─▶ off ─▶ on ─▶ grow | replace | split and wipe | move and remove ─▶ off, in some seeds
+//! on ─▶ off ─▶ on ─▶ grow | replace | split and wipe | move and remove ─▶ stalled upload ─▶ off, in some seeds
 //! ```
 //!
 //! After each step it waits until the blobs of that moment have the code and the files that are called for.
@@ -64,9 +64,13 @@ impl JobContext {
         }
         self.await_moves().await;
         self.await_fragments().await;
+        self.stall_an_upload().await;
         if seed.is_multiple_of(3) {
+            // This write has to fall back, because it is sent when the seats of its fragments are gone.
+            let held = self.upload_fragments().await;
             self.switch(false).await?;
             self.await_copies().await;
+            self.archive.commit(held).await;
         }
         Ok(())
     }
@@ -124,6 +128,8 @@ impl JobContext {
             self.decommission(at, id, DecommissionMethod::Drain).await;
         }
         self.await_fragments().await;
+        self.await_moves().await;
+        self.stall_an_upload().await;
         // If the drain was given up, there is a successor.
         let three_left = self.with_cluster(|site| site.size() == 3).await;
         let leaving = if three_left { self.claim(1, rng).await.pop() } else { None };

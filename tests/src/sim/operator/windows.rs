@@ -36,7 +36,7 @@ impl JobContext {
             let at = site
                 .cluster
                 .with_role(SHARD, RaftRole::Follower)
-                .filter(|_| site.custody.groups[&SHARD].coded_blobs() > 0)?;
+                .filter(|_| site.custody.history.paths.background > 0)?;
             site.cluster.machines[at].device.hangs = true;
             Some(at)
         });

@@ -26,6 +26,15 @@ impl Simulation {
         (end == Some(1 << 64)).then_some(()).ok_or_else(|| format!("one owner: the shards hold {ranges:x?}"))
     }
 
+    /// A run of [`Scenario::Recode`] proves nothing about a path that no blob has taken.
+    pub(super) fn took_every_path(&self) -> Result<(), String> {
+        let paths = self.custody.history.paths;
+        match self.scenario == Scenario::Recode && [paths.in_put, paths.fallbacks, paths.background].contains(&0) {
+            true => Err(format!("inconclusive: the run has {paths}")),
+            false => Ok(()),
+        }
+    }
+
     /// Checks that each data directory passes `holdfast verify` once all nodes are stopped. Blobs with injected bit rot
     /// are excused if nothing, not even a scrub, has read them since.
     pub(super) fn sound(&mut self) -> Result<(), String> {

@@ -1,8 +1,9 @@
-//! Erasure coding on real processes: the life of a cluster of three ([`story`]), changes of its nodes ([`nodes`]), and
-//! what a single node refuses.
+//! Erasure coding on real processes: the life of a cluster of three ([`story`]), changes of its nodes ([`nodes`]),
+//! uploads of fragments ([`put`]), and what a single node refuses.
 
 mod load;
 mod nodes;
+mod put;
 mod story;
 
 use std::time::Duration;

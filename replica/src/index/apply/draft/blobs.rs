@@ -90,6 +90,17 @@ impl Draft<'_> {
         Ok(())
     }
 
+    /// Sets the code of a blob if this entry has given it its first reference.
+    pub fn code_new_blob(&mut self, blob: BlobId, k: CodeWidth) {
+        if let Some((before, row)) = self.blobs.get_mut(&blob)
+            && row.references > 0
+            && before.is_none_or(|before| before.references == 0)
+        {
+            row.k = k;
+            self.changes.effects.arrived_coded = Some(blob);
+        }
+    }
+
     /// Writes the rows of blobs, of the trash and of the coding state.
     pub(super) fn finish_blobs(&mut self) {
         for (blob, (before, mut row)) in std::mem::take(&mut self.blobs) {

@@ -1,0 +1,206 @@
+//! Turns the fragments of an upload back into copies, when it cannot be committed as coded.
+//!
+//! Any majority's fragments rebuild the blob. A copy is as good as any fragment, so a node needs no read index for
+//! this, and it does no harm if a coded write of the blob is committed after all.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::race::Race;
+use holdfast_wire::transport::{Client, PeerTarget};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::coding::CodingState;
+use super::fetch::{self, BlobQuery};
+use super::{Custody, holders, share};
+use crate::blob::peer::FetchError;
+use crate::blob::{BlobClaim, BlobError, BlobForm, BlobStore, assemble};
+use crate::group::quorum::is_quorum;
+use crate::member::Member;
+
+/// The RPC path that takes a [`RestoreRequest`] and returns a `bool`, whether the node now has a synced copy.
+pub const RESTORE: &str = "/blob/restore";
+
+/// The number of blobs that a node assembles at a time.
+const PARALLEL: usize = 8;
+/// A node gives up on a blob after this long, including the wait for its turn.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a node waits for another writer of the blob, such as an upload that was dropped.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
+const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
+/// Well below the duration of a pin.
+const PIN_INTERVAL: Duration = Duration::from_secs(5);
+const PIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct RestoreRequest {
+    blob: BlobQuery,
+    len: u64,
+}
+
+/// The copies that this node is restoring. They outlive the requests, so that a retry finds them further along.
+pub(super) struct Restorations {
+    running: Mutex<BTreeMap<(GroupId, BlobId), RunningRestoration>>,
+    turns: Arc<Semaphore>,
+}
+
+impl Default for Restorations {
+    fn default() -> Self {
+        Self { running: Mutex::default(), turns: Arc::new(Semaphore::new(PARALLEL)) }
+    }
+}
+
+struct RunningRestoration {
+    /// Cancelled when the task ends, with or without success.
+    ended: CancellationToken,
+    _task: AbortOnDropHandle<()>,
+}
+
+/// Makes `nodes` restore copies of a blob of `len` bytes, and returns those that have a synced and pinned one. It
+/// returns as soon as these are a majority of the voters. The others go on, also after `deadline`.
+pub async fn copies(custody: &Custody, blob: BlobQuery, len: u64, nodes: &[NodeId], deadline: Instant) -> Vec<NodeId> {
+    let (request, began) = (RestoreRequest { blob, len }, Instant::now());
+    let within = deadline.saturating_duration_since(began);
+    let ask = |node: NodeId| async move {
+        let restored: bool = match node == custody.member.id() {
+            true => timeout_at(deadline, respond(custody, request)).await.unwrap_or(false),
+            false => custody.member.ask_peer(node, RESTORE, &request, within).await.unwrap_or(false),
+        };
+        (node, restored)
+    };
+    let sets = custody.member.group(blob.group).map(|group| group.voter_sets()).unwrap_or_default();
+    let mut asked: Race<'_, _> = nodes.iter().copied().map(ask).collect();
+    let mut restored = Vec::new();
+    while !is_quorum(&sets, &restored)
+        && let Some((node, has_copy)) = asked.next().await
+    {
+        restored.extend(has_copy.then_some(node));
+    }
+    drop(asked);
+    if began.elapsed() < PIN_INTERVAL {
+        return restored;
+    }
+    // The pin of the first to finish may be about to expire.
+    let pinned = join_all(restored.iter().map(|node| holders::held_by(custody, *node, blob, PIN_TIMEOUT))).await;
+    restored.into_iter().zip(pinned).filter(|(_, held)| *held == Some(len)).map(|(node, _)| node).collect()
+}
+
+/// Handles [`RESTORE`].
+pub async fn respond(custody: &Custody, request: RestoreRequest) -> bool {
+    if has_copy(custody, request).await {
+        return true;
+    }
+    let ended = start(custody, request);
+    ended.cancelled().await;
+    has_copy(custody, request).await
+}
+
+async fn has_copy(custody: &Custody, RestoreRequest { blob, len }: RestoreRequest) -> bool {
+    holders::holds(custody, blob).await == Ok(Some(len))
+}
+
+/// Starts restoring a copy, unless that is under way. Returns [`RunningRestoration::ended`].
+fn start(
+    custody: &Custody,
+    RestoreRequest { blob: BlobQuery { group, blob }, len }: RestoreRequest,
+) -> CancellationToken {
+    let restoration = Restoration {
+        store: custody.blobs.clone(),
+        client: custody.member.client().clone(),
+        sources: fetch::sources(custody, group),
+        member: Arc::downgrade(&custody.member),
+        coding: custody.coding.clone(),
+        turns: custody.restorations.turns.clone(),
+        group,
+        blob,
+        len,
+    };
+    let mut running = custody.restorations.running.lock();
+    running.retain(|_, running| !running.ended.is_cancelled());
+    let spawn = || {
+        let ended = CancellationToken::new();
+        let guard = ended.clone().drop_guard();
+        let task = tokio::spawn(async move {
+            restoration.run().await;
+            drop(guard);
+        });
+        RunningRestoration { ended, _task: AbortOnDropHandle::new(task) }
+    };
+    running.entry((group, blob)).or_insert_with(spawn).ended.clone()
+}
+
+struct Restoration {
+    store: BlobStore,
+    client: Client,
+    sources: Vec<PeerTarget>,
+    /// The reference is weak, because the task must not keep a stopped node's groups open.
+    member: Weak<Member>,
+    coding: Arc<CodingState>,
+    turns: Arc<Semaphore>,
+    group: GroupId,
+    blob: BlobId,
+    len: u64,
+}
+
+impl Restoration {
+    async fn run(&self) {
+        let (group, blob) = (self.group, self.blob);
+        let pinned = async {
+            while self.store.pin(group, blob) {
+                sleep(PIN_INTERVAL).await;
+            }
+        };
+        let written = tokio::select! {
+            biased;
+            () = pinned => Err("the blob is being deleted".to_owned()),
+            written = timeout(TIMEOUT, self.write()) => match written {
+                Ok(written) => written.map_err(|error| error.to_string()),
+                Err(_) => Err("timed out".to_owned()),
+            },
+        };
+        match written {
+            // An earlier attempt of the write was committed as coded, and repair may have looked at the file already.
+            Ok(()) if self.is_coded() => self.coding.unreduced.add(group, blob, self.len),
+            Ok(()) => tracing::debug!(%group, %blob, "restored a copy of an uploaded blob"),
+            Err(error) => tracing::debug!(%group, %blob, error, "failed to restore a copy of an uploaded blob"),
+        }
+    }
+
+    async fn write(&self) -> Result<(), FetchError> {
+        let _turn = self.turns.acquire().await;
+        let claim = self.claim().await?;
+        if matches!(self.store.open_blob(self.group, self.blob).await, Ok(Some(_))) {
+            return Ok(());
+        }
+        let content = assemble::content(&self.store, &self.client, &self.sources, self.group, self.blob).await?;
+        if content.len != self.len {
+            return Err(CallError::Malformed { reason: "the blob has an unexpected length".to_owned() }.into());
+        }
+        claim.write(BlobForm::Copy, content).await.map_err(FetchError::of_write)
+    }
+
+    async fn claim(&self) -> Result<BlobClaim, BlobError> {
+        let deadline = Instant::now() + CLAIM_TIMEOUT;
+        loop {
+            let claim = self.store.claim(self.group, self.blob);
+            if claim.is_ok() || Instant::now() >= deadline {
+                return claim;
+            }
+            sleep(CLAIM_INTERVAL).await;
+        }
+    }
+
+    fn is_coded(&self) -> bool {
+        let group = self.member.upgrade().and_then(|member| member.group(self.group).ok());
+        group.is_some_and(|group| share::is_coded(&group, self.blob))
+    }
+}

@@ -1,0 +1,60 @@
+//! What committed entries have ever said about large blobs and seats, in any shard. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_wire::erasure::{CodeWidth, FragmentKind};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+
+use super::BLOCK;
+use crate::sim::custody::Shard;
+use crate::sim::stats::CodingPaths;
+
+/// The committed states seen so far.
+#[derive(Default)]
+pub struct CodingHistory {
+    /// The large blobs that were ever referenced, and whether each was ever coded.
+    blobs: BTreeMap<BlobId, bool>,
+    /// The fragments that an upload may have sent. Its receiver may act on any earlier state.
+    seated: BTreeSet<(GroupId, NodeId, FragmentKind)>,
+    pub paths: CodingPaths,
+}
+
+impl CodingHistory {
+    /// Records a shard's newest state, and returns the blobs that are coded at their first reference.
+    pub fn record(
+        &mut self,
+        group: GroupId,
+        shard: &Shard,
+        began_as_fragments: impl Fn(BlobId) -> bool,
+    ) -> Vec<BlobId> {
+        if let Some(k) = CodeWidth::for_voters(shard.coding.seats.len()) {
+            let seats = shard.coding.seats.iter();
+            self.seated.extend(seats.map(|(node, seat)| (group, *node, FragmentKind { k, seat: *seat })));
+        }
+        let mut coded_writes = Vec::new();
+        for (blob, row) in shard.blobs.iter().filter(|(_, row)| row.len > BLOCK as u64 || row.k.is_coded()) {
+            match (self.blobs.get(blob).copied(), row.k.is_coded()) {
+                (None, true) => coded_writes.push(*blob),
+                (None, false) => self.paths.fallbacks += u64::from(began_as_fragments(*blob)),
+                (Some(false), true) => self.paths.background += 1,
+                (Some(_), _) => continue,
+            }
+            self.blobs.insert(*blob, row.k.is_coded());
+        }
+        self.paths.in_put += coded_writes.len() as u64;
+        coded_writes
+    }
+
+    pub fn was_referenced(&self, blob: BlobId) -> bool {
+        self.blobs.contains_key(&blob)
+    }
+
+    pub fn was_coded(&self, blob: BlobId) -> bool {
+        self.blobs.get(&blob) == Some(&true)
+    }
+
+    /// Whether a node has ever had this seat, among as many seats as this code calls for.
+    pub fn was_seated(&self, group: GroupId, node: NodeId, kind: FragmentKind) -> bool {
+        self.seated.contains(&(group, node, kind))
+    }
+}
