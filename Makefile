@@ -2,7 +2,7 @@
 # make test              install the test tools, then run all checks and tests
 # make test-long         run the ignored tests that take minutes and inject no faults
 # make measure           run optimized microbenchmarks of the log, index, blobs and gateway
-# make search            run CI's extra checks: Compose, and seeds, suites or fuzz targets that vary by commit (5-10 min)
+# make search            run CI's extra checks: a model, Compose, and seeds, suites or fuzz targets that vary by commit (5-10 min)
 # make verify            check formatting, clippy, licences and sources, and run the tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
 # make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage and Vault (requires micromamba)
@@ -23,7 +23,9 @@
 # make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
-# make bench             benchmark a local cluster; ARGS=peers, scale, cache, erasure, events or replication (docs/performance.md)
+# make bench             benchmark a local cluster; ARGS=peers, scale, cache, erasure, events, kms or replication (docs/performance.md)
+#                        peers and kms use the MinIO, SeaweedFS, Garage and Vault that `make interop` installs;
+#                        PLOT=FILE draws peers or erasure
 # make console-pictures  take the screenshots for docs/console.md
 # make growth            scale from three nodes to six under load; draws docs/growth.svg
 
@@ -112,9 +114,11 @@ mutants: toolchain
 	@command -v cargo-mutants >/dev/null || cargo install cargo-mutants --version $(CARGO_MUTANTS) --locked --root "$(TOOLS)"
 	.ci/mutants $(MUTANTS)
 
+# In a container, MinIO needs a loopback address other than 127.0.0.1.
+BENCH_NETWORK = $(and $(filter peers,$(ARGS)),$(wildcard /.dockerenv /run/.containerenv),$(wildcard $(TOOLS)/interop/bin/minio)$(shell command -v minio),.ci/own-network)
 bench: toolchain
 	cargo build --profile dist --locked -p holdfast -p holdfast-tests --features holdfast/jemalloc --bin holdfast --example bench
-	exec "$$CARGO_TARGET_DIR/dist/examples/bench" $(ARGS)
+	PATH="$$PATH$(if $(wildcard $(TOOLS)/interop/bin),:$(TOOLS)/interop/bin)" exec $(BENCH_NETWORK) "$$CARGO_TARGET_DIR/dist/examples/bench" $(ARGS)
 
 growth: toolchain tools build-tests
 	PLOT="$(CURDIR)/docs/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
@@ -214,4 +218,5 @@ measure: toolchain
 	  blob::measure::the_cost_of_parity http::tests::cost::cost_of_the_outer_layer
 
 search: toolchain
+	python3 -B tests/models/fragments_in_put.py
 	.ci/search

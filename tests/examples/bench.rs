@@ -32,12 +32,17 @@ struct Arguments {
     #[arg(
         long,
         default_value_t = 5.0,
-        default_value_ifs = [("figure", "events", "2"), ("figure", "erasure", "1"), ("figure", "kms", "0.75")]
+        default_value_ifs = [
+            ("figure", "events", "2"),
+            ("figure", "erasure", "1"),
+            ("figure", "kms", "0.75"),
+            ("figure", "peers", "1"),
+        ]
     )]
     seconds: f64,
-    /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`, `backlog`;
-    /// for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`, `latency`,
-    /// `refill`).
+    /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`,
+    /// `backlog`; for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`,
+    /// `latency`, `refill`; for `peers` also `prefixes`, `parts`, `aws-up`, `aws-down`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -67,7 +72,10 @@ struct Arguments {
     /// Compare with another `holdfast` binary, alternating between the two for each case.
     #[arg(long)]
     against: Option<PathBuf>,
-    /// Rounds per binary or store in a comparison.
+    /// The stores that `peers` compares with, if they are installed.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "minio,seaweedfs,garage,ceph")]
+    peers: Vec<peers::Peer>,
+    /// Rounds per binary or store in a comparison. Without `--only`, the minor workloads of `peers` get a third.
     #[arg(long, default_value_t = 10, default_value_ifs = [("figure", "peers", "3"), ("figure", "scale", "3")])]
     turns: usize,
     /// Seconds between filling and measuring in the first table of `scale`. CPU time in this pause counts as filling.
@@ -92,7 +100,7 @@ enum Figure {
     Events,
     /// Compare the CPU time of SSE-KMS with that of SSE-S3. Requires `vault` in PATH.
     Kms,
-    /// Compare CPU time with Garage and Ceph, if installed, and with the floor.
+    /// Compare CPU time, throughput and memory with MinIO, SeaweedFS, Garage and Ceph. With `PLOT=FILE`, plot them.
     Peers,
     /// Measure the lag and speed of replication to a second cluster, and the write pause of a planned switch.
     Replication,
@@ -203,17 +211,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     };
     let span = Duration::try_from_secs_f64(arguments.seconds)?;
     let asked = |name: &str| arguments.only.is_empty() || arguments.only.iter().any(|part| name.contains(part));
-    let choose = |mut cases: Vec<Case>| {
-        cases.retain(|case| asked(&case.name()) && (!arguments.no_large || case.size < 64 * MIB));
-        cases
-    };
-    let chosen = match arguments.figure {
-        None => choose(cases(span)),
+    let is_chosen = |name: &str, size: u64| asked(name) && (!arguments.no_large || size < 64 * MIB);
+    let plot = std::env::var_os("PLOT").map(PathBuf::from);
+    let chosen: Vec<Case> = match arguments.figure {
+        None => cases(span).into_iter().filter(|case| is_chosen(&case.name(), case.size)).collect(),
         Some(Figure::Cache) => return cache::draw(&arguments.plot).await,
-        Some(Figure::Erasure) => {
-            let plot = std::env::var_os("PLOT").map(PathBuf::from);
-            return erasure::table(&options, span, plot.as_deref(), asked).await;
-        }
+        Some(Figure::Erasure) => return erasure::table(&options, span, plot.as_deref(), asked).await,
         Some(Figure::Events) => {
             if asked("cpu") {
                 events::cpu(&options, arguments.against.clone(), span, arguments.turns).await?;
@@ -228,7 +231,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         Some(Figure::Kms) => return kms::table(&options, span, arguments.turns).await,
         Some(Figure::Peers) => {
-            return peers::table(&choose(peers::cases(span)), arguments.turns, options, arguments.against).await;
+            let plan = peers::Plan {
+                options,
+                old: arguments.against.clone(),
+                peers: arguments.peers.clone(),
+                span,
+                turns: arguments.turns,
+                minor_turns: if arguments.only.is_empty() { arguments.turns.div_ceil(3) } else { arguments.turns },
+                has_floors: !arguments.no_floors,
+                plot,
+            };
+            return peers::table(&plan, is_chosen).await;
         }
         Some(Figure::Replication) => return replication::table(&options, asked).await,
         Some(Figure::Scale) => {

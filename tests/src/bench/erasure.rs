@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
-use super::Measured;
 use super::compare::quartiles;
 use super::load::{Case, Kind};
 use super::subject::Subject;
+use super::{Measured, meter};
 use crate::client::meanwhile::{RequestTimings, meanwhile};
 use crate::cluster::erasure::BlobOnDisk;
 use crate::cluster::{Cluster, Options};
@@ -75,7 +75,7 @@ async fn three_nodes(options: &Options, get: &Case, plot: Option<&Path>, asked: 
             get_cpu([&mut coded, &mut copies], get, 2.0).await?;
         }
         if asked("put") {
-            put_cpu([&mut coded, &mut copies]).await?;
+            put_cost([&mut coded, &mut copies]).await?;
         }
         if asked("refill") {
             let seconds = [coded.refill().await?, copies.refill().await?];
@@ -162,6 +162,12 @@ impl FilledCluster {
         Ok(self.subject.usage()?.iter().map(|usage| usage.cpu_ms).sum())
     }
 
+    /// The bytes written to the disk so far, after a sync.
+    fn device_written(&self) -> Option<u64> {
+        rustix::fs::sync();
+        meter::device_written(self.cluster.dir())
+    }
+
     /// The mean time of a GET in the median turn. The first turn, which includes any election, does not count.
     async fn get_ms(&mut self, get: &Case) -> Measured<f64> {
         let mut times = Vec::new();
@@ -192,7 +198,7 @@ impl FilledCluster {
     }
 }
 
-async fn list(directories: Vec<PathBuf>) -> Vec<Vec<BlobOnDisk>> {
+pub(super) async fn list(directories: Vec<PathBuf>) -> Vec<Vec<BlobOnDisk>> {
     let list = move || directories.iter().map(|data| BlobOnDisk::all_in(data)).collect();
     tokio::task::spawn_blocking(list).await.expect("listing does not panic")
 }
@@ -214,20 +220,28 @@ async fn get_cpu(sides: [&mut FilledCluster; 2], get: &Case, aim: f64) -> Measur
     Ok(())
 }
 
-/// A turn ends when every node has its copy or its fragment of the new objects.
-async fn put_cpu(sides: [&mut FilledCluster; 2]) -> Measured<()> {
+/// A turn ends when every node has its copy or its fragment of the new objects. A PUT writes fragments at once, which
+/// is half as many bytes as copies. One that falls back to copies and is coded later writes more than they do.
+async fn put_cost(sides: [&mut FilledCluster; 2]) -> Measured<()> {
     let operations = Some(PUTS_PER_TURN);
     let put = Case { kind: Kind::Create, size: SIZE, clients: 3, objects: PUTS_PER_TURN, span: WITHIN, operations };
-    let mut costs = [Vec::new(), Vec::new()];
+    let [mut costs, mut times, mut written] = [(); 3].map(|()| [Vec::new(), Vec::new()]);
     for turn in 0..PUT_TURNS {
         for at in [turn % 2, 1 - turn % 2] {
-            let before = sides[at].cpu_ms()?;
-            let puts = sides[at].subject.run(&put).await?.operations;
+            let (device, before) = (sides[at].device_written(), sides[at].cpu_ms()?);
+            let row = sides[at].subject.run(&put).await?;
             sides[at].until_stored().await?;
-            costs[at].push((sides[at].cpu_ms()? - before) as f64 / puts as f64);
+            costs[at].push((sides[at].cpu_ms()? - before) as f64 / row.operations as f64);
+            times[at].push(row.p50_ms);
+            let bytes = sides[at].device_written().zip(device).map(|(after, before)| after - before);
+            written[at].extend(bytes.map(|bytes| bytes as f64 / row.uploaded as f64));
         }
     }
-    print_row("CPU of a PUT, with its encoding ÷ without", costs.map(median), "ms", 1.5);
+    print_row("CPU of a PUT, fragments ÷ copies", costs.map(median), "ms", 1.0);
+    print_row("Time of a PUT, fragments ÷ copies", times.map(median), "ms", 1.0);
+    if !written[0].is_empty() {
+        print_row("Written for a byte of a PUT, fragments ÷ copies", written.map(median), "bytes", 0.55);
+    }
     Ok(())
 }
 

@@ -76,7 +76,7 @@ impl Steps {
                 let bytes = self.md5 + self.crc64 + 2.0 * self.send + 3.0 * (self.receive + self.crc32c);
                 Some(self.request + mib * bytes + 3.0 * self.file(case.size as usize)?)
             }
-            Kind::Put | Kind::Create | Kind::Parts | Kind::Delete | Kind::List | Kind::Mixed => None,
+            Kind::Put | Kind::Create | Kind::Parts | Kind::Delete | Kind::List | Kind::Prefixes | Kind::Mixed => None,
         })
     }
 

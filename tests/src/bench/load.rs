@@ -36,6 +36,8 @@ pub enum Kind {
     Head,
     /// List everything, page by page, each client from the start.
     List,
+    /// List the directories, with a delimiter.
+    Prefixes,
     /// 70 % get, 20 % put, 5 % head, 5 % list of a directory.
     Mixed,
 }
@@ -79,6 +81,8 @@ pub struct Outcome {
     pub operations: u64,
     /// Bytes of objects moved.
     pub bytes: u64,
+    /// The part of `bytes` that was uploaded.
+    pub uploaded: u64,
     /// The number of keys that listings returned.
     pub keys: u64,
     /// Operations that failed.
@@ -101,7 +105,9 @@ pub struct Target {
     pub bucket: String,
     /// The number of buckets. All but the first have their number appended to the name.
     pub buckets: u64,
-    /// The number of top-level prefixes, which placement hashes.
+    /// The prefix of all keys.
+    pub root: &'static str,
+    /// The number of directories below `root`. Placement hashes the top-level ones.
     pub directories: u64,
     /// The number of the first object that is created or deleted.
     pub first: u64,
@@ -121,6 +127,7 @@ impl Target {
             keys,
             bucket: bucket.into(),
             buckets: 1,
+            root: "",
             directories: 97,
             first: 0,
             sign_body: false,
@@ -143,7 +150,7 @@ impl Target {
     }
 
     fn call(&self, method: Method, size: u64, number: u64) -> Call {
-        let key = format!("d{}/{}-{number:07}", number % self.directories, size_name(size));
+        let key = format!("{}d{}/{}-{number:07}", self.root, number % self.directories, size_name(size));
         let call = Call::object(method, &self.bucket_of(number), &key);
         self.headers.iter().fold(call, |call, (name, value)| call.header(name, value))
     }
@@ -189,6 +196,7 @@ impl Client {
             Kind::Get => self.get().await,
             Kind::Head => self.head().await,
             Kind::List => self.list("").await,
+            Kind::Prefixes => self.prefixes().await.unwrap_or_else(StepResult::Failed),
             Kind::Mixed => match self.rng.below(100) {
                 0..=69 => self.get().await,
                 70..=89 => self.put().await,
@@ -211,7 +219,12 @@ impl Client {
         let size = self.case.size;
         let mut call = self.target.call(Method::PUT, size, number).body(self.target.content(number, size));
         call.sign_body = self.target.sign_body;
-        self.ask(call).await.map_or_else(StepResult::Failed, |_| StepResult::Right { bytes: size, keys: 0 })
+        self.ask(call).await.map_or_else(StepResult::Failed, |_| self.uploaded(size))
+    }
+
+    fn uploaded(&mut self, bytes: u64) -> StepResult {
+        self.outcome.uploaded += bytes;
+        StepResult::Right { bytes, keys: 0 }
     }
 
     async fn ask(&mut self, call: Call) -> Result<Reply, String> {
@@ -242,7 +255,7 @@ impl Client {
             let list = format!("<CompleteMultipartUpload>{}</CompleteMultipartUpload>", parts.concat());
             self.ask(self.target.call(Method::POST, size, number).query("uploadId", &id).body(list)).await?;
         }
-        Ok(StepResult::Right { bytes: size, keys: 0 })
+        Ok(self.uploaded(size))
     }
 
     async fn get(&mut self) -> StepResult {
@@ -298,6 +311,13 @@ impl Client {
         }
     }
 
+    async fn prefixes(&mut self) -> Result<StepResult, String> {
+        let call = Call::bucket(Method::GET, &self.target.bucket).query("list-type", 2).query("max-keys", 1000);
+        let call = call.query("prefix", self.target.root).query("delimiter", "/");
+        let keys = self.ask(call).await?.text().matches("<CommonPrefixes>").count() as u64;
+        Ok(if keys == self.target.directories { StepResult::Right { bytes: 0, keys } } else { StepResult::Wrong })
+    }
+
     async fn run(mut self, started: Instant, ended: Arc<AtomicBool>, count: Arc<AtomicU64>) -> Outcome {
         while !ended.load(Ordering::Relaxed) && started.elapsed() < self.case.span {
             if self.case.operations.is_some_and(|limit| count.fetch_add(1, Ordering::Relaxed) >= limit) {
@@ -329,6 +349,7 @@ fn nothing() -> Outcome {
     Outcome {
         operations: 0,
         bytes: 0,
+        uploaded: 0,
         keys: 0,
         errors: 0,
         first_error: None,
@@ -381,6 +402,7 @@ pub async fn run(target: &Target, case: &Case) -> Outcome {
         let one = client.expect("a client does not panic");
         sum.operations += one.operations;
         sum.bytes += one.bytes;
+        sum.uploaded += one.uploaded;
         sum.keys += one.keys;
         sum.errors += one.errors;
         sum.wrong += one.wrong;

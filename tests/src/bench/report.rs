@@ -29,6 +29,8 @@ pub struct Row {
     pub case: String,
     /// Operations that succeeded.
     pub operations: u64,
+    /// Bytes of objects that were uploaded.
+    pub uploaded: u64,
     /// Operations per second.
     pub ops_per_s: f64,
     /// MiB of objects per second.
@@ -68,6 +70,7 @@ impl Row {
         Self {
             case: case.name(),
             operations: outcome.operations,
+            uploaded: outcome.uploaded,
             ops_per_s: outcome.operations as f64 / seconds,
             mib_per_s: mib / seconds,
             keys_per_s: outcome.keys as f64 / seconds,

@@ -10,7 +10,7 @@ const WIDTH: f64 = 240.0;
 const HEAD: f64 = 30.0;
 const STEP: f64 = 18.0;
 /// Where bars begin, and how long the longest is.
-const LEFT: f64 = 54.0;
+const LEFT: f64 = 74.0;
 const LONGEST: f64 = 112.0;
 
 /// Bars with one scale.
@@ -18,7 +18,7 @@ const LONGEST: f64 = 112.0;
 pub struct Group {
     /// The title, including the unit.
     pub title: String,
-    /// Names and values.
+    /// Names and values. A value of NaN has no bar, but uses up its colour.
     pub bars: Vec<(String, f64)>,
 }
 
@@ -36,7 +36,8 @@ pub fn svg(groups: &[Group], note: &str) -> String {
         let (x, y) = ((at % COLUMNS) as f64 * WIDTH, (at / COLUMNS) as f64 * row);
         let longest = group.bars.iter().map(|(_, value)| *value).fold(f64::MIN_POSITIVE, f64::max);
         let _ = writeln!(out, "<text x=\"{}\" y=\"{}\" font-weight=\"bold\">{}</text>", x + 8.0, y + 18.0, group.title);
-        for (number, ((name, value), colour)) in group.bars.iter().zip(COLOURS.iter().cycle()).enumerate() {
+        let coloured = group.bars.iter().zip(COLOURS.iter().cycle()).filter(|((_, value), _)| !value.is_nan());
+        for (number, ((name, value), colour)) in coloured.enumerate() {
             let (top, len) = (y + HEAD + number as f64 * STEP, value / longest * LONGEST);
             let (from, base) = (x + LEFT, top + 10.0);
             let _ = writeln!(out, "<text x=\"{}\" y=\"{base:.1}\" text-anchor=\"end\">{name}</text>", from - 6.0);

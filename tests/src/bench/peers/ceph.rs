@@ -6,7 +6,7 @@ use crate::bench::Measured;
 use crate::cluster::tool;
 
 pub async fn start() -> Measured<Option<Site>> {
-    let Some(mut site) = Site::new("Ceph", "radosgw")? else { return Ok(None) };
+    let Some(mut site) = Site::new("Ceph", "radosgw", "--version")? else { return Ok(None) };
     let (file, home) = (site.path("ceph.conf"), site.path(""));
     let uuid = |number: usize| format!("00000000-0000-4000-8000-{number:012}");
     let monitor = format!("v2:127.0.0.1:{}", site.ports.of(0).peer);

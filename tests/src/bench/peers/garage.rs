@@ -6,7 +6,7 @@ use crate::cluster::{READY_WITHIN, tool};
 use crate::wait;
 
 pub async fn start() -> Measured<Option<Site>> {
-    let Some(mut site) = Site::new("Garage", "garage")? else { return Ok(None) };
+    let Some(mut site) = Site::new("Garage", "garage", "--version")? else { return Ok(None) };
     let files: Vec<String> = (0..NODES).map(|at| site.path(&format!("{at}.toml"))).collect();
     for (at, file) in files.iter().enumerate() {
         let (home, rpc) = (site.path(&at.to_string()), site.ports.of(at).peer);

@@ -1,110 +1,163 @@
 //! Compares Holdfast with other stores. Each runs three nodes on this machine, and they take turns on every workload.
 
+mod aws;
 mod ceph;
 mod garage;
+mod minio;
+mod seaweedfs;
 mod site;
+mod store;
+mod table;
+mod workload;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
+use tempfile::TempDir;
+
+use self::aws::AwsCli;
 use self::site::Site;
-use super::compare::quartiles;
+use self::store::Store;
+use self::table::{Cell, Table};
+use self::workload::{BLOCK, Workload};
 use super::least::Steps;
-use super::load::{Case, Kind};
-use super::report::Row;
-use super::subject::Subject;
 use super::{Measured, meter};
-use crate::cluster::{Cluster, Options};
+use crate::cluster::Options;
 
-const KIB: u64 = 1 << 10;
-const MIB: u64 = 1 << 20;
-const LARGEST: u64 = 64 * MIB;
-
-/// The workloads. Reads come first, so that they do not pay for compaction or replication of earlier writes.
-pub fn cases(span: Duration) -> Vec<Case> {
-    let case = |kind, (size, clients, objects)| Case { kind, size, clients, objects, span, operations: None };
-    let sizes = [
-        (4 * KIB, 32, 2000),
-        (64 * KIB, 16, 500),
-        (256 * KIB, 16, 200),
-        (MIB, 8, 100),
-        (8 * MIB, 4, 12),
-        (LARGEST, 2, 2),
-    ];
-    let mut all = vec![case(Kind::Head, sizes[0]), case(Kind::List, (4 * KIB, 1, 2000))];
-    all.extend(sizes.map(|size| case(Kind::Get, size)));
-    all.extend([case(Kind::Create, (KIB, 32, 0)), case(Kind::Mixed, sizes[1])]);
-    all.extend(sizes.map(|(size, clients, _)| case(Kind::Create, (size, clients, 0))));
-    all.push(case(Kind::Parts, (16 * MIB, 5, 0)));
-    all
+/// Another store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Peer {
+    Minio,
+    Seaweedfs,
+    Garage,
+    Ceph,
 }
 
-/// Prints the median CPU time per operation over `turns` rounds for Holdfast, another build of it, and the other stores
-/// that are installed.
-pub async fn table(cases: &[Case], turns: usize, options: Options, other: Option<PathBuf>) -> Measured<()> {
-    let mut clusters = vec![Cluster::start_with(options.clone()).await?];
-    if let Some(program) = other {
-        clusters.push(Cluster::start_of(program, options).await?);
+impl Peer {
+    /// Returns `None` if it is not installed.
+    async fn start(self) -> Measured<Option<Site>> {
+        match self {
+            Self::Minio => minio::start().await,
+            Self::Seaweedfs => seaweedfs::start().await,
+            Self::Garage => garage::start().await,
+            Self::Ceph => ceph::start().await,
+        }
     }
-    let sites: Vec<Site> = [garage::start().await?, ceph::start().await?].into_iter().flatten().collect();
-    let mut subjects: Vec<Subject> = clusters.iter().map(|cluster| Subject::of(cluster, LARGEST)).collect();
-    subjects.extend(sites.iter().map(|site| site.subject(LARGEST)));
-    for subject in &mut subjects {
-        subject.make_buckets().await?;
-        // New keys start after the ones that are read.
-        subject.target.first = 10_000;
-    }
-    let steps = Steps::measure(clusters[0].dir()).await?;
-    let mut names = ["Holdfast", "other build"][..clusters.len()].to_vec();
-    names.extend(sites.iter().map(|site| site.name.as_str()));
-    println!("{steps}\n\nµs of CPU per operation (operations per second)\n");
-    println!("| case | {} | best peer ÷ Holdfast | floor | Holdfast ÷ floor |", names.join(" | "));
-    println!("|{}", "---|".repeat(names.len() + 4));
+}
 
-    let (began, stolen) = (Instant::now(), meter::stolen_ms()?);
-    let mut filled = Vec::new();
-    for case in cases {
-        if case.objects > 0 && !filled.contains(&case.size) {
-            filled.push(case.size);
-            for subject in &mut subjects {
-                subject.fill(case).await?;
-                subject.run(&Case { span: case.span / 2, ..case.clone() }).await?;
+pub struct Plan {
+    pub options: Options,
+    /// An older build of Holdfast.
+    pub old: Option<PathBuf>,
+    pub peers: Vec<Peer>,
+    /// The length of a turn.
+    pub span: Duration,
+    /// The turns of each store in a main workload. `aws s3 cp` has one.
+    pub turns: usize,
+    /// The turns in the other workloads.
+    pub minor_turns: usize,
+    pub has_floors: bool,
+    /// The file to draw the main workloads into.
+    pub plot: Option<PathBuf>,
+}
+
+/// Prints a table of the workloads that are `chosen` by their name and object size. A store that fails a workload is
+/// reported at once and the others go on, but the result is an error.
+pub async fn table(plan: &Plan, chosen: impl Fn(&str, u64) -> bool) -> Measured<()> {
+    let (began, stolen, scratch) = (Instant::now(), meter::stolen_ms()?, TempDir::with_prefix("holdfast-bench-")?);
+    let mut sections = Workload::sections(plan.span);
+    for section in &mut sections {
+        section.retain(|workload| chosen(&workload.name, workload.size()));
+    }
+    let needs_cli = sections.iter().flatten().any(|workload| workload.case().is_none());
+    let cli = if needs_cli { AwsCli::new(scratch.path())? } else { None };
+    for section in &mut sections {
+        section.retain(|workload| cli.is_some() || workload.case().is_some());
+    }
+    rustix::fs::sync();
+    let steps = if plan.has_floors { Some(Steps::measure(scratch.path()).await?) } else { None };
+    if let Some(steps) = &steps {
+        println!("{steps}");
+    }
+
+    let (mut table, mut failures, mut peers) = (None, Vec::new(), plan.peers.clone());
+    for section in sections.iter().filter(|section| !section.is_empty()) {
+        let mut stores = start(plan, &mut peers).await?;
+        let table = table.get_or_insert_with(|| Table::begin(stores.iter().map(|it| it.column.clone()).collect()));
+        for workload in section {
+            let turns = match workload.case() {
+                None => 1,
+                Some(_) if workload.is_main => plan.turns,
+                Some(_) => plan.minor_turns,
+            };
+            let cells = in_turns(&mut stores, workload, turns, cli.as_ref(), &mut failures).await;
+            let floor = steps.as_ref().zip(workload.case()).map(|(steps, case)| steps.least(case)).transpose()?;
+            table.add(workload, turns, &cells, floor.flatten());
+        }
+    }
+    let chart = table.ok_or("no workload has such a name")?.end();
+    println!("\nCPU steal time was {} ms in {:.0?}", meter::stolen_ms()? - stolen, began.elapsed());
+    if let Some(path) = &plan.plot {
+        std::fs::write(path, chart)?;
+    }
+    if failures.is_empty() { Ok(()) } else { Err(format!("these failed: {}", failures.join("; ")).into()) }
+}
+
+/// Starts all stores, and removes from `peers` those that are not installed.
+async fn start(plan: &Plan, peers: &mut Vec<Peer>) -> Measured<Vec<Store>> {
+    let own = async {
+        let mut stores = Vec::new();
+        for build in [None].into_iter().chain(plan.old.clone().map(Some)) {
+            for is_coded in [false, true] {
+                stores.push(Store::holdfast(build.clone(), plan.options.clone(), is_coded).await?);
             }
         }
-        let rows = in_turns(&mut subjects, case, turns).await?;
-        let cpu: Vec<f64> = rows.iter().map(|rows| median(rows, |row| row.cpu_us_per_op)).collect();
-        let cells =
-            cpu.iter().zip(&rows).map(|(cpu, rows)| format!("{cpu:.0} ({:.0})", median(rows, |row| row.ops_per_s)));
-        let best = cpu[clusters.len()..].iter().copied().reduce(f64::min);
-        println!(
-            "| {} | {} | {} | {} |",
-            case.name(),
-            cells.collect::<Vec<_>>().join(" | "),
-            best.map_or("–".to_owned(), |best| format!("{:.1}", best / cpu[0])),
-            steps.least(case)?.map_or("– | –".to_owned(), |least| format!("{least:.0} | {:.1}", cpu[0] / least)),
-        );
-    }
-    println!("\nCPU steal time was {} ms in {:.0?}", meter::stolen_ms()? - stolen, began.elapsed());
-    for (name, subject) in names.iter().zip(&subjects) {
-        let peaks: u64 = subject.usage()?.iter().map(|usage| usage.peak_rss).sum();
-        println!("{name}: peak memory of all processes was {} MiB", peaks >> 20);
-    }
-    Ok(())
-}
-
-/// Returns the rows of each subject. A different subject goes first in each round.
-async fn in_turns(subjects: &mut [Subject], case: &Case, turns: usize) -> Measured<Vec<Vec<Row>>> {
-    let mut rows = vec![Vec::new(); subjects.len()];
-    for turn in 0..turns {
-        for at in (0..subjects.len()).cycle().skip(turn).take(subjects.len()) {
-            // A store that does not sync leaves gigabytes of dirty pages, which would delay the next store's syncs.
-            rustix::fs::sync();
-            rows[at].push(subjects[at].run(case).await?);
+        Measured::Ok(stores)
+    };
+    // SeaweedFS waits for most of its start. Some of the other peers block this thread, and so start afterwards.
+    let slow = async { if peers.contains(&Peer::Seaweedfs) { Peer::Seaweedfs.start().await } else { Ok(None) } };
+    let (mut stores, mut seaweedfs) = tokio::try_join!(own, slow)?;
+    for peer in std::mem::take(peers) {
+        let site = if peer == Peer::Seaweedfs { seaweedfs.take() } else { peer.start().await? };
+        if let Some(site) = site {
+            stores.push(Store::peer(site).await?);
+            peers.push(peer);
         }
     }
-    Ok(rows)
+    Ok(stores)
 }
 
-fn median(rows: &[Row], figure: fn(&Row) -> f64) -> f64 {
-    quartiles(rows.iter().map(figure).collect())[1]
+/// Returns the cell of each store, and adds to `failures`. A different store goes first in each round.
+async fn in_turns(
+    stores: &mut [Store],
+    workload: &Workload,
+    turns: usize,
+    cli: Option<&AwsCli>,
+    failures: &mut Vec<String>,
+) -> Vec<Cell> {
+    let is_small = workload.size() <= BLOCK;
+    let empty =
+        |store: &Store| if store.column.is_coded && is_small { Cell::AsCopies } else { Cell::Turns(Vec::new()) };
+    let mut cells: Vec<Cell> = stores.iter().map(empty).collect();
+    for round in 0..turns {
+        for at in (0..stores.len()).cycle().skip(round).take(stores.len()) {
+            let (store, Cell::Turns(done)) = (&mut stores[at], &mut cells[at]) else { continue };
+            let turn = async {
+                store.prepare(&workload.load, cli).await?;
+                store.turn(&workload.load, cli).await
+            }
+            .await;
+            match turn {
+                Ok(turn) => done.push(turn),
+                Err(error) => {
+                    let what = format!("{} on {}", workload.name, store.column.name);
+                    eprintln!("FAILED: {what}: {error}");
+                    failures.push(what);
+                    cells[at] = Cell::Failed;
+                }
+            }
+        }
+    }
+    cells
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use http::StatusCode;
 use tempfile::TempDir;
 
 use crate::bench::Measured;
@@ -23,26 +24,37 @@ pub struct Site {
     pub name: String,
     pub keys: Keys,
     pub ports: Ports,
+    /// The address of the gateways.
+    pub host: String,
+    /// The number of gateways.
+    pub gateways: usize,
+    /// The environment of the processes that are started from now on.
+    pub env: Vec<(String, String)>,
     daemons: Vec<Node>,
     dir: TempDir,
 }
 
 impl Site {
-    /// Prints a notice and returns `None` if `program` is not installed.
-    pub fn new(name: &str, program: &str) -> io::Result<Option<Self>> {
-        let said = match tool::run(program, &["--version"]) {
+    /// Prints a notice and returns `None` if `program` is not installed. `version` is the argument that prints its
+    /// version.
+    pub fn new(name: &str, program: &str, version: &str) -> io::Result<Option<Self>> {
+        let said = match tool::run(program, &[version]) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 println!("{name} is left out: `{program}` is not on the PATH");
                 return Ok(None);
             }
             said => said?,
         };
-        let version = said.split(|c: char| !c.is_ascii_digit() && c != '.').find(|word| word.contains('.'));
+        let mut numbers = said.split(|c: char| !c.is_ascii_digit() && c != '.' && c != '-');
+        let version = numbers.find(|word| word.contains('.')).unwrap_or_default().trim_matches(['.', '-']);
         Ok(Some(Self {
-            name: format!("{name} {}", version.unwrap_or_default()),
+            name: format!("{name} {version}"),
             // Garage accepts only this format.
             keys: Keys { access: format!("GK{:024}", 1), secret: format!("{:064}", 2) },
             ports: Ports::take()?,
+            host: "127.0.0.1".to_owned(),
+            gateways: NODES,
+            env: Vec::new(),
             daemons: Vec::new(),
             dir: TempDir::with_prefix("holdfast-peer-")?,
         }))
@@ -54,13 +66,14 @@ impl Site {
 
     /// The S3 address of node `at`.
     pub fn gateway(&self, at: usize) -> String {
-        format!("127.0.0.1:{}", self.ports.of(at).s3)
+        format!("{}:{}", self.host, self.ports.of(at).s3)
     }
 
     pub fn start(&mut self, program: &str, arguments: &[&str]) -> io::Result<()> {
         let name = format!("{program}-{}", self.daemons.len());
         let mut daemon = Node::new(Path::new(program), &name, self.dir.path().join(&name), self.ports.of(0));
         daemon.args = arguments.iter().map(|argument| (*argument).to_owned()).collect();
+        daemon.env.clone_from(&self.env);
         daemon.start()?;
         self.daemons.push(daemon);
         Ok(())
@@ -68,15 +81,30 @@ impl Site {
 
     /// Waits until every gateway sends any response.
     pub async fn answers(&self) -> Measured<()> {
-        for gateway in (0..NODES).map(|at| self.gateway(at)) {
-            let probe = async || plain::get(&gateway, "/", None).await.map_err(|error| error.to_string());
-            wait::until(&self.name, CHANGE_WITHIN, probe).await?;
+        for at in 0..self.gateways {
+            self.until(&self.gateway(at), "/", |_, _| true).await?;
         }
         Ok(())
     }
 
+    /// Repeats a GET until its status and body are `expected`. After a timeout, it prints the ends of the logs.
+    pub async fn until(&self, address: &str, path: &str, expected: fn(StatusCode, &str) -> bool) -> Measured<()> {
+        let probe = async || match plain::get(address, path, None).await {
+            Ok((status, body)) if expected(status, &body) => Ok(()),
+            other => Err(format!("{other:?}")),
+        };
+        let waited = wait::until(&format!("{path} of {}", self.name), CHANGE_WITHIN, probe).await;
+        if waited.is_err() {
+            for daemon in &self.daemons {
+                eprintln!("---- end of the log of {} ----\n{}", daemon.name, daemon.log_tail(20));
+            }
+        }
+        Ok(waited?)
+    }
+
     pub fn subject(&self, largest: u64) -> Subject {
-        let target = Target::new((0..NODES).map(|at| self.gateway(at)).collect(), self.keys.clone(), "bench", largest);
+        let gateways = (0..self.gateways).map(|at| self.gateway(at)).collect();
+        let target = Target::new(gateways, self.keys.clone(), "bench", largest);
         Subject { target, pids: self.daemons.iter().filter_map(Node::pid).collect() }
     }
 }
