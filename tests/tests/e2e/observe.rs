@@ -25,8 +25,13 @@ fn command(cluster: &mut Cluster, args: &[&str]) -> Command {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_exposes_its_activity() {
-    let options =
-        Options { nodes: 1, shards: 1, env: vec![("HOLDFAST_ACCESS_LOG".into(), "all".into())], ..Options::default() };
+    // Only a gateway with a KMS has its metrics. This one never responds, which must not disturb anything else.
+    let kms = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", kms.local_addr().unwrap());
+    let kms_env = [("HOLDFAST_KMS_URL", &url[..]), ("HOLDFAST_KMS_ROLE_ID", "role"), ("HOLDFAST_KMS_SECRET_ID", "id")];
+    let env = kms_env.iter().chain(&[("HOLDFAST_ACCESS_LOG", "all")]);
+    let env = env.map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let options = Options { nodes: 1, shards: 1, env, ..Options::default() };
     on_cluster(options, async |cluster| -> Test {
         // Metrics: exactly the documented ones.
         let ops = format!("127.0.0.1:{}", cluster.node(0).ports.ops);
@@ -72,7 +77,11 @@ async fn a_node_exposes_its_activity() {
 
         // The machine, and the settings without their secrets.
         let data = cluster.node(0).data.display().to_string();
-        let doctor = command(cluster, &["doctor", "-o", "json", "--role", "server", "--data", &data]).output().await?;
+        let mut doctor = command(cluster, &["doctor", "-o", "json", "--role", "server", "--data", &data]);
+        for (name, _) in kms_env {
+            doctor.env_remove(name);
+        }
+        let doctor = doctor.output().await?;
         let checks = String::from_utf8_lossy(&doctor.stdout).into_owned();
         assert!(doctor.status.success() && checks.contains("\"fsync\""), "{checks}");
         let shown = command(cluster, &["config", "show", "--redact"]).env_remove("HOLDFAST_ADMIN").output().await?;

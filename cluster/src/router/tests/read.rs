@@ -69,16 +69,20 @@ async fn reads_spread_over_all_replicas() {
 #[tokio::test(start_paused = true)]
 async fn a_busy_replica_and_one_with_open_reads_are_spared() {
     let bench = bench(1).await;
-    *bench.fleet.node(2).load.lock() = Load { in_flight: 500, ..Load::default() };
+    *bench.fleet.node(2).load.lock() = Load { in_flight: 5_000, ..Load::default() };
     bench.fleet.node(2).speak();
     tokio::time::sleep(Duration::from_millis(200)).await;
     let mut open = Vec::new();
+    // The choice is random. If open reads count, each further step of imbalance is half as likely as the one before.
+    // If they do not, the imbalance is a random walk, which almost always passes the limit in this many steps.
     for _ in 0..60 {
-        open.push(bench.get().await.unwrap());
+        for _ in 0..50 {
+            open.push(bench.get().await.unwrap());
+        }
+        let asked = bench.asked();
+        assert_eq!(asked[1], 0);
+        assert!(asked[0].abs_diff(asked[2]) <= 30, "open reads count: {asked:?}");
     }
-    let asked = bench.asked();
-    assert_eq!(asked[1], 0);
-    assert!(asked[0].abs_diff(asked[2]) <= 6, "open reads count: {asked:?}");
 }
 
 #[tokio::test(start_paused = true)]
