@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::router::RouteError;
 use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway::auth::records;
 use holdfast_gateway::metrics::GatewayMetrics;
@@ -152,6 +153,15 @@ impl Admin {
         let parsed: BucketName = name.parse().map_err(|_| AdminError::NoSuchBucket(name.to_owned()))?;
         let request = RequestId(self.seams.random.next_u128());
         self.bucket_request(name, RootRequest::ChangeBucket { request, name: parsed, change }).await
+    }
+
+    /// Waits until every shard has the bucket's settings. It takes the place of a change that the record already shows,
+    /// because an earlier attempt may have been interrupted.
+    pub async fn confirm_bucket(&self, bucket: &Bucket) -> Result<(), AdminError> {
+        self.cluster.router().ensure_bucket(&bucket.name, None).await.map_err(|error| match error {
+            RouteError::NoSuchBucket => AdminError::NoSuchBucket(bucket.name.to_string()),
+            error => OperationError::Unanswered(error.to_string()).into(),
+        })
     }
 
     /// Sends a request about the bucket `name` to the root group, and returns the bucket.

@@ -6,10 +6,12 @@ use std::time::Duration;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
+use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
 use super::bucket_cache::CachedBucket;
@@ -94,11 +96,14 @@ impl RouterCore {
         Ok(self.ask(ask).await?.response)
     }
 
+    fn to_root_leader(&self) -> LeaderRequest<'static> {
+        let attempt = ALL_SHARDS_TIMEOUT.max(self.options.attempt);
+        LeaderRequest { group: &has_map, attempt, deadline: self.deadline() }
+    }
+
     async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
         let request = |_, _| Request::Root(root.clone());
-        let deadline = self.deadline();
-        let attempt = ALL_SHARDS_TIMEOUT.max(self.options.attempt);
-        Ok(self.lead(LeaderRequest { group: &|view| has_map(view), attempt, deadline }, &request).await?.response)
+        Ok(self.lead(self.to_root_leader(), &request).await?.response)
     }
 
     pub(super) async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {
@@ -207,5 +212,29 @@ impl Router {
     pub async fn change_bucket(&self, name: BucketName, change: BucketChange) -> Result<Arc<Bucket>, RouteError> {
         let request = self.core.request_id();
         self.core.changed_bucket(RootRequest::ChangeBucket { request, name, change }).await
+    }
+
+    /// Makes a change that the caller has derived from the bucket's record; `None` means that the record already has
+    /// the setting. Either way, every shard has the setting afterwards, even if an earlier attempt was interrupted.
+    pub async fn ensure_bucket(&self, name: &BucketName, change: Option<BucketChange>) -> Result<(), RouteError> {
+        if let Some(change) = change {
+            return self.change_bucket(name.clone(), change).await.map(drop);
+        }
+        let core = &self.core;
+        let call = |link, _, within| async move {
+            let request = Request::Root(RootRequest::ConfirmBucket { name: name.clone() });
+            match core.call(&link, request, Body::empty(), within).await {
+                Ok((response, ..)) => Ok(Some(response)),
+                // A release that does not know the request completes interrupted changes only in the background.
+                Err(CallError::Malformed { .. }) => Ok(None),
+                Err(error) => Err(error),
+            }
+        };
+        let confirmed = core.follow_leader(core.to_root_leader(), call).await;
+        match confirmed.map_err(|error| core.route_error(error))?.response {
+            Some(Response::Bucket(_)) | None => Ok(()),
+            Some(Response::RootRefused(RootRefusal::NoSuchBucket)) => Err(RouteError::NoSuchBucket),
+            Some(other) => Err(core.unexpected_response(&other)),
+        }
     }
 }

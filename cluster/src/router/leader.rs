@@ -65,11 +65,15 @@ impl RouterCore {
             let request = request(group, within.as_millis() as u32);
             self.call(&link, request, Body::empty(), within).await.map(|(response, ..)| response)
         };
-        self.follow_leader(lead, call).await.map_err(|LeaderCallError { perhaps, last }| match last {
+        self.follow_leader(lead, call).await.map_err(|error| self.route_error(error))
+    }
+
+    pub fn route_error(&self, LeaderCallError { perhaps, last }: LeaderCallError) -> RouteError {
+        match last {
             Some(error) if perhaps => self.unknown(error),
             Some(error) => self.failed(&error),
             None => self.slow_down(RetryCause::NoLeader, "no leader is known"),
-        })
+        }
     }
 
     /// Retries `call` until an attempt succeeds.

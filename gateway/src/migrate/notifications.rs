@@ -3,7 +3,7 @@
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::{RemoteSetting, Remotes};
 use holdfast_wire::feed::target::TargetKind;
 use roxmltree::Node;
@@ -102,18 +102,13 @@ impl MigratingBucket {
         source.yield_to(&bucket);
         if source.has_rules() {
             let targets = Vec::from_iter(source.rules.targets()).join(", ");
-            source.notes.push(match self.change(source.rules.change_for(&bucket)).await {
+            source.notes.push(match router.ensure_bucket(&bucket.name, source.rules.change_for(&bucket)).await {
                 Ok(()) => format!("copied: event notifications to {targets}"),
                 Err(RouteError::Root(refusal)) => format!("{NOT_COPIED} to {targets}: {refusal}"),
                 Err(error) => return Err(error.into()),
             });
         }
         Ok(source.notes)
-    }
-
-    async fn change(&self, change: Option<BucketChange>) -> Result<(), RouteError> {
-        let Some(change) = change else { return Ok(()) };
-        self.local.router.change_bucket(self.bucket.name.clone(), change).await.map(drop)
     }
 }
 
@@ -166,6 +161,7 @@ fn describe(rule: Node<'_, '_>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::configuration::BucketChange;
     use holdfast_wire::elsewhere::Remote;
     use holdfast_wire::feed::FeedChange;
 

@@ -2,7 +2,7 @@
 //! the only grant is full control for the bucket owner.
 
 use holdfast_wire::acl::Acl;
-use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::configuration::Document;
 use holdfast_wire::request::Amendment;
 use s3s::dto::{
     GetBucketAclInput, GetBucketAclOutput, GetObjectAclInput, GetObjectAclOutput, PutBucketAclInput,
@@ -16,7 +16,6 @@ use super::grants::{self, AclOwners, acl_request, shown};
 use super::lock::LockTarget;
 use super::read::as_authorized;
 use super::request::version;
-use crate::error::of_route;
 use crate::ownership::{self, Ownership};
 
 pub async fn bucket(s3: &S3Service, req: S3Request<GetBucketAclInput>) -> S3Result<S3Response<GetBucketAclOutput>> {
@@ -56,13 +55,7 @@ pub async fn put_bucket(s3: &S3Service, req: S3Request<PutBucketAclInput>) -> S3
     let list = said.list(&parties)?.ok_or_else(|| s3_error!(MissingSecurityHeader))?;
     grants::allowed(&bucket, &list)?;
     let list = s3.resolve(list, &parties).await?;
-    let text = ownership::document(&list);
-    if bucket.document(Document::Acl) != Some(text.as_str()) {
-        s3.router
-            .change_bucket(bucket.name.clone(), BucketChange::Document(Document::Acl, Some(text)))
-            .await
-            .map_err(of_route)?;
-    }
+    s3.store_document(&bucket, Document::Acl, Some(ownership::document(&list))).await?;
     Ok(S3Response::new(PutBucketAclOutput {}))
 }
 

@@ -235,9 +235,8 @@ pub async fn delete_tagging(
     req: S3Request<DeleteBucketTaggingInput>,
 ) -> S3Result<S3Response<DeleteBucketTaggingOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    if !bucket.tags.is_empty() {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Tags(Vec::new())).await.map_err(of_route)?;
-    }
+    let change = (!bucket.tags.is_empty()).then_some(BucketChange::Tags(Vec::new()));
+    s3.router.ensure_bucket(&bucket.name, change).await.map_err(of_route)?;
     Ok(S3Response::new(DeleteBucketTaggingOutput {}))
 }
 

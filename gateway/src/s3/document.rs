@@ -30,13 +30,13 @@ impl S3Service {
         text: Option<String>,
     ) -> S3Result<()> {
         let bucket = self.bucket_now(name, expected_owner).await?;
-        if bucket.document(kind) != text.as_deref() {
-            self.router
-                .change_bucket(bucket.name.clone(), BucketChange::Document(kind, text))
-                .await
-                .map_err(of_route)?;
-        }
-        Ok(())
+        self.store_document(&bucket, kind, text).await
+    }
+
+    /// Like [`Self::set_document`], for a bucket that was just read from the root group.
+    pub(super) async fn store_document(&self, bucket: &Bucket, kind: Document, text: Option<String>) -> S3Result<()> {
+        let change = (bucket.document(kind) != text.as_deref()).then_some(BucketChange::Document(kind, text));
+        self.router.ensure_bucket(&bucket.name, change).await.map_err(of_route)
     }
 
     pub(super) async fn document<T: for<'xml> Deserialize<'xml>>(

@@ -49,16 +49,15 @@ pub async fn put(
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let rules = NotificationRules::from_configuration(input.notification_configuration)?;
-    if let Some(change) = rules.change_for(&bucket) {
-        if !rules.rules().is_empty() {
-            require_local(&bucket)?;
-            check_targets(s3, &bucket, &rules).await?;
-            if input.skip_destination_validation != Some(true) {
-                test_new_targets(s3, &bucket, &rules).await?;
-            }
+    let change = rules.change_for(&bucket);
+    if change.is_some() && !rules.rules().is_empty() {
+        require_local(&bucket)?;
+        check_targets(s3, &bucket, &rules).await?;
+        if input.skip_destination_validation != Some(true) {
+            test_new_targets(s3, &bucket, &rules).await?;
         }
-        s3.router.change_bucket(bucket.name.clone(), change).await.map_err(of_route)?;
     }
+    s3.router.ensure_bucket(&bucket.name, change).await.map_err(of_route)?;
     Ok(S3Response::new(PutBucketNotificationConfigurationOutput {}))
 }
 

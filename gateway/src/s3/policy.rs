@@ -1,8 +1,7 @@
 //! Bucket access control: the bucket policy, the public access block and the ownership controls.
 
 use holdfast_wire::acl::Acl;
-use holdfast_wire::bucket::Bucket;
-use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::RemoteBucket;
 use http::StatusCode;
 use s3s::dto::{
@@ -18,17 +17,10 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::unconfigured::MissingConfiguration;
 use super::{ResponseStatus, S3Service};
-use crate::error::{custom, of_route};
+use crate::error::custom;
 use crate::ownership::{self, Ownership};
 use crate::policy::{Policy, PolicyKind, public};
 use crate::public_access::PublicAccess;
-
-async fn set(s3: &S3Service, bucket: &Bucket, kind: Document, text: Option<String>) -> S3Result<()> {
-    if bucket.document(kind) != text.as_deref() {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Document(kind, text)).await.map_err(of_route)?;
-    }
-    Ok(())
-}
 
 /// Builds the 204 response that S3 returns for these operations.
 fn done<T: Default>() -> S3Response<T> {
@@ -50,7 +42,7 @@ pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Resu
     if public::is_public(&policy) && PublicAccess::of(&bucket).block_public_policy {
         return Err(s3_error!(AccessDenied, "The public access block of the bucket does not allow public policies"));
     }
-    set(s3, &bucket, Document::Policy, Some(input.policy)).await?;
+    s3.store_document(&bucket, Document::Policy, Some(input.policy)).await?;
     Ok(done())
 }
 
@@ -66,7 +58,7 @@ pub async fn delete(
     req: S3Request<DeleteBucketPolicyInput>,
 ) -> S3Result<S3Response<DeleteBucketPolicyOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    set(s3, &bucket, Document::Policy, None).await?;
+    s3.store_document(&bucket, Document::Policy, None).await?;
     Ok(S3Response::new(DeleteBucketPolicyOutput::default()))
 }
 
@@ -90,7 +82,7 @@ pub async fn put_public_access(
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let settings = PublicAccess::from(input.public_access_block_configuration);
-    set(s3, &bucket, Document::PublicAccessBlock, Some(settings.document())).await?;
+    s3.store_document(&bucket, Document::PublicAccessBlock, Some(settings.document())).await?;
     Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
 }
 
@@ -114,7 +106,7 @@ pub async fn delete_public_access(
     req: S3Request<DeletePublicAccessBlockInput>,
 ) -> S3Result<S3Response<DeletePublicAccessBlockOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    set(s3, &bucket, Document::PublicAccessBlock, None).await?;
+    s3.store_document(&bucket, Document::PublicAccessBlock, None).await?;
     Ok(S3Response::new(DeletePublicAccessBlockOutput::default()))
 }
 
@@ -135,7 +127,7 @@ pub async fn put_ownership(
         let message = "Bucket cannot have ACLs set with ObjectOwnership's BucketOwnerEnforced setting";
         return Err(custom("InvalidBucketAclWithObjectOwnership", StatusCode::BAD_REQUEST, message));
     }
-    set(s3, &bucket, Document::OwnershipControls, Some(asked.as_str().to_owned())).await?;
+    s3.store_document(&bucket, Document::OwnershipControls, Some(asked.as_str().to_owned())).await?;
     Ok(S3Response::new(PutBucketOwnershipControlsOutput::default()))
 }
 
@@ -157,6 +149,6 @@ pub async fn delete_ownership(
     req: S3Request<DeleteBucketOwnershipControlsInput>,
 ) -> S3Result<S3Response<DeleteBucketOwnershipControlsOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    set(s3, &bucket, Document::OwnershipControls, None).await?;
+    s3.store_document(&bucket, Document::OwnershipControls, None).await?;
     Ok(S3Response::new(DeleteBucketOwnershipControlsOutput::default()))
 }

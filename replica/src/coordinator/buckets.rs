@@ -8,7 +8,7 @@ use holdfast_wire::id::{BucketName, GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Coordinator, propose, push, respond, uploads};
+use super::{Coordinator, propose, push, quota, respond, uploads};
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 
 /// Replaces a bucket's document if it is still what the caller has read, or already has the new value, which means that
@@ -128,6 +128,34 @@ fn obstacle(outcomes: &[CommandOutcome]) -> Option<RootRefusal> {
         return Some(RootRefusal::BucketNotEmpty);
     }
     outcomes.contains(&CommandOutcome::Undelivered).then_some(RootRefusal::Feed(FeedRefusal::Undelivered))
+}
+
+/// Completes an interrupted change of a bucket, if there is one, and returns the bucket.
+pub(super) async fn confirm(
+    coordinator: &Coordinator,
+    name: &BucketName,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = coordinator.member.group(GroupId::ROOT)?;
+    root.leadership()?;
+    root.confirm(deadline).await?;
+    let Some(bucket) = root.index().bucket_named(name).filter(|bucket| bucket.state != BucketState::Creating) else {
+        return Ok(Response::RootRefused(RootRefusal::NoSuchBucket));
+    };
+    // A deletion installs the bucket itself, whether it succeeds or not.
+    if bucket.state == BucketState::Active && !coordinator.is_installed(&bucket) {
+        install(coordinator, &bucket, deadline).await?;
+    }
+    Ok(Response::Bucket(Box::new((*bucket).clone())))
+}
+
+/// Gives every shard its copy of an active bucket and its share of the quota.
+pub async fn install(coordinator: &Coordinator, bucket: &Bucket, deadline: Instant) -> Result<(), CallError> {
+    install_everywhere(coordinator, bucket, deadline).await?;
+    if bucket.configuration.quota.is_some() {
+        quota::share_out(coordinator, bucket.id, None, deadline).await?;
+    }
+    Ok(())
 }
 
 /// Sets every shard's copy of a bucket.

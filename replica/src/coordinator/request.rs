@@ -14,7 +14,7 @@ use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
-use super::buckets::{activate, bucket_changes_wait, delete_bucket, install_everywhere, replace_document};
+use super::buckets::{activate, bucket_changes_wait, confirm, delete_bucket, install_everywhere, replace_document};
 use super::format::FormatUpgradeBlocked;
 use super::{Coordinator, erasure, format, join, propose, quota, respond};
 use crate::custody::living_nodes_upgraded;
@@ -99,6 +99,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             }
             respond(coordinator, outcome)
         }
+        RootRequest::ConfirmBucket { name } => confirm(coordinator, &name, deadline).await,
         RootRequest::ShareQuota { bucket, group, need } => {
             let granted = quota::share_out(coordinator, bucket, Some((group, need)), deadline).await?;
             Ok(if granted { Response::Done } else { Response::RootRefused(RootRefusal::QuotaExceeded) })

@@ -14,7 +14,7 @@ use holdfast_wire::id::{BucketId, GroupId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use crate::coordinator::{Coordinator, buckets, propose, push, quota};
+use crate::coordinator::{Coordinator, buckets, propose, push};
 use crate::group::RaftGroup;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::member::Member;
@@ -111,7 +111,7 @@ impl RootWorker {
         });
         for bucket in all {
             if bucket.state == BucketState::Active && !state.all_installed && !state.installed.contains(&bucket.id) {
-                install(coordinator, &bucket, deadline).await?;
+                buckets::install(coordinator, &bucket, deadline).await?;
                 state.installed.insert(bucket.id);
             }
             if is_finished(&bucket) {
@@ -128,7 +128,7 @@ impl RootWorker {
                 BucketState::Creating => drop(buckets::activate(coordinator, (*bucket).clone(), deadline).await?),
                 BucketState::Deleting => drop(buckets::finish_delete(coordinator, (*bucket).clone(), deadline).await?),
                 // Clients can already read the new settings, so the shards must follow them.
-                BucketState::Active => install(coordinator, &bucket, deadline).await?,
+                BucketState::Active => buckets::install(coordinator, &bucket, deadline).await?,
             }
         }
         state.all_installed = true;
@@ -151,15 +151,6 @@ impl RootWorker {
         self.state.listening_until_ms = root.index().buckets().iter().filter_map(|bucket| until_ms(bucket)).min();
         Ok(())
     }
-}
-
-/// Gives every shard its copy of an active bucket and its share of the quota.
-async fn install(coordinator: &Coordinator, bucket: &Bucket, deadline: Instant) -> Result<(), CallError> {
-    buckets::install_everywhere(coordinator, bucket, deadline).await?;
-    if bucket.configuration.quota.is_some() {
-        quota::share_out(coordinator, bucket.id, None, deadline).await?;
-    }
-    Ok(())
 }
 
 impl Worker for RootWorker {

@@ -65,7 +65,7 @@ pub async fn set(admin: &Admin, name: &str, spec: &ChangesSpec) -> Result<Change
     }
     match change(&bucket, keep_ms) {
         Some(change) => Ok(view(&admin.change_bucket(name, change).await?)),
-        None => Ok(view(&bucket)),
+        None => admin.confirm_bucket(&bucket).await.map(|()| view(&bucket)),
     }
 }
 

@@ -50,7 +50,7 @@ async fn replace(admin: &Admin, read: &Bucket, policy: Option<String>) -> Result
     checked.map_err(|error| AdminError::Policy { name: name.to_owned(), error })?;
     let before = read.document(Document::Policy);
     if before == policy.as_deref() {
-        return Ok(Some(false));
+        return admin.confirm_bucket(read).await.map(|()| Some(false));
     }
     let request = RootRequest::ReplaceDocument {
         request: RequestId(admin.seams.random.next_u128()),

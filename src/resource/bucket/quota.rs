@@ -124,6 +124,8 @@ pub async fn set(admin: &Admin, name: &str, spec: &QuotaSpec) -> Result<QuotaVie
     let quota = updated(bucket.configuration.quota, spec)?;
     if quota != bucket.configuration.quota {
         admin.change_bucket(name, BucketChange::Quota(quota)).await?;
+    } else {
+        admin.confirm_bucket(&bucket).await?;
     }
     let Quota { bytes, objects } = quota.unwrap_or_default();
     Ok(QuotaView { bytes, objects })

@@ -202,6 +202,9 @@ impl Provisioning<'_> {
             }
             self.result.changed.push(format!("{setting} of bucket {name}"));
         }
+        if self.mode == ApplyMode::Apply {
+            admin.confirm_bucket(&bucket).await?;
+        }
         Ok(bucket)
     }
 }

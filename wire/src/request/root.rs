@@ -150,6 +150,9 @@ pub enum RootRequest {
     /// Raises the cluster's format version to [`kms_format::FORMAT`](crate::kms_format::FORMAT), which excludes older
     /// releases for good. A shard sends it before its first write that needs that version.
     RaiseKmsFormat,
+    /// Returns a bucket once every shard has its current settings. An interrupted change is visible in the root group
+    /// before the shards follow it, so a caller that finds nothing to change must send this before it reports success.
+    ConfirmBucket { name: BucketName },
 }
 
 /// The reason why the root group rejects a request.

@@ -80,8 +80,7 @@ pub async fn delete(
     req: S3Request<DeleteBucketLifecycleInput>,
 ) -> S3Result<S3Response<DeleteBucketLifecycleOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    if bucket.configuration.lifecycle.is_some() {
-        s3.router.change_bucket(bucket.name.clone(), BucketChange::Lifecycle(None)).await.map_err(of_route)?;
-    }
+    let change = bucket.configuration.lifecycle.is_some().then_some(BucketChange::Lifecycle(None));
+    s3.router.ensure_bucket(&bucket.name, change).await.map_err(of_route)?;
     Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
 }

@@ -28,7 +28,7 @@ async fn a_configuration_is_returned_as_it_was_put_and_can_be_removed() {
     let (gateway, arn) = (start().await, "arn:minio:sqs::ours:webhook");
     let empty = "<NotificationConfiguration></NotificationConfiguration>";
     assert_eq!(gateway.send("PUT", PATH, &[], empty).await.status, 200);
-    assert_eq!(gateway.replica.0.lock().changes, 0, "an empty configuration must not reach the root group");
+    assert_eq!(gateway.replica.0.lock().changes, 0, "an empty configuration must not change the bucket");
     assert_eq!(gateway.send("PUT", PATH, UNTESTED, configuration(arn, "s3:ObjectCreated:*")).await.status, 200);
     let stored = gateway.send("GET", PATH, &[], "").await;
     assert_eq!(["Queue", "Event", "Value"].map(|name| stored.element(name)), [arn, "s3:ObjectCreated:*", "a+b"]);
@@ -53,4 +53,18 @@ async fn a_rejected_configuration_changes_nothing_and_reveals_no_target() {
     gateway.replica.0.lock().configuration.documents.insert(Document::Elsewhere, "old/bucket".to_owned());
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectCreated:*").await.0, 501);
     assert_eq!(gateway.replica.0.lock().changes, 0);
+}
+
+/// The first attempt may have reached the root group but not the shards, which would then go on with the old settings.
+#[tokio::test]
+async fn a_request_that_changes_nothing_still_waits_for_the_shards() {
+    let (gateway, rules) = (start().await, configuration("arn:minio:sqs::ours:webhook", "s3:ObjectCreated:*"));
+    assert_eq!(gateway.send("PUT", PATH, UNTESTED, rules.clone()).await.status, 200);
+    assert_eq!(gateway.send("PUT", PATH, UNTESTED, rules).await.status, 200);
+    let settings = ["lifecycle", "policy", "encryption", "tagging", "cors", "publicAccessBlock"];
+    for setting in settings {
+        assert_eq!(gateway.send("DELETE", &format!("/bucket?{setting}"), &[], "").await.status, 204, "{setting}");
+    }
+    let tables = gateway.replica.0.lock();
+    assert_eq!((tables.changes, tables.confirmations), (1, 1 + settings.len() as u64));
 }

@@ -46,6 +46,8 @@ pub struct Tables {
     pub configuration: Configuration,
     /// The number of changes to the bucket.
     pub changes: u64,
+    /// How often the gateway has asked whether every shard has the bucket's settings.
+    pub confirmations: u64,
     index: u64,
 }
 
@@ -404,6 +406,11 @@ impl Service for Replica {
                 },
                 Request::Root(RootRequest::Bucket { name }) if name.as_str() == "bucket" => {
                     Ok((Response::Bucket(Box::new(tables.lock().bucket())), Body::empty()))
+                }
+                Request::Root(RootRequest::ConfirmBucket { .. }) => {
+                    let mut tables = tables.lock();
+                    tables.confirmations += 1;
+                    Ok((Response::Bucket(Box::new(tables.bucket())), Body::empty()))
                 }
                 Request::Root(RootRequest::ChangeBucket { change: BucketChange::Tags(tags), .. }) => {
                     let mut tables = tables.lock();

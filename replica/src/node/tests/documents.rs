@@ -1,11 +1,13 @@
-//! Documents of a bucket that several people change at once.
+//! Documents of a bucket that several people change at once, and changes that are interrupted.
 
 use futures::future::join_all;
-use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::bucket::AckMode;
+use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::id::{BucketName, NodeId};
 use holdfast_wire::request::RootRefusal;
 
 use super::*;
+use crate::index::command::{Command, RootCommand};
 
 async fn read(cluster: &Cluster, name: &BucketName) -> Option<String> {
     match cluster.ask(Request::Root(RootRequest::Bucket { name: name.clone() })).await {
@@ -51,6 +53,30 @@ async fn a_document_is_replaced_only_as_it_was_read() {
     assert_eq!(read(&cluster, &name).await, None);
     let missing = replace(&cluster, &"another".parse().unwrap(), None, Some("a")).await;
     assert_eq!(missing, Err(RootRefusal::NoSuchBucket));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_confirmation_completes_a_change_that_reached_only_the_root_group() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let Bucket { id, name, .. } = cluster.create_bucket("photos").await;
+    // Lets the root leader finish its first round, which installs every bucket.
+    sleep(Duration::from_secs(2)).await;
+    let shard = cluster.host(cluster.leading(GroupId(1)).await).group(GroupId(1)).unwrap();
+    let root = cluster.host(cluster.leading(GroupId::ROOT).await).group(GroupId::ROOT).unwrap();
+    let change = BucketChange::Versioning(Versioning::Enabled);
+    let change = Command::Root(RootCommand::ChangeBucket { name: name.clone(), change });
+    root.propose(None, change, AckMode::Majority, Instant::now() + Duration::from_secs(1)).await.unwrap();
+    assert_eq!(shard.index().bucket(id).unwrap().versioning(), Versioning::Off);
+
+    let confirm = async |name| cluster.ask(Request::Root(RootRequest::ConfirmBucket { name })).await;
+    assert!(matches!(confirm(name.clone()).await, Response::Bucket(_)));
+    assert_eq!(shard.index().bucket(id).unwrap().versioning(), Versioning::Enabled);
+
+    let applied = (root.applied(), shard.applied());
+    assert!(matches!(confirm(name).await, Response::Bucket(_)));
+    assert_eq!((root.applied(), shard.applied()), applied, "a repeat writes nothing");
+    let missing = confirm("another".parse().unwrap()).await;
+    assert!(matches!(missing, Response::RootRefused(RootRefusal::NoSuchBucket)), "{missing:?}");
 }
 
 /// While tags are changed beside them, and root's leader changes.

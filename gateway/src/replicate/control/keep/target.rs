@@ -59,7 +59,7 @@ pub async fn open(router: &Router, source: &Bucket, name: &BucketName) -> Result
     };
     check(source, &target)?;
     match target.versioning() {
-        Versioning::Enabled => Ok(target),
+        Versioning::Enabled => Ok(router.ensure_bucket(name, None).await.map(|()| target)?),
         _ => Ok(router.change_bucket(name.clone(), BucketChange::Versioning(Versioning::Enabled)).await?),
     }
 }
