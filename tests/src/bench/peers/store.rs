@@ -18,6 +18,10 @@ const QUIET_FOR: Duration = Duration::from_millis(100);
 /// A turn ends after this long even if the store stays busy.
 const QUIET_WITHIN: Duration = Duration::from_secs(3);
 const CODED_WITHIN: Duration = Duration::from_secs(90);
+/// Every store first takes this many bytes of the mixed workload's writes. A new store has one-time costs, such as
+/// allocating its log, and does not yet have the lasting ones, such as reclaiming overwritten objects.
+const AGING_BYTES: u64 = 768 << 20;
+const AGING_WITHIN: Duration = Duration::from_secs(45);
 
 /// What the table says about a store.
 #[derive(Clone, Debug)]
@@ -51,6 +55,8 @@ pub struct Store {
     coded: Vec<PathBuf>,
     /// The object sizes that have been preloaded.
     filled: Vec<u64>,
+    /// Whether it has taken [`AGING_BYTES`].
+    is_aged: bool,
     /// Dropping it stops the processes and removes their data.
     _servers: Box<dyn Any>,
 }
@@ -75,14 +81,16 @@ impl Store {
         }
         let coded = cluster.nodes().filter(|_| is_coded).map(|node| node.data.clone()).collect();
         let subject = Subject::of(&cluster, LARGEST);
-        Self { column, subject, coded, filled: Vec::new(), _servers: Box::new(cluster) }.ready().await
+        Self { column, subject, coded, filled: Vec::new(), is_aged: false, _servers: Box::new(cluster) }.ready().await
     }
 
     pub async fn peer(site: Site) -> Measured<Self> {
         let label = site.name.split(' ').next().unwrap_or_default().to_owned();
         let column = Column { name: site.name.clone(), label, is_peer: true, is_coded: false };
         let subject = site.subject(LARGEST);
-        Self { column, subject, coded: Vec::new(), filled: Vec::new(), _servers: Box::new(site) }.ready().await
+        Self { column, subject, coded: Vec::new(), filled: Vec::new(), is_aged: false, _servers: Box::new(site) }
+            .ready()
+            .await
     }
 
     /// Waits until concurrent writes succeed through every gateway.
@@ -114,6 +122,13 @@ impl Store {
                 self.turn(&Load::CliUpload, cli).await?;
             }
             _ => {}
+        }
+        if let Load::Requests(case @ Case { kind: Kind::Mixed, .. }) = load
+            && !std::mem::replace(&mut self.is_aged, true)
+        {
+            let operations = Some(AGING_BYTES / case.size);
+            self.subject.run(&Case { kind: Kind::Put, span: AGING_WITHIN, operations, ..case.clone() }).await?;
+            self.settle(self.copies().await).await?;
         }
         Ok(())
     }
