@@ -96,7 +96,7 @@ pub async fn delete(
 ) -> S3Result<S3Response<DeleteBucketReplicationOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     match SiteRole::of(&bucket) {
-        None => {}
+        None => s3.router.ensure_bucket(&bucket.name, None).await.map_err(of_route)?,
         Some(SiteRole::Source) => Box::pin(replicator(s3)?.stop(&bucket, false)).await?,
         // An operator has made the pairing, and deleting a suspended link would let a new one overwrite newer objects.
         Some(role) => {

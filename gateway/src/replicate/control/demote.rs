@@ -116,7 +116,7 @@ impl Replicator {
             SiteRole::Standby if self.is_orphaned(&bucket, &link).await => {
                 self.transition(&bucket, ReplicationChange::Fence).await?
             }
-            SiteRole::Standby => return Ok(DemotionOutcome::AlreadyStandby.into()),
+            SiteRole::Standby => return self.confirm_role(name).await.map(|()| DemotionOutcome::AlreadyStandby.into()),
             SiteRole::Fenced => bucket,
             _ => {
                 // The response fences this bucket if the other site is in a later era.
@@ -159,7 +159,9 @@ impl Replicator {
             }
             // An earlier attempt is still under way, or its gateway is gone.
             SiteRole::Demoting => {}
-            SiteRole::Standby => return Ok(DemotionOutcome::AlreadyStandby),
+            SiteRole::Standby => {
+                return self.confirm_role(&bucket.name).await.map(|()| DemotionOutcome::AlreadyStandby);
+            }
             role => return Err(ReplicationRefusal::Role(role).into()),
         }
         // Writes must not stay paused because the caller has disconnected.
@@ -171,7 +173,8 @@ impl Replicator {
     async fn pause_and_switch(&self, bucket: Arc<Bucket>) -> Result<DemotionOutcome, ControlError> {
         let began_ms = self.now_ms();
         let paused = match SiteRole::of(&bucket) {
-            Some(SiteRole::Demoting) => Ok(bucket.clone()),
+            // An empty backlog proves nothing while a shard still takes writes.
+            Some(SiteRole::Demoting) => self.confirm_role(&bucket.name).await.map(|()| bucket.clone()),
             _ => self.transition(&bucket, ReplicationChange::BeginDemote).await,
         };
         let result = match paused {

@@ -68,6 +68,11 @@ impl Replicator {
         Ok(self.router().change_replication(bucket.id, change).await?)
     }
 
+    /// Waits until every shard enforces the current role. An interrupted transition may not have reached all of them.
+    async fn confirm_role(&self, name: &BucketName) -> Result<(), ControlError> {
+        Ok(self.router().ensure_bucket(name, None).await?)
+    }
+
     /// Reads a paired bucket from the root group.
     async fn paired_now(&self, name: &BucketName) -> Result<(Arc<Bucket>, ReplicationLink), ControlError> {
         let bucket = self.router().bucket_now(name).await?;

@@ -75,6 +75,7 @@ impl Replicator {
         match link.role {
             SiteRole::Standby | SiteRole::Fenced => {}
             SiteRole::Primary => {
+                self.confirm_role(name).await?;
                 let (outcome, warning) = (PromotionOutcome::AlreadyPrimary, warning(own, report));
                 return Ok(Promotion { outcome, era: from, facts, warning });
             }

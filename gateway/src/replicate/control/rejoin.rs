@@ -25,6 +25,8 @@ impl Replicator {
         divergence: OnDivergence,
         named: mpsc::Sender<DivergentVersion>,
     ) -> Result<Demotion, ControlError> {
+        // The comparison would miss a write to a shard that is not fenced yet.
+        self.confirm_role(&bucket.name).await?;
         let link = link_of(&bucket)?;
         let primary = self.new_primary(&bucket, &link).await?;
         let mut keeper = match &divergence {

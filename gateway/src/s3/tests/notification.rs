@@ -61,7 +61,7 @@ async fn a_request_that_changes_nothing_still_waits_for_the_shards() {
     let (gateway, rules) = (start().await, configuration("arn:minio:sqs::ours:webhook", "s3:ObjectCreated:*"));
     assert_eq!(gateway.send("PUT", PATH, UNTESTED, rules.clone()).await.status, 200);
     assert_eq!(gateway.send("PUT", PATH, UNTESTED, rules).await.status, 200);
-    let settings = ["lifecycle", "policy", "encryption", "tagging", "cors", "publicAccessBlock"];
+    let settings = ["lifecycle", "policy", "encryption", "tagging", "cors", "publicAccessBlock", "replication"];
     for setting in settings {
         assert_eq!(gateway.send("DELETE", &format!("/bucket?{setting}"), &[], "").await.status, 204, "{setting}");
     }
