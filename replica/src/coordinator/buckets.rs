@@ -142,29 +142,23 @@ pub(super) async fn confirm(
     let Some(bucket) = root.index().bucket_named(name).filter(|bucket| bucket.state != BucketState::Creating) else {
         return Ok(Response::RootRefused(RootRefusal::NoSuchBucket));
     };
-    // A deletion installs the bucket itself, whether it succeeds or not.
-    if bucket.state == BucketState::Active && !coordinator.is_installed(&bucket) {
-        install(coordinator, &bucket, deadline).await?;
+    if !coordinator.is_installed(&bucket) {
+        install_everywhere(coordinator, &bucket, deadline).await?;
     }
     Ok(Response::Bucket(Box::new((*bucket).clone())))
 }
 
-/// Gives every shard its copy of an active bucket and its share of the quota.
-pub async fn install(coordinator: &Coordinator, bucket: &Bucket, deadline: Instant) -> Result<(), CallError> {
-    install_everywhere(coordinator, bucket, deadline).await?;
-    if bucket.configuration.quota.is_some() {
-        quota::share_out(coordinator, bucket.id, None, deadline).await?;
-    }
-    Ok(())
-}
-
-/// Sets every shard's copy of a bucket.
+/// Gives every shard its copy of a bucket and its share of the quota.
 pub async fn install_everywhere(
     coordinator: &Coordinator,
     bucket: &Bucket,
     deadline: Instant,
 ) -> Result<(), CallError> {
     everywhere(coordinator, &Command::InstallBucket(bucket.clone()), deadline).await?;
+    // This or an earlier revision may have lowered the quota, which takes effect only when the shares shrink.
+    if bucket.configuration.quota.is_some() {
+        quota::share_out(coordinator, bucket.id, None, deadline).await?;
+    }
     coordinator.note_installed(bucket);
     Ok(())
 }

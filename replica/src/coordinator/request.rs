@@ -77,7 +77,6 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             {
                 return Ok(refused);
             }
-            let quota = matches!(change, BucketChange::Quota(_));
             let command = RootCommand::ChangeBucket { name, change };
             let outcome = {
                 let _shared =
@@ -86,9 +85,6 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             };
             if let CommandOutcome::Bucket(bucket) = &outcome {
                 install_everywhere(coordinator, bucket, deadline).await?;
-                if quota && bucket.configuration.quota.is_some() {
-                    quota::share_out(coordinator, bucket.id, None, deadline).await?;
-                }
             }
             respond(coordinator, outcome)
         }

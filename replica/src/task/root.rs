@@ -111,7 +111,7 @@ impl RootWorker {
         });
         for bucket in all {
             if bucket.state == BucketState::Active && !state.all_installed && !state.installed.contains(&bucket.id) {
-                buckets::install(coordinator, &bucket, deadline).await?;
+                buckets::install_everywhere(coordinator, &bucket, deadline).await?;
                 state.installed.insert(bucket.id);
             }
             if is_finished(&bucket) {
@@ -128,7 +128,7 @@ impl RootWorker {
                 BucketState::Creating => drop(buckets::activate(coordinator, (*bucket).clone(), deadline).await?),
                 BucketState::Deleting => drop(buckets::finish_delete(coordinator, (*bucket).clone(), deadline).await?),
                 // Clients can already read the new settings, so the shards must follow them.
-                BucketState::Active => buckets::install(coordinator, &bucket, deadline).await?,
+                BucketState::Active => buckets::install_everywhere(coordinator, &bucket, deadline).await?,
             }
         }
         state.all_installed = true;

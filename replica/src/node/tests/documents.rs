@@ -5,6 +5,7 @@ use holdfast_wire::bucket::AckMode;
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::id::{BucketName, NodeId};
 use holdfast_wire::request::RootRefusal;
+use holdfast_wire::usage::Quota;
 
 use super::*;
 use crate::index::command::{Command, RootCommand};
@@ -77,6 +78,30 @@ async fn a_confirmation_completes_a_change_that_reached_only_the_root_group() {
     assert_eq!((root.applied(), shard.applied()), applied, "a repeat writes nothing");
     let missing = confirm("another".parse().unwrap()).await;
     assert!(matches!(missing, Response::RootRefused(RootRefusal::NoSuchBucket)), "{missing:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lowered_quota_counts_as_installed_only_when_the_shares_have_shrunk() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let Bucket { id, name, .. } = cluster.create_bucket("photos").await;
+    let quota = |objects| BucketChange::Quota(Some(Quota { bytes: None, objects: Some(objects) }));
+    let change = async |change: BucketChange| {
+        let request =
+            RootRequest::ChangeBucket { request: RequestId(OsRandom.next_u128()), name: name.clone(), change };
+        assert!(matches!(cluster.ask(Request::Root(request)).await, Response::Bucket(_)));
+    };
+    change(quota(1000)).await;
+    // Lets the root leader finish its first round, which installs every bucket.
+    sleep(Duration::from_secs(2)).await;
+    let shard = cluster.host(cluster.leading(GroupId(1)).await).group(GroupId(1)).unwrap();
+    let root = cluster.host(cluster.leading(GroupId::ROOT).await).group(GroupId::ROOT).unwrap();
+    let lower = Command::Root(RootCommand::ChangeBucket { name: name.clone(), change: quota(10) });
+    root.propose(None, lower, AckMode::Majority, Instant::now() + Duration::from_secs(1)).await.unwrap();
+    assert!(shard.index().reader().share(id).unwrap().objects > 10);
+
+    // Another change takes the new quota to the shards.
+    change(BucketChange::Versioning(Versioning::Enabled)).await;
+    assert!(shard.index().reader().share(id).unwrap().objects <= 10);
 }
 
 /// While tags are changed beside them, and root's leader changes.
