@@ -14,7 +14,7 @@ use crate::cluster::OperationError;
 pub async fn set(admin: &Admin, name: &str, policy: Option<String>) -> Result<bool, AdminError> {
     let bucket = admin.bucket(name).await?;
     if bucket.document(Document::Policy) == policy.as_deref() {
-        return Ok(false);
+        return admin.confirm_bucket(&bucket).await.map(|()| false);
     }
     let checked = policy
         .as_deref()

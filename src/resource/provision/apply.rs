@@ -68,6 +68,28 @@ pub async fn apply(admin: &Admin, spec: &Provision, mode: ApplyMode) -> Result<P
     }
 }
 
+/// Like [`apply`], and then waits until every shard has the settings that an interrupted attempt may have stored. That
+/// comes last, so that an unavailable shard delays no entry.
+pub async fn apply_and_confirm(admin: &Admin, spec: &Provision) -> Result<ProvisionResult, AdminError> {
+    let result = apply(admin, spec, ApplyMode::Apply).await?;
+    match confirm(admin, spec).await {
+        Ok(()) => Ok(result),
+        Err(error) if result.changed.is_empty() => Err(error),
+        Err(error) => Err(AdminError::Partial { done: result.changed, error: Box::new(error) }),
+    }
+}
+
+async fn confirm(admin: &Admin, spec: &Provision) -> Result<(), AdminError> {
+    for bucket in admin.buckets().await? {
+        if spec.buckets.iter().any(|entry| entry.name == bucket.name.as_str())
+            || spec.remotes.iter().any(|entry| remote::sends_to(&bucket, &entry.name))
+        {
+            admin.confirm_bucket(&bucket).await?;
+        }
+    }
+    Ok(())
+}
+
 impl Provisioning<'_> {
     async fn all(&mut self, spec: &Provision) -> Result<(), AdminError> {
         self.identities(spec).await?;
@@ -201,9 +223,6 @@ impl Provisioning<'_> {
                 admin.change_bucket(name, change).await?;
             }
             self.result.changed.push(format!("{setting} of bucket {name}"));
-        }
-        if self.mode == ApplyMode::Apply {
-            admin.confirm_bucket(&bucket).await?;
         }
         Ok(bucket)
     }

@@ -3,7 +3,7 @@
 use http::Method;
 
 use super::Provision;
-use super::apply::{ApplyMode, apply};
+use super::apply::{ApplyMode, apply, apply_and_confirm};
 use crate::admin::route::{Route, RouteSpec};
 
 pub fn routes() -> Vec<Route> {
@@ -11,7 +11,7 @@ pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::POST, "/v1/provision", "provision", about)
             .body::<Provision>()
-            .json(|admin, request| async move { apply(&admin, &request.body()?, ApplyMode::Apply).await }),
+            .json(|admin, request| async move { apply_and_confirm(&admin, &request.body()?).await }),
         RouteSpec::new(Method::POST, "/v1/provision/dry-run", "provision", "List what a provision file would change")
             .body::<Provision>()
             .json(|admin, request| async move { apply(&admin, &request.body()?, ApplyMode::DryRun).await }),

@@ -141,9 +141,23 @@ pub async fn show(admin: &Admin, name: &str) -> Result<RemoteView, AdminError> {
 
 /// Whether the bucket needs the remote `name`, for its objects, its events or its replication.
 fn uses(bucket: &Bucket, name: &str) -> bool {
-    RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name)
-        || target::is_used_by(bucket, name)
-        || ReplicationLink::of(bucket).is_some_and(|link| link.other.remote == name)
+    RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name) || sends_to(bucket, name)
+}
+
+/// Whether the bucket uses the remote `name` for its events or its replication.
+pub fn sends_to(bucket: &Bucket, name: &str) -> bool {
+    target::is_used_by(bucket, name) || ReplicationLink::of(bucket).is_some_and(|link| link.other.remote == name)
+}
+
+/// Waits until every shard follows the `strict` setting of a remote. It takes the place of a change that the remote
+/// already shows, because an earlier attempt may have been interrupted.
+async fn confirm(admin: &Admin, name: &str) -> Result<(), AdminError> {
+    for bucket in admin.buckets().await? {
+        if sends_to(&bucket, name) {
+            admin.confirm_bucket(&bucket).await?;
+        }
+    }
+    Ok(())
 }
 
 /// The error for using a target of notifications as a store.

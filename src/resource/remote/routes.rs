@@ -19,11 +19,20 @@ pub fn routes() -> Vec<Route> {
             "Add or update an S3 store, verifying its credentials",
         )
         .body::<RemoteSpec>()
-        .empty(|admin, request| async move { super::set(&admin, request.parameter(0), &request.body()?, true).await }),
+        .empty(|admin, request| async move {
+            if !super::set(&admin, request.parameter(0), &request.body()?, true).await? {
+                super::confirm(&admin, request.parameter(0)).await?;
+            }
+            Ok(())
+        }),
         RouteSpec::new(Method::PUT, "/v1/remotes/{name}/target", "remote add", "Add or update a notification target")
             .body::<TargetSpec>()
             .json(|admin, request| async move {
-                Ok(target::set(&admin, request.parameter(0), &request.body()?).await?.0)
+                let (added, changed) = target::set(&admin, request.parameter(0), &request.body()?).await?;
+                if !changed {
+                    super::confirm(&admin, request.parameter(0)).await?;
+                }
+                Ok(added)
             }),
         RouteSpec::new(Method::DELETE, "/v1/remotes/{name}", "remote remove", "Remove a remote that no bucket uses")
             .empty(|admin, request| async move { super::remove(&admin, request.parameter(0)).await }),
