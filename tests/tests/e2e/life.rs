@@ -1,5 +1,6 @@
 //! Runs the commands of docs/life-of-a-cluster.md verbatim, with real processes.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -11,6 +12,14 @@ use tokio::process::Command;
 
 /// The script takes one minute alone, and two beside other tests.
 const WITHIN: Duration = Duration::from_secs(600);
+
+/// The end of a log. Repeated lines count once, so that the output of a polling loop does not hide what came before.
+fn last_lines(log: &Path) -> String {
+    let text = std::fs::read_to_string(log).unwrap_or_default();
+    let mut seen = HashSet::new();
+    let lines: Vec<_> = text.lines().filter(|line| seen.insert(*line)).collect();
+    lines[lines.len().saturating_sub(30)..].join("\n")
+}
 
 #[tokio::test]
 async fn the_documented_life_of_a_cluster() {
@@ -39,8 +48,8 @@ async fn the_documented_life_of_a_cluster() {
         let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
     }
     let said = std::fs::read_to_string(&log).unwrap_or_default();
-    let lines: Vec<_> = said.lines().collect();
-    let tail = lines[lines.len().saturating_sub(30)..].join("\n");
+    let logs = ["log", "n1.log", "n2.log", "n3.log", "n4.log", "n5.log"];
+    let tail = logs.map(|name| format!("--- {name}\n{}", last_lines(&dir.path().join(name)))).join("\n");
     match ended {
         Ok(Ok(status)) if status.success() => {
             said.lines().filter(|line| line.starts_with("===")).for_each(|line| println!("{line}"))
