@@ -15,6 +15,8 @@ mod error;
 mod keep;
 mod promote;
 mod rejoin;
+#[cfg(test)]
+mod repeat_tests;
 mod start;
 #[cfg(test)]
 mod tests;
