@@ -207,7 +207,7 @@ pub async fn admit<'a>(
             }
             // Even a shard without seats may have had them when the upload began.
             let living: Vec<NodeId> = voters.iter().copied().filter(|voter| is_alive(custody, *voter)).collect();
-            if is_quorum(&sets, &Box::pin(restore::copies(custody, blob, len, &living, deadline)).await) {
+            if is_quorum(&sets, &Box::pin(restore::copies(custody, blob, len, &living, deadline)).await?) {
                 continue;
             }
             let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());

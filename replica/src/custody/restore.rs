@@ -4,6 +4,7 @@
 //! this, and it does no harm if a coded write of the blob is committed after all.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ use crate::blob::{BlobClaim, BlobError, BlobForm, BlobStore, assemble};
 use crate::group::quorum::is_quorum;
 use crate::member::Member;
 
-/// The RPC path that takes a [`RestoreRequest`] and returns a `bool`, whether the node now has a synced copy.
+/// The RPC path that takes a [`RestoreRequest`] and returns a `bool`, whether the node now has a synced copy. It
+/// fails with [`CallError::NoSpace`] if the copy does not fit on the node's disk.
 pub const RESTORE: &str = "/blob/restore";
 
 /// The number of blobs that a node assembles at a time.
@@ -62,57 +64,76 @@ impl Default for Restorations {
 struct RunningRestoration {
     /// Cancelled when the task ends, with or without success.
     ended: CancellationToken,
+    /// Set before `ended` if the task has failed because the disk is full.
+    is_full: Arc<AtomicBool>,
     _task: AbortOnDropHandle<()>,
 }
 
 /// Makes `nodes` restore copies of a blob of `len` bytes, and returns those that have a synced and pinned one. It
 /// returns as soon as these are a majority of the voters. The others go on, also after `deadline`.
-pub async fn copies(custody: &Custody, blob: BlobQuery, len: u64, nodes: &[NodeId], deadline: Instant) -> Vec<NodeId> {
+///
+/// # Errors
+/// [`CallError::NoSpace`] if no majority has restored a copy and a disk is full, as in an upload of copies.
+pub async fn copies(
+    custody: &Custody,
+    blob: BlobQuery,
+    len: u64,
+    nodes: &[NodeId],
+    deadline: Instant,
+) -> Result<Vec<NodeId>, CallError> {
     let (request, began) = (RestoreRequest { blob, len }, Instant::now());
     let within = deadline.saturating_duration_since(began);
     let ask = |node: NodeId| async move {
-        let restored: bool = match node == custody.member.id() {
-            true => timeout_at(deadline, respond(custody, request)).await.unwrap_or(false),
-            false => custody.member.ask_peer(node, RESTORE, &request, within).await.unwrap_or(false),
+        let restored: Result<bool, CallError> = match node == custody.member.id() {
+            true => timeout_at(deadline, respond(custody, request)).await.unwrap_or(Ok(false)),
+            false => custody.member.ask_peer(node, RESTORE, &request, within).await,
         };
         (node, restored)
     };
     let sets = custody.member.group(blob.group).map(|group| group.voter_sets()).unwrap_or_default();
     let mut asked: Race<'_, _> = nodes.iter().copied().map(ask).collect();
-    let mut restored = Vec::new();
+    let (mut restored, mut is_full) = (Vec::new(), false);
     while !is_quorum(&sets, &restored)
-        && let Some((node, has_copy)) = asked.next().await
+        && let Some((node, response)) = asked.next().await
     {
-        restored.extend(has_copy.then_some(node));
+        is_full |= response == Err(CallError::NoSpace);
+        restored.extend((response == Ok(true)).then_some(node));
     }
     drop(asked);
+    if is_full && !is_quorum(&sets, &restored) {
+        return Err(CallError::NoSpace);
+    }
     if began.elapsed() < PIN_INTERVAL {
-        return restored;
+        return Ok(restored);
     }
     // The pin of the first to finish may be about to expire.
     let pinned = join_all(restored.iter().map(|node| holders::held_by(custody, *node, blob, PIN_TIMEOUT))).await;
-    restored.into_iter().zip(pinned).filter(|(_, held)| *held == Some(len)).map(|(node, _)| node).collect()
+    Ok(restored.into_iter().zip(pinned).filter(|(_, held)| *held == Some(len)).map(|(node, _)| node).collect())
 }
 
 /// Handles [`RESTORE`].
-pub async fn respond(custody: &Custody, request: RestoreRequest) -> bool {
+pub async fn respond(custody: &Custody, request: RestoreRequest) -> Result<bool, CallError> {
     if has_copy(custody, request).await {
-        return true;
+        return Ok(true);
     }
-    let ended = start(custody, request);
+    let (ended, is_full) = start(custody, request);
     ended.cancelled().await;
-    has_copy(custody, request).await
+    if is_full.load(Ordering::Acquire) {
+        return Err(CallError::NoSpace);
+    }
+    Ok(has_copy(custody, request).await)
 }
 
 async fn has_copy(custody: &Custody, RestoreRequest { blob, len }: RestoreRequest) -> bool {
     holders::holds(custody, blob).await == Ok(Some(len))
 }
 
-/// Starts restoring a copy, unless that is under way. Returns [`RunningRestoration::ended`].
+/// Starts restoring a copy, unless that is under way. Returns [`RunningRestoration::ended`] and
+/// [`RunningRestoration::is_full`].
 fn start(
     custody: &Custody,
     RestoreRequest { blob: BlobQuery { group, blob }, len }: RestoreRequest,
-) -> CancellationToken {
+) -> (CancellationToken, Arc<AtomicBool>) {
     let restoration = Restoration {
         store: custody.blobs.clone(),
         client: custody.member.client().clone(),
@@ -120,6 +141,7 @@ fn start(
         member: Arc::downgrade(&custody.member),
         coding: custody.coding.clone(),
         turns: custody.restorations.turns.clone(),
+        is_full: Arc::default(),
         group,
         blob,
         len,
@@ -127,15 +149,16 @@ fn start(
     let mut running = custody.restorations.running.lock();
     running.retain(|_, running| !running.ended.is_cancelled());
     let spawn = || {
-        let ended = CancellationToken::new();
+        let (ended, is_full) = (CancellationToken::new(), restoration.is_full.clone());
         let guard = ended.clone().drop_guard();
         let task = tokio::spawn(async move {
             restoration.run().await;
             drop(guard);
         });
-        RunningRestoration { ended, _task: AbortOnDropHandle::new(task) }
+        RunningRestoration { ended, is_full, _task: AbortOnDropHandle::new(task) }
     };
-    running.entry((group, blob)).or_insert_with(spawn).ended.clone()
+    let RunningRestoration { ended, is_full, .. } = running.entry((group, blob)).or_insert_with(spawn);
+    (ended.clone(), is_full.clone())
 }
 
 struct Restoration {
@@ -146,6 +169,7 @@ struct Restoration {
     member: Weak<Member>,
     coding: Arc<CodingState>,
     turns: Arc<Semaphore>,
+    is_full: Arc<AtomicBool>,
     group: GroupId,
     blob: BlobId,
     len: u64,
@@ -163,7 +187,11 @@ impl Restoration {
             biased;
             () = pinned => Err("the blob is being deleted".to_owned()),
             written = timeout(TIMEOUT, self.write()) => match written {
-                Ok(written) => written.map_err(|error| error.to_string()),
+                Ok(written) => {
+                    let is_full = matches!(written, Err(FetchError::Store(BlobError::NoSpace)));
+                    self.is_full.store(is_full, Ordering::Release);
+                    written.map_err(|error| error.to_string())
+                }
                 Err(_) => Err("timed out".to_owned()),
             },
         };

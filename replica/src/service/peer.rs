@@ -121,7 +121,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
                 .boxed()
         }
         RESTORE => {
-            async move { Ok((encode(&restore::respond(&handler.custody, decode(&head)?).await), Body::empty())) }
+            async move { Ok((encode(&restore::respond(&handler.custody, decode(&head)?).await?), Body::empty())) }
                 .boxed()
         }
         PULL => {

@@ -53,11 +53,14 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     if plan.is_some() && !is_complete && !PlantedBug::FallbackSkipped.is_planted() {
         direct::fell_back(&handler.custody, id);
         let deadline = Instant::now() + RESTORE_TIMEOUT + restore_allowance(len);
-        nodes = restore::copies(&handler.custody, query, len, &nodes, deadline).await;
-        if !quorum::is_quorum(&sets, &nodes) {
-            fanout::discard(store, client, &followers, id, blob).await;
-            return Err(CallError::Unavailable { reason: "too few replicas restored a copy of the blob".to_owned() });
-        }
+        nodes = match restore::copies(&handler.custody, query, len, &nodes, deadline).await {
+            Ok(restored) if quorum::is_quorum(&sets, &restored) => restored,
+            failed => {
+                fanout::discard(store, client, &followers, id, blob).await;
+                let reason = "too few replicas restored a copy of the blob".to_owned();
+                return Err(failed.err().unwrap_or(CallError::Unavailable { reason }));
+            }
+        };
     }
     if group.leads() {
         let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };

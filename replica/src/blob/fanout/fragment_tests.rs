@@ -129,6 +129,21 @@ async fn a_minority_keeps_no_fragment() {
 }
 
 #[tokio::test]
+async fn disks_that_fill_during_the_upload_fail_it_with_no_space() {
+    let data = bytes(3_000_000, 1);
+    for is_receiver_full in [true, false] {
+        let three = ThreeNodes::new().await;
+        match is_receiver_full {
+            true => three.own.faults.room.store(500_000, Ordering::Relaxed),
+            false => three.followers.iter().for_each(|node| node.rig.faults.room.store(500_000, Ordering::Relaxed)),
+        }
+        assert_eq!(three.receive_as(fragments(data.len()), body(&data, 100_000)).await, Err(CallError::NoSpace));
+        three.nothing_is_kept().await;
+        three.end().await;
+    }
+}
+
+#[tokio::test]
 async fn a_body_of_another_length_than_announced_leaves_nothing() {
     let data = bytes(3_000_000, 1);
     for form in [fragments(2_999_999), fragments(3_000_001), UploadForm::Copies { len: Some(3_000_001) }] {

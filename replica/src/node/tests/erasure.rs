@@ -192,6 +192,25 @@ async fn an_upload_is_stored_as_fragments_unless_a_voter_falls_silent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_disk_that_is_too_full_for_the_fallback_to_copies_fails_the_upload_with_no_space() {
+    // Node 1 receives the upload, and node 2 is its follower.
+    for full in [1, 2] {
+        let coded = CodedStand::coded(4).await;
+        let (stand, bytes) = (&coded.stand, Bytes::from(vec![7; 200_000]));
+        stand.isolate(3, true);
+        // Nodes 1 and 2 have their fragments by then, and the upload waits a second for node 3.
+        let fill = async {
+            sleep(Duration::from_millis(500)).await;
+            let disk = &stand.cluster.disks[full];
+            disk.set_capacity(disk.used() + 1000);
+        };
+        let (uploaded, ()) = tokio::join!(stand.cluster.upload_at(1, stand.bucket.id, &stand.key, &bytes), fill);
+        assert_eq!(stand.cluster.host(1).blobs().stats().fragment_fallbacks, 1, "node {full}");
+        assert_eq!(uploaded, Err(CallError::NoSpace), "node {full}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn fragments_whose_seats_are_gone_before_their_write_become_copies() {
     let mut coded = CodedStand::coded(4).await;
     let object = coded.upload(300_000).await;
