@@ -53,7 +53,35 @@ fn is_urgent(path: &str) -> bool {
 }
 
 pub fn encode<T: Serialize>(head: &T) -> Bytes {
-    postcard::to_allocvec(head).expect("heads are always encodable").into()
+    let buffer = HeadBuffer(Vec::with_capacity(HEAD_ROOM));
+    postcard::serialize_with_flavor(head, buffer).expect("heads are always encodable")
+}
+
+/// The room in bytes for the small fields of a head.
+const HEAD_ROOM: usize = 256;
+
+/// Leaves room after a long field, so that the fields that follow an inline body do not move it to a larger buffer.
+struct HeadBuffer(Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for HeadBuffer {
+    type Output = Bytes;
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        if bytes.len() > HEAD_ROOM {
+            self.0.reserve(bytes.len() + HEAD_ROOM);
+        }
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Bytes> {
+        Ok(self.0.into())
+    }
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {

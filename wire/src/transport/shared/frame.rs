@@ -20,6 +20,8 @@ const PREFIX: usize = 4 + 1 + 4 + 1 + 4;
 const REST_MAX: usize = PREFIX + SHARED_MAX + 255;
 /// Frames are batched up to this many bytes per write.
 const GATHER: usize = 128 << 10;
+/// A longer frame is written from where it is, because copying it into the batch costs more than a system call.
+const COPIED_MAX: usize = 48 << 10;
 /// The size of one read, in bytes.
 const READ: usize = 64 << 10;
 
@@ -67,6 +69,13 @@ impl Frame {
     /// Appends the encoded frame to `into`.
     pub fn put(&self, into: &mut BytesMut) {
         into.reserve(self.size());
+        self.put_prefix(into);
+        into.put_slice(&self.head);
+        into.put_slice(&self.payload);
+    }
+
+    /// Appends all that precedes the head.
+    fn put_prefix(&self, into: &mut BytesMut) {
         into.put_u32_le((self.size() - 4) as u32);
         into.put_u8(match self.kind {
             FrameKind::Ask => 1,
@@ -82,8 +91,6 @@ impl Frame {
         into.put_u8(self.path.len() as u8);
         into.put_slice(&self.path);
         into.put_u32_le(self.head.len() as u32);
-        into.put_slice(&self.head);
-        into.put_slice(&self.payload);
     }
 
     /// Removes and returns the first frame of `buffer`, if it is complete.
@@ -176,8 +183,14 @@ impl FrameWriter {
                 batch.push(frame);
             }
             for frame in batch.drain(..) {
-                frame.put(&mut buffer);
                 self.bytes.fetch_sub(frame.size(), Ordering::Relaxed);
+                if frame.size() > COPIED_MAX {
+                    frame.put_prefix(&mut buffer);
+                    to.write_all_buf(&mut Buf::chain(&buffer[..], frame.head).chain(frame.payload)).await?;
+                    buffer.clear();
+                    continue;
+                }
+                frame.put(&mut buffer);
                 if buffer.len() >= GATHER {
                     to.write_all(&buffer).await?;
                     buffer.clear();

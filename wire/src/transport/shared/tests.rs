@@ -116,6 +116,15 @@ async fn what_is_too_long_for_sharing_comes_all_the_same() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn long_frames_and_batches_of_short_ones_share_a_connection() {
+    let bench = bench().await;
+    let lens = [10, 100_000, 0, 20_000, 65_536, 200_000, 3];
+    let payloads = lens.map(|len| -> &'static [u8] { (0..len).map(|at| (at % 251) as u8).collect::<Vec<_>>().leak() });
+    let answers = futures::future::join_all(payloads.map(|payload| bench.ask("/echo", 0, payload))).await;
+    assert_eq!(answers, payloads.map(|payload| Ok(Bytes::from_static(payload))));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_question_given_up_is_given_up_on_the_other_side() {
     let bench = bench().await;
     let asked = bench.echo.asked.notified();
