@@ -26,6 +26,13 @@ const WAITING: usize = 2;
 const UNMERGED: usize = 24;
 /// The number of flushed tables that triggers a compaction.
 const MERGED_AT: u8 = 6;
+/// Replaces [`MERGED_AT`] while the flushed tables together are smaller than [`SMALL_LEVEL`]. Inline bodies fill a
+/// buffer with few rows, and each compaction would rewrite the whole first level to add them.
+const SMALL_MERGED_AT: usize = 14;
+/// The size in bytes up to which the flushed tables count as small.
+const SMALL_LEVEL: u64 = 2 << 20;
+/// Small tables are compacted after all when nothing was flushed for this long, because each of them slows down reads.
+const QUIET: Duration = Duration::from_secs(3);
 /// The retry delay when the disk is full.
 const FULL: Duration = Duration::from_millis(200);
 
@@ -267,7 +274,11 @@ impl CompactorShared {
             |state: &CompactorState| state.reclaim.due.is_some_and(|due| due <= Instant::now()) && flushed(state);
         let has_tombstones =
             |state: &CompactorState| state.flushed.is_some_and(|at| reclaim::is_worth_a_pass(&self.shared, at));
-        while self.wait_until(|state| state.unmerged || reclaims(state) || has_tombstones(state)) {
+        let is_early = |state: &CompactorState| {
+            (MERGED_AT.into()..merged_at(tree)).contains(&tree.l0_run_count())
+                && state.flushed.is_some_and(|at| at.elapsed() < QUIET)
+        };
+        while self.wait_until(|state| state.unmerged && !is_early(state) || reclaims(state) || has_tombstones(state)) {
             if has_tombstones(&self.state.lock()) {
                 self.schedule_pass();
                 continue;
@@ -303,6 +314,11 @@ impl CompactorShared {
         }
         Ok(())
     }
+}
+
+/// The number of flushed tables that triggers a compaction while writes go on.
+pub(super) fn merged_at(tree: &AnyTree) -> usize {
+    if tree.current_version().l0().size() < SMALL_LEVEL { SMALL_MERGED_AT } else { MERGED_AT.into() }
 }
 
 /// The target size of compacted tables. Every flushed table spans all groups, so compacting them rewrites the whole

@@ -12,7 +12,7 @@ use lsm_tree::compaction::filter::Context;
 use lsm_tree::compaction::{CompactionFilter, Factory, ItemAccessor, Verdict};
 use lsm_tree::file::TABLES_FOLDER;
 
-use super::{LsmShared, reclaim};
+use super::{LsmShared, compaction, reclaim};
 use crate::file::File;
 
 /// The number of rows between two clock checks.
@@ -21,8 +21,8 @@ const CHECK_INTERVAL: u32 = 64;
 const WRITEBACK_INTERVAL: u32 = 2048;
 const WORK: Duration = Duration::from_micros(700);
 const PAUSE: Duration = Duration::from_micros(1500);
-/// Throttling stops when this many flushed tables are waiting, well before writers would stall.
-const UNTHROTTLED_AT: usize = 10;
+/// Throttling stops when this many more flushed tables wait than trigger a compaction, well before writers would stall.
+const BACKLOG: usize = 4;
 
 /// Throttles the compactions of a tree, once it has been attached to one.
 #[derive(Default)]
@@ -59,7 +59,8 @@ impl CompactionFilter for Merge {
         }
         if self.rows.is_multiple_of(CHECK_INTERVAL) && self.rested.elapsed() >= WORK {
             reclaim::give_way(shared)?;
-            if shared.tree.l0_run_count() < UNTHROTTLED_AT && !shared.closing.load(Ordering::Relaxed) {
+            let keeps_up = shared.tree.l0_run_count() < compaction::merged_at(&shared.tree) + BACKLOG;
+            if keeps_up && !shared.closing.load(Ordering::Relaxed) {
                 std::thread::sleep(PAUSE);
             }
             self.rested = Instant::now();
