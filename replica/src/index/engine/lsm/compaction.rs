@@ -28,7 +28,7 @@ const UNMERGED: usize = 24;
 const MERGED_AT: u8 = 6;
 /// Replaces [`MERGED_AT`] while the flushed tables together are smaller than [`SMALL_LEVEL`]. Inline bodies fill a
 /// buffer with few rows, and each compaction would rewrite the whole first level to add them.
-const SMALL_MERGED_AT: usize = 14;
+const SMALL_MERGED_AT: usize = 12;
 /// The size in bytes up to which the flushed tables count as small.
 const SMALL_LEVEL: u64 = 2 << 20;
 /// Small tables are compacted after all when nothing was flushed for this long, because each of them slows down reads.
@@ -275,7 +275,7 @@ impl CompactorShared {
         let has_tombstones =
             |state: &CompactorState| state.flushed.is_some_and(|at| reclaim::is_worth_a_pass(&self.shared, at));
         let is_early = |state: &CompactorState| {
-            (MERGED_AT.into()..merged_at(tree)).contains(&tree.l0_run_count())
+            (MERGED_AT.into()..merged_at(&self.shared)).contains(&tree.l0_run_count())
                 && state.flushed.is_some_and(|at| at.elapsed() < QUIET)
         };
         while self.wait_until(|state| state.unmerged && !is_early(state) || reclaims(state) || has_tombstones(state)) {
@@ -316,9 +316,11 @@ impl CompactorShared {
     }
 }
 
-/// The number of flushed tables that triggers a compaction while writes go on.
-pub(super) fn merged_at(tree: &AnyTree) -> usize {
-    if tree.current_version().l0().size() < SMALL_LEVEL { SMALL_MERGED_AT } else { MERGED_AT.into() }
+/// The number of flushed tables that triggers a compaction while writes go on. It is not raised during a pass that frees
+/// space, which has to finish before flushed tables pile up.
+pub(super) fn merged_at(shared: &LsmShared) -> usize {
+    let is_small = shared.tree.current_version().l0().size() < SMALL_LEVEL;
+    if is_small && !shared.reclaiming.load(Ordering::Relaxed) { SMALL_MERGED_AT } else { MERGED_AT.into() }
 }
 
 /// The target size of compacted tables. Every flushed table spans all groups, so compacting them rewrites the whole

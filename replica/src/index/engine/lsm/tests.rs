@@ -306,14 +306,18 @@ fn small_tables_wait_for_more_but_are_compacted_when_writes_pause() {
     let directory = tempfile::tempdir().unwrap();
     let engine = small(directory.path());
     let tree = &engine.shared.tree;
-    for round in 0..12 {
+    for round in 0..10 {
         // The tables overlap, so none can be moved to a lower level as it is.
         let batch = [0, u32::MAX].map(|key| put(KeySpace::Records, key, vec![round])).into();
         engine.write(batch, Durability::Synced).unwrap();
-        assert!(compaction::merged_at(tree) > 12);
+        assert!(compaction::merged_at(&engine.shared) > 10);
     }
     eventually("a compaction", || tree.l0_run_count() < 6);
-    assert_eq!(engine.get(KeySpace::Records, &[0; 4]).unwrap().as_deref(), Some(&[11][..]));
+    assert_eq!(engine.get(KeySpace::Records, &[0; 4]).unwrap().as_deref(), Some(&[9][..]));
+
+    engine.upkeep.stop();
+    engine.shared.reclaiming.store(true, Ordering::Relaxed);
+    assert_eq!(compaction::merged_at(&engine.shared), 6, "a pass would be aborted before its throttle is lifted");
 }
 
 #[test]

@@ -59,7 +59,7 @@ impl CompactionFilter for Merge {
         }
         if self.rows.is_multiple_of(CHECK_INTERVAL) && self.rested.elapsed() >= WORK {
             reclaim::give_way(shared)?;
-            let keeps_up = shared.tree.l0_run_count() < compaction::merged_at(&shared.tree) + BACKLOG;
+            let keeps_up = shared.tree.l0_run_count() < compaction::merged_at(shared) + BACKLOG;
             if keeps_up && !shared.closing.load(Ordering::Relaxed) {
                 std::thread::sleep(PAUSE);
             }
