@@ -1,4 +1,4 @@
-# Checks every pull request: all fast tests, licences and advisories, and the chart on a kind cluster.
+# Checks every pull request: all fast tests, licences and advisories, the Dockerfile, and the chart on a kind cluster.
 name: pull request
 on:
   pull_request:
@@ -27,6 +27,14 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - run: make toolchain deny
+
+  dockerfile:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - run: make dockerfile-test PULL=yes
 
   # The runner's image includes Docker, kind, kubectl and helm.
   kubernetes:
