@@ -2,7 +2,7 @@
 # make test              install the test tools, then run all checks and tests
 # make test-long         run the ignored tests that take minutes and inject no faults
 # make measure           run optimized microbenchmarks of the log, index, blobs and gateway
-# make search            run CI's extra checks: a model, Compose, and seeds, suites or fuzz targets that vary by commit (5-10 min)
+# make search            run CI's extra checks: a model, Compose, the Dockerfile, and seeds, suites or fuzz targets that vary by commit
 # make verify            check formatting, clippy, licences and sources, and run the tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
 # make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage and Vault (requires micromamba)
@@ -14,14 +14,16 @@
 # make package           build a .tar.gz and a .deb with a static binary; PROFILE=dev builds faster, unoptimized
 # make image             build the images holdfast:dev and holdfast:dev-minio without pulling anything; PROFILE as above
 # make compose-test      build the images; test docker-compose.yml and Compose files written for MinIO (requires Docker)
+# make dockerfile-test   build every stage of the Dockerfile from a fresh clone, and copy an object through Compose (requires Docker)
 # make kube-test         install the chart and overlays on a new Kubernetes cluster in Docker, and operate them under load;
 #                        ARGS selects parts. KUBECONFIG=FILE KUBE_IMAGE=REPOSITORY uses an existing cluster instead
 # make sbom              write a software bill of materials as CycloneDX JSON
 # make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/reliability.md
 #                        ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the
 #                        next one resumes if the simulator is unchanged
-# make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 13 targets
+# make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 18 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
+# make parsers           print the CPU time and peak memory of every parser at two sizes of input (docs/limits.md)
 # make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
 # make bench             benchmark a local cluster; ARGS=peers, scale, cache, erasure, events, kms or replication (docs/performance.md)
 #                        peers and kms use the MinIO, SeaweedFS, Garage and Vault that `make interop` installs;
@@ -62,7 +64,7 @@ CARGO_MUTANTS := 27.1.0
 KUBERNETES_VALIDATE := 1.37.0
 HELM := 3.17.3.post1
 
-.PHONY: test-long measure growth fuzz fuzz-corpus mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
+.PHONY: test-long measure growth fuzz fuzz-corpus parsers mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
 
 help:
 	@sed -n 's/^# make/make/p' Makefile
@@ -109,6 +111,9 @@ fuzz: toolchain
 
 fuzz-corpus: toolchain
 	.ci/fuzz corpus $(SECONDS)
+
+parsers: toolchain
+	cargo test --workspace --locked --lib -- --exact --nocapture costs::time_and_memory_are_linear
 
 mutants: toolchain
 	@command -v cargo-mutants >/dev/null || cargo install cargo-mutants --version $(CARGO_MUTANTS) --locked --root "$(TOOLS)"
@@ -160,6 +165,10 @@ interop: toolchain tools build-tests
 
 compose-test: toolchain tools
 	.ci/compose-test $(ARGS)
+
+.PHONY: dockerfile-test
+dockerfile-test: toolchain tools
+	.ci/dockerfile-test
 
 .PHONY: kube-test
 kube-test: toolchain tools

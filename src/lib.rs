@@ -34,6 +34,8 @@ use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};
 
 pub use crate::admin::{Admin, RemoteAccess};
 pub use crate::backup::source as backup_source;
+#[cfg(feature = "fuzzing")]
+pub use crate::mc::fuzzing;
 pub use crate::release::Release;
 pub use crate::resource::cluster::plan;
 pub use crate::resource::{migration, node, remote};

@@ -259,6 +259,7 @@ impl FakeNode {
             may_bootstrap: false,
             quiescent: Vec::new(),
             takes_fragments: false,
+            unreadable: Vec::new(),
         }
     }
 

@@ -17,11 +17,11 @@ const KEPT = 150;
 
 /** @typedef {{in_flight: number, cpu_millis: number, sync_us: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number}} Load */
 /** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
-/** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number}} Group */
+/** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number, members: {lost_blobs?: number}[]}} Group */
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
 /** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage}} Status */
 
-const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: all data is available, but the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
+const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
 const STATES = /** @type {const} */ ({ silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
 
 /** CPU usage of each node since the page was opened.
@@ -64,7 +64,7 @@ async function watchLags(box, left) {
 function shown({ health, problems, doing, todo, nodes, groups, storage }) {
   const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, line)))) : null;
   const shards = groups.filter(({ kind }) => kind !== "root");
-  const whole = groups.filter(({ copies, copies_wanted }) => copies >= copies_wanted).length;
+  const whole = groups.filter(({ copies, copies_wanted, members }) => copies >= copies_wanted && !members.some(({ lost_blobs }) => lost_blobs)).length;
   return [
     el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
     el("div", { class: "troubles" }, part("Problems", problems), part("In progress", doing), part("Action required", todo)),
@@ -100,11 +100,14 @@ async function scrub(into) {
   const told = await call("GET", "v1/scrub");
   const wrong = el("div", {});
   const state = told.running ? `A scrub is running: ${told.percent}% complete.`
-    : told.all_read_ms ? `All nodes had verified their data by ${exact(told.all_read_ms)}.` : "Some nodes have not completed a scrub yet.";
-  const found = told.bad ? `${several(told.bad, "corrupt copy", "corrupt copies")} found, ${told.repaired} repaired.` : "No corrupt copies found.";
+    : told.all_read_ms ? `All nodes had verified their data by ${exact(told.all_read_ms)}.`
+    : told.state === "unknown" ? "Some nodes do not respond, so their last scrub is unknown." : "Some nodes have not completed a scrub yet.";
+  const found = told.bad ? `${several(told.bad, "corrupt copy", "corrupt copies")} found, ${told.repaired} repaired.`
+    : told.all_read_ms && !told.running && !told.damaged ? "No corrupt copies found." : "";
+  const damaged = told.damaged ? ` ${several(told.damaged, "log or index file is", "logs or index files are")} damaged.` : "";
   replace(into, el("header", {}, el("h2", {}, "Scrub"), !told.running && me().may_change_cluster && el("button", { type: "button", onclick: () => attempt(wrong, async () => {
     await call("POST", "v1/scrub");
     await scrub(into);
-  }) }, "Start scrub")), el("p", {}, `${state} ${found}`),
+  }) }, "Start scrub")), el("p", {}, `${state} ${found}${damaged}`),
   told.lost?.length > 0 && el("p", {}, `No node can supply or rebuild the data of ${told.lost.join(", ")}.`), wrong);
 }

@@ -19,6 +19,11 @@
 //! | `form` | a browser's form is taken only if a second reading of its policy and signature allows it |
 //! | `policy` | two evaluators decide alike |
 //! | `identity` | a web identity token is accepted only if its provider signed it, for this audience and this time |
+//! | `website` | a configuration is returned as it was sent, and its redirects stay on the hosts that it names |
+//! | `notification` | stored rules can be read again, and select what a plain reading selects |
+//! | `replication` | the same for the rules of replication |
+//! | `partner` | a damaged `?replica` frame is refused; a signed one takes bounded memory and is validated |
+//! | `mc` | MinIO's admin API takes only signed heads and intact bodies; a translated policy keeps its denials |
 //!
 //! These known and harmless deviations are not reported. s3s uses the last of several trailer signatures, ignores an
 //! unsigned trailer with another name, and ignores text after the digits of a chunk length. A tab in a signed header
@@ -27,6 +32,8 @@
 //! read.
 
 pub mod bounds;
+#[cfg(test)]
+mod costs;
 pub mod second;
 pub mod stand;
 mod targets;

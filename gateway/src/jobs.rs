@@ -36,6 +36,8 @@ pub struct Lease<'a> {
 pub trait Job: Clone + Send + Sync + 'static {
     /// The name of the kind, for logs.
     const KIND: &'static str;
+    /// Bits that are set in the otherwise random ID of each worker.
+    const WORKER_MARK: u64 = 0;
 
     /// The stored state and progress of one job.
     type Record: Clone + Send + Sync + 'static;
@@ -78,7 +80,7 @@ pub async fn run<J: Job>(job: J, seams: Seams) {
             let since = before.get(&revision).copied().unwrap_or_else(Instant::now);
             seen.insert(revision, since);
             if lease.worker.is_none() || since.elapsed() > TAKEOVER_AFTER {
-                *lease.worker = Some(seams.random.next_u64());
+                *lease.worker = Some(seams.random.next_u64() | J::WORKER_MARK);
                 let work = work(job.clone(), record);
                 workers.spawn(seams.turns.light(async move {
                     if let Err(error) = work.await {

@@ -8,6 +8,7 @@ mod breaker;
 pub mod cache;
 pub mod call;
 pub mod checksum;
+pub mod document_limits;
 pub mod error;
 pub mod feed;
 

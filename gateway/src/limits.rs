@@ -21,8 +21,6 @@ pub struct Limits {
     pub max_header_bytes: usize,
     /// The maximum size of a request's path and query, in bytes.
     pub max_uri_bytes: usize,
-    /// The maximum size of an XML request body, in bytes.
-    pub max_document_bytes: u64,
     /// The timeout for a request's head, from its first byte.
     pub header_timeout: Duration,
     /// How long a connection may stay idle.
@@ -51,7 +49,6 @@ impl Default for Limits {
             body_window: 1 << 20,
             max_header_bytes: 16 << 10,
             max_uri_bytes: 16 << 10,
-            max_document_bytes: 2 << 20,
             header_timeout: Duration::from_secs(10),
             idle_timeout: Duration::from_secs(60),
             upload_timeout: Duration::from_secs(90),

@@ -1,4 +1,4 @@
-"""What `helm upgrade` makes of a running release: the migration to peer mTLS, and changed volumes."""
+"""What `helm upgrade` makes of a running release: the migration to peer mTLS, changed volumes, and a scale-down."""
 
 import shutil
 
@@ -95,7 +95,20 @@ def volumes():
     must(("Job", "shop-pre-upgrade") in grown, "drain surplus pods while the StatefulSet is deleted")
 
 
+def scale_down():
+    made = render({"replicas": {"count": 5}}, KUBERNETES, {})
+
+    def drain(**values):
+        job = upgrade(made, replicas(made, 5), {"replicas": {"count": 3} | values})["Job", "shop-pre-upgrade"]
+        return job["spec"]["template"]["spec"]["containers"][0]["args"]
+
+    must(drain() == ["cluster", "fit", "3"], "refuse shared zones by default")
+    must(drain(allowSharedZones=None) == drain(), "refuse shared zones with the reused values of an older chart")
+    must(drain(allowSharedZones=True) == [*drain(), "--allow-shared-zones"], "accept shared zones on request")
+
+
 def check():
     if shutil.which("helm"):
         peer_tls()
         volumes()
+        scale_down()

@@ -16,7 +16,7 @@ use crate::file::{self, Files};
 /// The format version of a new directory.
 pub const FORMAT: u32 = 1;
 /// The newest format version that this release reads. It was introduced with the protocol version of the same number.
-pub const NEWEST: u32 = 3;
+pub const NEWEST: u32 = 4;
 
 /// Why a data directory is refused. Each message is one line.
 #[derive(Debug, thiserror::Error)]
@@ -117,10 +117,10 @@ mod tests {
         check().unwrap();
         assert_eq!(std::fs::read_to_string(dir.path().join("format")).unwrap(), "1\n");
         check().unwrap();
-        std::fs::write(dir.path().join("format"), "4\n").unwrap();
+        std::fs::write(dir.path().join("format"), "5\n").unwrap();
         let refusal = check().unwrap_err().to_string();
         assert!(
-            refusal.contains("newer version") && refusal.contains("format 4, this version supports up to 3"),
+            refusal.contains("newer version") && refusal.contains("format 5, this version supports up to 4"),
             "{refusal}"
         );
         for damaged in ["", "one", "0", "1 2", "-1"] {
@@ -128,8 +128,8 @@ mod tests {
             assert!(matches!(check(), Err(FormatError::Damaged(_))), "{damaged:?}");
         }
         std::fs::write(dir.path().join("format"), "1\n").unwrap();
-        super::check(&RealFiles, dir.path(), 4).unwrap();
-        assert!(matches!(check(), Err(FormatError::Newer { found: 4, known: 3, .. })), "there is no way back");
+        super::check(&RealFiles, dir.path(), 5).unwrap();
+        assert!(matches!(check(), Err(FormatError::Newer { found: 5, known: 4, .. })), "there is no way back");
     }
 
     #[test]

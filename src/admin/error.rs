@@ -100,6 +100,8 @@ fn operation_status(error: &OperationError) -> StatusCode {
         OperationError::NotAVoter { .. }
         | OperationError::Refused(_)
         | OperationError::RemovalRisk(_)
+        | OperationError::NoHome(_)
+        | OperationError::OlderLeader
         | OperationError::Upgrade(_)
         | OperationError::Write(_)
         | OperationError::NoCopy { .. }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_gateway::document_limits::json_too_deep;
 use http::{Method, Response, StatusCode};
 use percent_encoding::percent_decode_str;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -171,7 +172,8 @@ impl RouteRequest {
 
     /// Parses the body as JSON.
     pub fn body<T: DeserializeOwned>(&self) -> Result<T, InvalidInput> {
-        serde_json::from_slice(&self.body).map_err(|problem| InvalidInput::Body(problem.to_string()))
+        serde_json::from_slice(&self.body)
+            .map_err(|problem| InvalidInput::Body(json_too_deep(&problem).unwrap_or_else(|| problem.to_string())))
     }
 
     /// The `limit` parameter of the query.

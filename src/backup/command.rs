@@ -165,13 +165,14 @@ fn line(manifest: &Manifest) -> String {
 
 fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String)) -> String {
     format!(
-        "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{} is now node {name} \
+        "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{}{} is now node {name} \
          ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n",
         restored.name,
         restored.from_cluster,
         restored.groups,
         restored.blobs,
         restored.blob_bytes,
+        restored.factor.warning(),
         data.display()
     )
 }

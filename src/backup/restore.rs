@@ -20,6 +20,7 @@ use super::trailer::CheckedFile;
 use super::{BackupError, order};
 use crate::command::progress;
 use crate::process::lock::DataLock;
+use crate::resource::data_dir::factor::FactorChange;
 
 /// The number of blobs that are restored concurrently.
 const PARALLEL: usize = 4;
@@ -37,6 +38,8 @@ pub struct Restored {
     pub blobs: u64,
     /// The total size of the blobs.
     pub blob_bytes: u64,
+    #[serde(flatten)]
+    pub factor: FactorChange,
 }
 
 /// Restores the backup `name`, or the newest, into the directory that `config` names.
@@ -57,6 +60,7 @@ pub async fn restore(
     let _lock = DataLock::take(&*files, &config.data)?;
     let path = config.data.join("index");
     let engine = Lsm::open(&path, LsmOptions::default()).map_err(|source| BackupError::Index { path, source })?;
+    let replicas = config.replicas;
     let mut restore = Restore::begin(config, seams, files, Arc::new(engine)).await?;
 
     let (blob_count, blob_bytes) = manifest.blobs();
@@ -77,10 +81,11 @@ pub async fn restore(
     let copies = wanted.iter().map(|(group, id, len)| blob(store, into, *group, *id, *len, created_ms, &bar));
     futures::stream::iter(copies).buffer_unordered(PARALLEL).try_collect::<()>().await?;
     bar.finish_and_clear();
+    let factor = FactorChange { former_replicas: restore.former_replicas().unwrap_or(replicas), replicas };
     let blobs = restore.finish().await?;
     debug_assert_eq!(blobs, blob_count);
     let Manifest { name, cluster, .. } = manifest;
-    Ok(Restored { name, from_cluster: cluster, groups: groups.len() as u64, blobs, blob_bytes })
+    Ok(Restored { name, from_cluster: cluster, groups: groups.len() as u64, blobs, blob_bytes, factor })
 }
 
 async fn open(store: &dyn BackupStore, name: String) -> Result<CheckedFile, BackupError> {

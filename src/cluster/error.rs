@@ -1,6 +1,7 @@
 //! Errors of operations on the cluster.
 
 use holdfast_replica::custody::UpgradePending;
+use holdfast_replica::plan::change::NoHome;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Refusal, RootRefusal};
@@ -26,6 +27,13 @@ pub enum OperationError {
     Refused(RootRefusal),
     #[error(transparent)]
     RemovalRisk(#[from] RemovalRisk),
+    #[error(transparent)]
+    NoHome(NoHome),
+    #[error(
+        "the root group's leader runs an older release, which cannot check zones and free space: upgrade all nodes \
+         first"
+    )]
+    OlderLeader,
     /// A node runs a release with which the operation is not safe.
     #[error(transparent)]
     Upgrade(#[from] UpgradePending),
@@ -89,14 +97,8 @@ pub enum RemovalRisk {
     #[error(
         "{node} cannot leave: the objects of {group} need {needed} fragments, but only {left} other voters are known \
          to have theirs. Keep its disk, restart the nodes that are down, and wait until `holdfast cluster status` \
-         shows no missing blobs. If some stay missing, only {node}'s disk can rebuild them: --lose-data gives them \
-         up, and `holdfast scrub status` then names their objects"
+         shows no missing blobs. If it names unreadable objects, only {node}'s disk may still save them: \
+         --lose-data gives them up"
     )]
     TooFewFragments { node: String, group: String, needed: u8, left: usize },
-    /// The node's replicas would be assigned to a node that is down, because that one has the fewest.
-    #[error(
-        "{node} cannot leave: its replicas would be assigned to {down}, which is down. Start {down}, or run \
-         `holdfast cluster remove {down}` first"
-    )]
-    SuccessorDown { node: String, down: String },
 }

@@ -1,14 +1,17 @@
 //! A handle with which any process observes the cluster and sends requests to its groups and nodes.
 
 mod error;
-mod keys;
+pub mod keys;
+mod place;
 pub mod status;
 mod storage;
+mod unreadable;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_cluster::membership::{Membership, MembershipView};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
@@ -232,9 +235,18 @@ impl Cluster {
         question: &Q,
         within: Duration,
     ) -> Result<A, CallError> {
+        decode(&self.exchange(node, path, encode(question), within).await?)
+    }
+
+    async fn exchange(
+        &self,
+        node: NodeId,
+        path: &'static str,
+        head: Bytes,
+        within: Duration,
+    ) -> Result<Bytes, CallError> {
         let target = self.router.membership().view().target(node).ok_or(CallError::NotHosted)?;
-        let (head, _) = self.client.exchange(&target, path, encode(question), Body::empty(), within).await?;
-        decode(&head)
+        Ok(self.client.exchange(&target, path, head, Body::empty(), within).await?.0)
     }
 }
 

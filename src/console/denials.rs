@@ -74,6 +74,18 @@ pub async fn explain(
     }
     let mut explained =
         explain::explain(api.admin(), &wanted).await.map_err(|problem| ConsoleError::bad(problem.to_string()))?;
+    // With invented facts, the evaluation can get as far as the tags of an object that the caller may not read.
+    let object = wanted.place();
+    let read_tags = if object.version.is_some() { "s3:GetObjectVersionTagging" } else { "s3:GetObjectTagging" };
+    if explained.probes_tags
+        && !all
+        && !object.key.is_empty()
+        && !rights.may(asker, read_tags, object, None).await.unwrap_or(false)
+    {
+        return Err(ConsoleError::forbidden(format!(
+            "missing permission {read_tags}, which is required to check a key or session whose policy tests tags"
+        )));
+    }
     let path = wanted.resource.strip_prefix("arn:aws:s3:::").unwrap_or(&wanted.resource);
     let bucket = path.split('/').next().unwrap_or_default();
     let place = ResourceRef { bucket, ..ResourceRef::default() };

@@ -77,7 +77,7 @@ impl BodyCipher {
     }
 }
 
-fn encrypt(secret: &[u8], header: &[u8; HEADER], plain: &[u8]) -> Result<Vec<u8>, CipherError> {
+pub fn encrypt(secret: &[u8], header: &[u8; HEADER], plain: &[u8]) -> Result<Vec<u8>, CipherError> {
     let (stream, mut body) = (Stream::new(secret, header)?, header.to_vec());
     let count = plain.len().div_ceil(FRAGMENT).max(1);
     for index in 0..count {
@@ -89,7 +89,7 @@ fn encrypt(secret: &[u8], header: &[u8; HEADER], plain: &[u8]) -> Result<Vec<u8>
     Ok(body)
 }
 
-fn decrypt(secret: &[u8], body: &[u8]) -> Result<Vec<u8>, CipherError> {
+pub fn decrypt(secret: &[u8], body: &[u8]) -> Result<Vec<u8>, CipherError> {
     let split = body.split_first_chunk().filter(|(_, fragments)| fragments.len() >= TAG);
     let (header, fragments) = split.ok_or(CipherError::Undecryptable)?;
     let (stream, fragments) = (Stream::new(secret, header)?, fragments.chunks(FRAGMENT + TAG));

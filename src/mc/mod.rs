@@ -11,6 +11,8 @@ mod call;
 mod document;
 mod encryption;
 mod error;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod managed;
 mod policies;
 mod route;

@@ -46,7 +46,7 @@ use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::initial::{apply_provision, create_buckets, renew_keys};
-use crate::process::keys::MasterKeys;
+use crate::process::keys::{MasterKeys, distinguished};
 use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
@@ -258,7 +258,14 @@ impl Process {
         if let Some(S3Components { tasks, .. }) = &gateway {
             let (own, name, listen) = (master_keys.clone(), gateway::name(&config, &*files), config.s3_listen.clone());
             let websites = config.website.is_served();
-            let publishing = cluster.clone().publish_key_report(move || own.report(&name, &listen, websites));
+            let kms = master_keys.kms().cloned();
+            let listed = move |until| kms.iter().for_each(|kms| kms.listed_until(until));
+            let is_node = !nodes.is_empty();
+            let current = move || {
+                let report = own.report(&name, &listen, websites);
+                if is_node { report } else { distinguished(report) }
+            };
+            let publishing = cluster.clone().publish_key_report(current, listed);
             tasks.spawn(stop.clone().run_until_cancelled_owned(publishing));
         }
         let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());

@@ -8,6 +8,8 @@ use holdfast_gateway::seal::{KeyProvider, KeyRing};
 use holdfast_replica::file;
 use holdfast_wire::key_report::{KeyReport, KeySetup};
 use holdfast_wire::seam::{Net, Seams};
+use holdfast_wire::transport::encode;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::config::Config;
 use crate::text::secret;
@@ -74,6 +76,36 @@ impl MasterKeys {
             sse_s3_key: kms.and_then(|kms| kms.sse_s3_key.clone()),
         };
         let kms_error = self.kms.as_ref().and_then(|kms| kms.status().error);
-        KeyReport { gateway: gateway.to_owned(), listen: listen.to_owned(), setup, kms_error, serves_websites }
+        let (gateway, listen) = (gateway.to_owned(), listen.to_owned());
+        let cache_ttl = Some(kms.map(|kms| kms.cache_ttl).unwrap_or_default());
+        KeyReport { gateway, listen, setup, kms_error, serves_websites, cache_ttl }
+    }
+}
+
+/// Keeps a report from replacing that of a gateway with other key settings. A gateway that is not a node needs this,
+/// because several machines may have the same host name, or none, and the same listen address.
+pub fn distinguished(report: KeyReport) -> KeyReport {
+    let settings = xxh3_64(&encode(&(&report.setup, report.cache_ttl))) >> u32::BITS;
+    KeyReport { listen: format!("{}, settings {settings:08x}", report.listen), ..report }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use holdfast_wire::key_report::KeyReports;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[test]
+    fn gateways_of_one_name_and_address_do_not_hide_each_others_settings() {
+        let now = Instant::now();
+        let mut reports = KeyReports::new(now);
+        for seconds in [100, 2, 2] {
+            let report = KeyReport { cache_ttl: Some(Duration::from_secs(seconds)), ..KeyReport::default() };
+            reports.add(distinguished(report), now);
+        }
+        assert_eq!(reports.current(now).reports.len(), 2);
     }
 }

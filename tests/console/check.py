@@ -294,7 +294,8 @@ def a_standby_is_shown_as_read_only(world):
     owner = world.page(world.user(root, "stan", {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}))
     standby = {"standby_of": "east/photos", "standby_key": call(owner, "GET", "session")["access_key"]}
     call(owner, "PUT", "v1/buckets/photos-dr", standby, status=403)
-    assert call(root, "PUT", "v1/buckets/photos-dr", standby) == {}
+    warning = call(root, "PUT", "v1/buckets/photos-dr", standby)["warning"]
+    assert "must change the bucket name" in warning and "s3:ReplicateObject" not in warning, warning
     for page, primary in [(root, "Primary: east/photos"), (owner, "Primary: photos")]:
         world.open(page, "settings", "photos-dr")
         expect(named(page, "region", "Replication")).to_contain_text(f"Role: standby · {primary}")

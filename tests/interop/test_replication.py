@@ -31,10 +31,10 @@ def status(bucket):
     return only
 
 
-def wait_until_sent(bucket):
+def wait_until_sent(bucket, parked=0):
     def is_sent():
         now = status(bucket)
-        assert (now["complete"], now["backlog"], now["parked"]) == (True, 0, 0), now
+        assert (now["complete"], now["backlog"], now["parked"]) == (True, 0, parked), now
 
     until(is_sent)
 
@@ -71,14 +71,21 @@ class Replication(Test):
             self.assertTrue(body == ours == theirs, f"the data of {key} differs")
             self.assertEqual(their_facts, our_facts, key)
 
-    def verify(self, *arguments):
+    def verify(self, *arguments, parked=0):
         """Runs a pass that must find differences, and returns their keys."""
         output = holdfast.cli("replicate", "verify", self.bucket, *arguments, status=1)
         named = [difference["key"] for difference in status(self.bucket)["last_pass"]["named"]]
         for key in named:
             self.assertIn(key, output)
-        wait_until_sent(self.bucket)
+        wait_until_sent(self.bucket, parked)
         return named
+
+    def replace_after_naming(self, store, key, body):
+        """Somebody else's newer object stays until an operator has seen it named."""
+        self.assertIn(key, holdfast.cli("replicate", "start", self.bucket, status=1))
+        self.assertEqual(self.read(key, store), body)
+        holdfast.cli("replicate", "start", self.bucket, "--yes")
+        wait_until_sent(self.bucket)
 
     def test_destination_is_killed(self):
         store, expected, done = MinIO("minio-killed"), {}, threading.Event()
@@ -142,12 +149,14 @@ class Replication(Test):
 
         store.s3.delete_object(Bucket=self.bucket, Key="data/existing/lost")
         self.put(store, "data/existing/altered", b"altered")
-        self.assertEqual(self.verify(), ["data/existing/altered", "data/existing/lost"])
+        self.assertEqual(self.verify(parked=1), ["data/existing/altered", "data/existing/lost"])
+        self.replace_after_naming(store, "data/existing/altered", b"altered")
         # This copy keeps its size, tags and metadata.
         head = store.s3.head_object(Bucket=self.bucket, Key="data/existing/rotten")
         same = {name: head[name] for name in ("ContentType", "CacheControl", "Metadata")}
         self.put(store, "data/existing/rotten", bytes(1000), Tagging="age=old", **same)
-        self.assertEqual(self.verify("--bytes=100%"), ["data/existing/rotten"])
+        self.assertEqual(self.verify("--bytes=100%", parked=1), ["data/existing/rotten"])
+        self.replace_after_naming(store, "data/existing/rotten", bytes(1000))
         self.assert_equal_sides(store, expected)
         store.kill()
 

@@ -40,6 +40,17 @@ pub struct NodeFigures {
     pub index_bytes: TrailingField<u64>,
     /// The shards that use erasure coding or wait for it. Earlier releases do not report them.
     pub storage: TrailingField<Vec<ShardStorage>>,
+    /// The groups whose shared data the node has counted since it started. Earlier releases do not report them.
+    pub shared: TrailingField<Vec<(GroupId, SharedBytes)>>,
+}
+
+/// The part of [`GroupFigures::bytes`] that takes no space, because another object references the same blob.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedBytes {
+    /// In blobs that are erasure-coded.
+    pub coded: u64,
+    /// In blobs that are kept in copies.
+    pub copied: u64,
 }
 
 /// A group's size and load on one of its members.

@@ -82,4 +82,12 @@ pub enum BucketChange {
     Quota(Option<Quota>),
     /// Changes the feed settings.
     Feed(FeedChange),
+    /// Gives the bucket to another owner, together with the ACL that names that owner. Requires format 4.
+    Owner {
+        /// The canonical ID.
+        owner: String,
+        /// The ACL document that the caller has read. The change is rejected if the bucket has another.
+        acl_before: Option<String>,
+        acl: Option<String>,
+    },
 }

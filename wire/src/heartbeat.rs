@@ -101,9 +101,42 @@ pub struct Heartbeat {
     /// to quiesce, and those in which it has stopped its election timer. Sent next, so it is empty for older releases.
     #[serde(skip)]
     pub quiescent: Vec<GroupId>,
-    /// Whether the node can take part in an upload of fragments. Sent last, so it is false for older releases.
+    /// Whether the node can take part in an upload of fragments. Sent next, so it is false for older releases.
     #[serde(skip)]
     pub takes_fragments: bool,
+    /// The groups in which the node lacks blobs that it cannot get. Sent last, so it is empty for older releases.
+    #[serde(skip)]
+    pub unreadable: Vec<UnreadableBlobs>,
+}
+
+impl Heartbeat {
+    pub fn unreadable_in(&self, group: GroupId) -> Option<&UnreadableBlobs> {
+        self.unreadable.iter().find(|blobs| blobs.group == group)
+    }
+
+    /// One of the node's statuses without its unreadable blobs, for a caller that waits for the node to catch up.
+    pub fn without_unreadable(&self, status: &GroupStatus) -> GroupStatus {
+        let mut status = status.clone();
+        if let Some(blobs) = self.unreadable_in(status.group) {
+            status.missing_blobs = status.missing_blobs.saturating_sub(blobs.lost + blobs.unreachable);
+            status.whole_to = blobs.reachable_to;
+        }
+        status
+    }
+}
+
+/// Those of a member's missing blobs that the responding nodes can neither supply nor rebuild.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnreadableBlobs {
+    pub group: GroupId,
+    /// The number of blobs about which every node of the cluster has responded.
+    pub lost: u64,
+    /// The number of blobs that a node which does not respond may still save.
+    pub unreachable: u64,
+    /// Up to this log index, the member lacks only lost blobs.
+    pub obtainable_to: u64,
+    /// Up to this log index, the member lacks only lost and unreachable blobs.
+    pub reachable_to: u64,
 }
 
 /// A lower bound on a replica's Raft state that no crash or power cut can undo. A data directory that is below a mark

@@ -1,22 +1,32 @@
 //! What gateways report about their encryption keys, the KMS and websites, kept in memory only. There is no list of
-//! gateways, so each sends its report to the voters of the root group, and readers query those. Older releases reject
-//! both paths.
+//! gateways, so each sends its report to the voters of the root group, and readers query those. Releases before
+//! protocol version 3 reject both paths.
+//!
+//! Each message begins with the message of protocol version 3, which ignores what follows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::error::CallError;
+use crate::transport::{decode, encode};
+
 /// The path for sending a [`KeyReport`]. The response is empty.
 pub const KEYS_PUBLISH: &str = "/keys/publish";
-/// The path for querying the reports. The response is that of [`KeyReports::current`].
+/// The path for querying the reports. The response is [`FoundReports`].
 pub const KEYS_FIND: &str = "/keys/find";
 
 /// A gateway repeats an unchanged report at this interval.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// A gateway that has been silent for this long is considered stopped.
 const REPORT_LIFETIME: Duration = Duration::from_secs(30);
+/// A gateway counts as listed for this long after it has sent a report that a majority of the voters acknowledged.
+pub const REPORT_LEASE: Duration = Duration::from_secs(15);
+/// How long a gateway that is not listed writes with a cached KMS key, whatever its `kms-cache-ttl` is.
+pub const UNLISTED_TTL: Duration = Duration::from_secs(1);
 const REPORTS_MAX: usize = 4096;
 
 /// The keys with which a gateway encrypts new objects. It contains no secret.
@@ -43,26 +53,77 @@ pub struct KeyReport {
     pub kms_error: Option<String>,
     /// Whether `website-listen` is set.
     pub serves_websites: bool,
+    /// The gateway's `kms-cache-ttl`, or zero without a KMS. It is `None` if the gateway or the node that relayed the
+    /// report runs an older release.
+    #[serde(skip)]
+    pub cache_ttl: Option<Duration>,
+}
+
+impl KeyReport {
+    /// The request of [`KEYS_PUBLISH`].
+    pub fn message(&self) -> (&Self, Option<Duration>) {
+        (self, self.cache_ttl)
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
+        decode(bytes).map(|(report, cache_ttl)| Self { cache_ttl, ..report }).or_else(|_| decode(bytes))
+    }
+}
+
+/// The reports that one node has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FoundReports {
+    /// Each report with its age, sorted by gateway.
+    pub reports: Vec<(KeyReport, Duration)>,
+    /// Whether the node has every report that it acknowledged within [`REPORT_LEASE`]. A restart forgets them.
+    pub complete: bool,
+}
+
+impl FoundReports {
+    pub fn encode(&self) -> Bytes {
+        let ttls: Vec<_> = self.reports.iter().map(|(report, _)| report.cache_ttl).collect();
+        encode(&(&self.reports, ttls, self.complete))
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
+        type Message = (Vec<(KeyReport, Duration)>, Vec<Option<Duration>>, bool);
+        let older = |_| decode(bytes).map(|reports| (reports, Vec::new(), false));
+        let (mut reports, ttls, complete): Message = decode(bytes).or_else(older)?;
+        reports.iter_mut().zip(ttls).for_each(|((report, _), ttl)| report.cache_ttl = ttl);
+        Ok(Self { reports, complete })
+    }
 }
 
 /// The last report of each gateway.
-#[derive(Debug, Default)]
-pub struct KeyReports(BTreeMap<(String, String), (KeyReport, Instant)>);
+#[derive(Debug)]
+pub struct KeyReports {
+    reports: BTreeMap<(String, String), (KeyReport, Instant)>,
+    /// From this time on, no lease rests on a report that is missing here.
+    complete_at: Instant,
+}
 
 impl KeyReports {
+    pub fn new(now: Instant) -> Self {
+        Self { reports: BTreeMap::new(), complete_at: now + REPORT_LEASE }
+    }
+
     /// Keeps a report, unless a later one of the same gateway is known.
     pub fn add(&mut self, report: KeyReport, received: Instant) {
-        self.0.retain(|_, (_, at)| received < *at + REPORT_LIFETIME);
+        self.reports.retain(|_, (_, at)| received < *at + REPORT_LIFETIME);
         let gateway = (report.gateway.clone(), report.listen.clone());
-        if self.0.get(&gateway).map_or(self.0.len() < REPORTS_MAX, |(_, at)| *at <= received) {
-            self.0.insert(gateway, (report, received));
+        let known = self.reports.get(&gateway);
+        if known.is_none() && self.reports.len() >= REPORTS_MAX {
+            self.complete_at = received + REPORT_LEASE;
+        } else if known.is_none_or(|(_, at)| *at <= received) {
+            self.reports.insert(gateway, (report, received));
         }
     }
 
-    /// The reports that have not expired, each with its age, sorted by gateway.
-    pub fn current(&self, now: Instant) -> Vec<(KeyReport, Duration)> {
-        let aged = self.0.values().map(|(report, at)| (report.clone(), now.saturating_duration_since(*at)));
-        aged.filter(|(_, age)| *age < REPORT_LIFETIME).collect()
+    /// The reports that have not expired.
+    pub fn current(&self, now: Instant) -> FoundReports {
+        let aged = self.reports.values().map(|(report, at)| (report.clone(), now.saturating_duration_since(*at)));
+        let reports = aged.filter(|(_, age)| *age < REPORT_LIFETIME).collect();
+        FoundReports { reports, complete: now >= self.complete_at }
     }
 }
 
@@ -77,12 +138,29 @@ mod tests {
             kms_error: error.map(str::to_owned),
             ..KeyReport::default()
         };
-        let (mut reports, start, second) = (KeyReports::default(), Instant::now(), Duration::from_secs(1));
+        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let mut reports = KeyReports::new(start);
         reports.add(report(":1", None), start + second);
         reports.add(report(":1", Some("sealed")), start);
         reports.add(report(":2", Some("sealed")), start);
         let both = [(report(":1", None), Duration::ZERO), (report(":2", Some("sealed")), second)];
-        assert_eq!(reports.current(start + second), both);
-        assert_eq!(reports.current(start + REPORT_LIFETIME), [(report(":1", None), REPORT_LIFETIME - second)]);
+        assert_eq!(reports.current(start + second), FoundReports { reports: both.to_vec(), complete: false });
+        let last = vec![(report(":1", None), REPORT_LIFETIME - second)];
+        assert_eq!(reports.current(start + REPORT_LIFETIME), FoundReports { reports: last, complete: true });
+    }
+
+    #[test]
+    fn the_previous_release_reads_our_messages_and_its_own_leave_the_ttl_unknown() {
+        let older = KeyReport { gateway: "a".to_owned(), ..KeyReport::default() };
+        let report = KeyReport { cache_ttl: Some(Duration::from_secs(100)), ..older.clone() };
+        assert_eq!(KeyReport::decode(&encode(&report.message())).unwrap(), report);
+        assert_eq!(decode::<KeyReport>(&encode(&report.message())).unwrap(), older);
+        assert_eq!(KeyReport::decode(&encode(&older)).unwrap(), older);
+
+        let found = FoundReports { reports: vec![(report, Duration::ZERO)], complete: true };
+        let reports = vec![(older, Duration::ZERO)];
+        assert_eq!(FoundReports::decode(&found.encode()).unwrap(), found);
+        assert_eq!(decode::<Vec<(KeyReport, Duration)>>(&found.encode()).unwrap(), reports);
+        assert_eq!(FoundReports::decode(&encode(&reports)).unwrap(), FoundReports { reports, complete: false });
     }
 }

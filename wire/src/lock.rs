@@ -77,6 +77,11 @@ impl ObjectLock {
         self.legal_hold == Some(true)
     }
 
+    /// Whether `other` protects a version at least as well and as long, from `now_ms` on.
+    pub fn is_covered_by(&self, other: &Self, now_ms: u64) -> bool {
+        self.may_become(other.retention, now_ms, false) && (other.is_held() || !self.is_held())
+    }
+
     /// Whether the retention may be changed to `next` at `now_ms`. An active retention can always be extended.
     /// Shortening it, changing its mode or removing it requires governance mode and `bypass`.
     pub fn may_become(&self, next: Option<Retention>, now_ms: u64, bypass: bool) -> bool {

@@ -136,11 +136,23 @@ pub enum PlantedBug {
     FallbackSkipped,
     /// A coded write is admitted and applied whatever has happened to the seats, the voters or a planned split.
     SeatsUnchecked,
+    /// A primary that was rolled back overwrites and removes what its standby has beyond it.
+    PartnerAheadIgnored,
+    /// A lifecycle rule expires a version that has not been replicated yet.
+    ExpiresUnsent,
+    /// A standby derives the time at which a version became noncurrent, instead of receiving it.
+    NoncurrentTimeDerived,
+    /// The new home of a shard is chosen without regard to zones.
+    ZonesIgnored,
+    /// The new home of a shard is chosen without regard to free space.
+    SpaceIgnored,
+    /// The status reports a lost object as one that is being fetched.
+    LostAsFetching,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 66] = [
+    pub const ALL: [(&'static str, Self); 72] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -207,6 +219,12 @@ impl PlantedBug {
         ("put-on-majority", Self::PutOnMajority),
         ("fallback-skipped", Self::FallbackSkipped),
         ("seats-unchecked", Self::SeatsUnchecked),
+        ("partner-ahead-ignored", Self::PartnerAheadIgnored),
+        ("expires-unsent", Self::ExpiresUnsent),
+        ("noncurrent-time-derived", Self::NoncurrentTimeDerived),
+        ("zones-ignored", Self::ZonesIgnored),
+        ("space-ignored", Self::SpaceIgnored),
+        ("lost-as-fetching", Self::LostAsFetching),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

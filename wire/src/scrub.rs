@@ -2,11 +2,26 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::id::GroupId;
+
 /// The path for sending a [`ScrubCommand`]. The response is a [`ScrubState`].
 pub const SCRUB: &str = "/scrub";
 /// The path for listing some of the objects whose data no node can supply or rebuild. It takes `()`, and the response
 /// is a `Vec<String>`.
 pub const SCRUB_LOST: &str = "/scrub/lost";
+/// As [`SCRUB_LOST`], but with the objects that a silent node may still save. The response is a
+/// `Vec<UnreadableObject>`.
+pub const SCRUB_UNREADABLE: &str = "/scrub/unreadable";
+
+/// An object whose data the responding nodes can neither supply nor rebuild.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnreadableObject {
+    pub group: GroupId,
+    /// `s3://BUCKET/KEY`, followed by the version or the kind of entry if it is not a plain object.
+    pub name: String,
+    /// Whether every node of the cluster has responded.
+    pub lost: bool,
+}
 
 /// A command for a node's scrub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +39,14 @@ pub struct ScrubState {
     pub running: Option<ScrubReport>,
     /// The results of the last completed scrub.
     pub last: Option<ScrubReport>,
+}
+
+impl ScrubState {
+    /// Takes the reports as a node stores them. Before its first scrub, a node stores an empty report of no duration,
+    /// from which the interval is counted. That is not a completed scrub, although older releases send it as one.
+    pub fn new(running: Option<ScrubReport>, last: Option<ScrubReport>) -> Self {
+        Self { running, last: last.filter(|last| *last != ScrubReport::schedule_start(last.started_ms)) }
+    }
 }
 
 /// What a scrub has found.
@@ -53,4 +76,11 @@ pub struct ScrubReport {
     pub index_files: u64,
     /// Index files that failed verification.
     pub index_damaged: u64,
+}
+
+impl ScrubReport {
+    /// The stored report of a node that has never been scrubbed.
+    pub fn schedule_start(now_ms: u64) -> Self {
+        Self { started_ms: now_ms, finished_ms: now_ms, ..Self::default() }
+    }
 }

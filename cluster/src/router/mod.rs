@@ -93,6 +93,8 @@ pub struct WriteResult {
     pub outcome: WriteOutcome,
     /// The ack mode that was actually used.
     pub ack: AckMode,
+    /// The write repeated an earlier one, so the caller has to reclaim the blob that it has uploaded.
+    pub unused_blob: bool,
 }
 
 /// An object being read.

@@ -1,16 +1,18 @@
 //! Reads and changes the state of replication in the root group and the shards. Reads are always strong.
 
 use std::cmp::Reverse;
+use std::iter::repeat;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::replication::{
-    KeyView, ListRecords, ProgressSelection, RecordPage, ReplicaContent, ReplicaStep, ReplicaVersion, ReplicaWrite,
-    ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
+    DatedRecords, KeyView, ListRecords, ProgressSelection, RecordPage, ReplicaContent, ReplicaStep, ReplicaVersion,
+    ReplicaWrite, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
 };
-use holdfast_wire::request::{Read, Response, RootRequest, Write, WriteOutcome};
+use holdfast_wire::request::{Read, Response, RootRequest, TrailingField, Write, WriteOutcome};
+use holdfast_wire::usage::Usage;
 use tokio::time::Instant;
 
 use super::read::strong;
@@ -62,19 +64,41 @@ impl Router {
         after: Option<(String, Seq)>,
         limit: u32,
     ) -> Result<RecordPage, RouteError> {
+        self.dated_records(bucket, after, limit).await.map(RecordPage::from)
+    }
+
+    /// Like [`records`](Self::records), with the times at which the versions became noncurrent.
+    pub async fn dated_records(
+        &self,
+        bucket: &Bucket,
+        after: Option<(String, Seq)>,
+        limit: u32,
+    ) -> Result<DatedRecords, RouteError> {
         let round = ReplicationLink::of(bucket).map_or(0, |link| link.round);
         let list = ListRecords { bucket: bucket.id, round, after, limit: limit.max(1) };
         let read = |_: &Bucket| Read::Records(list.clone());
-        let mut page = RecordPage::default();
+        let (mut all, mut more, mut is_dated) = (Vec::new(), false, true);
         for answer in self.core.ask_shards_again(bucket, "", strong(RequestModes::default()), read).await? {
             let Response::Records(some) = answer else { return Err(self.core.unexpected_response(&answer)) };
-            page.records.extend(some.records);
-            page.more |= some.more;
+            is_dated &= some.noncurrent_ms.0.is_some();
+            more |= some.more;
+            all.extend(some.records.into_iter().zip(some.noncurrent_ms.0.into_iter().flatten().chain(repeat(None))));
         }
-        page.records.sort_by(|a, b| (&a.key, Reverse(a.summary.seq)).cmp(&(&b.key, Reverse(b.summary.seq))));
-        page.more |= page.records.len() > list.limit as usize;
-        page.records.truncate(list.limit as usize);
-        Ok(page)
+        all.sort_by(|(a, _), (b, _)| (&a.key, Reverse(a.summary.seq)).cmp(&(&b.key, Reverse(b.summary.seq))));
+        more |= all.len() > list.limit as usize;
+        let (records, times): (Vec<_>, Vec<_>) = all.into_iter().take(list.limit as usize).unzip();
+        Ok(DatedRecords { records, more, noncurrent_ms: TrailingField(is_dated.then_some(times)) })
+    }
+
+    /// Adds up a bucket's usage. The shards are not read at exactly the same time.
+    pub async fn usage(&self, bucket: &Bucket) -> Result<Usage, RouteError> {
+        let read = |_: &Bucket| Read::Usage { bucket: Some(bucket.id) };
+        let mut sum = Usage::default();
+        for answer in self.core.ask_shards_again(bucket, "", strong(RequestModes::default()), read).await? {
+            let Response::Usage(held) = answer else { return Err(self.core.unexpected_response(&answer)) };
+            sum = held.iter().fold(sum, |sum, one| sum.plus(one.usage));
+        }
+        Ok(sum)
     }
 
     /// Applies a step to a standby. `by` is the deadline that the [upload](Self::upload) of its blob has set, if any.

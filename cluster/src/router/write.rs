@@ -11,10 +11,11 @@ use holdfast_wire::placement;
 use holdfast_wire::request::{
     DeleteKey, Deleted, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest,
 };
+use holdfast_wire::transport::encode;
 use tokio::time::Instant;
 
 use super::core::RouterCore;
-use super::leader::{ATTEMPT_MIN, LeaderRequest};
+use super::leader::{ATTEMPT_MIN, LeaderRequest, LeaderResponse};
 use super::metrics::RetryCause;
 use super::retry::Backoff;
 use super::{RequestModes, RouteError, Router, WriteResult};
@@ -37,6 +38,7 @@ struct RequestOutcome {
     group: GroupId,
     /// Whether an earlier attempt with this id had an unknown outcome.
     repeated: bool,
+    unused_blob: bool,
 }
 
 impl RouterCore {
@@ -45,27 +47,41 @@ impl RouterCore {
         &self,
         point: u64,
         ack: Option<AckMode>,
-        (request, write): (RequestId, &Write),
+        (mut request, write): (RequestId, &Write),
         deadline: Instant,
     ) -> Result<RequestOutcome, RouteError> {
-        let lead = LeaderRequest { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
-        let request = |group, deadline_ms| {
-            let actor = TrailingField(Actor::current());
-            Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor })
-        };
-        let led = self.lead(lead, &request).await?;
-        match led.response {
-            Response::Written { mut outcome, ack } => {
-                for refusal in outcome.refusals_mut() {
-                    if let Refusal::Moved(split) = *refusal {
-                        self.membership.learn(split);
-                        *refusal = Refusal::WrongShard;
-                    }
+        loop {
+            let lead = LeaderRequest { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
+            let build = move |group, deadline_ms| {
+                let actor = TrailingField(Actor::current());
+                Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor })
+            };
+            let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
+            let (mut outcome, ack, unused_blob, is_older) = match response {
+                Response::Written { outcome, ack } => (outcome, ack, false, request.is_of_client()),
+                Response::WrittenOnce { outcome, ack, unused_blob } => (outcome, ack, unused_blob, false),
+                other => return Err(self.unexpected_response(&other)),
+            };
+            for refusal in outcome.refusals_mut() {
+                if let Refusal::Moved(split) = *refusal {
+                    self.membership.learn(split);
+                    *refusal = Refusal::WrongShard;
                 }
-                Ok(RequestOutcome { outcome, ack, group: led.group, repeated: led.repeated })
             }
-            other => Err(self.unexpected_response(&other)),
+            // An older leader would return this refusal for every retry of the client.
+            if !(is_older && outcome.is_temporary() && self.view().shard_of(point) == Some(group)) {
+                return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob });
+            }
+            if repeated {
+                return Err(self.unknown("an older leader refused the write after an unanswered attempt"));
+            }
+            request = self.request_id();
         }
+    }
+
+    /// The ID of a write to `bucket`. A retry after the bucket was recreated is another write.
+    fn request_in(&self, bucket: BucketId, once: Option<RequestId>) -> RequestId {
+        once.map_or_else(|| self.request_id(), |once| once.derive(&bucket.0.to_be_bytes()))
     }
 
     /// `once` is the client's idempotency id, if it supplied one.
@@ -81,8 +97,7 @@ impl RouterCore {
         let mut backoff = Backoff::new();
         let mut newer: Option<Arc<Bucket>> = None;
         let mut resolved = 0;
-        let mut refusals = 0;
-        let mut request = once.unwrap_or_else(|| self.request_id());
+        let mut request = self.request_in(bucket.id, once);
         loop {
             let bucket = newer.as_deref().unwrap_or(bucket);
             let mut done = self.commit(point_of(bucket, key), modes.ack, (request, &write), deadline).await?;
@@ -112,9 +127,6 @@ impl RouterCore {
                     return Err(self.unknown("the bucket was deleted after an unanswered write attempt"));
                 }
                 WriteOutcome::Refused(Refusal::NoSuchBucket) => {
-                    // A rejection is remembered under its request id, so the retry needs a new one.
-                    refusals += 1;
-                    request = once.map_or_else(|| self.request_id(), |once| RequestId(once.0.wrapping_add(refusals)));
                     resolved += 1;
                     let found = self.resolve_again(bucket, deadline).await?;
                     if resolved == RESOLVE_MAX {
@@ -128,10 +140,12 @@ impl RouterCore {
                     }) {
                         return Err(self.slow_down(RetryCause::Unavailable, "the bucket was just recreated"));
                     }
+                    // A shard remembers this rejection only for a bucket that is gone for good.
+                    request = self.request_in(found.id, once);
                     newer = Some(found);
                 }
                 WriteOutcome::Refused(refusal) => return Err(RouteError::Refused(refusal)),
-                outcome => return Ok(WriteResult { outcome, ack: done.ack }),
+                outcome => return Ok(WriteResult { outcome, ack: done.ack, unused_blob: done.unused_blob }),
             }
         }
     }
@@ -149,6 +163,7 @@ impl RouterCore {
 
     pub async fn delete_many(
         self: &Arc<Self>,
+        once: Option<RequestId>,
         bucket: &Bucket,
         modes: RequestModes,
         keys: Vec<DeleteKey>,
@@ -167,7 +182,9 @@ impl RouterCore {
                 let some = batch.iter().map(|&at| keys[at].clone()).collect();
                 let write = Write::Delete { bucket: bucket.id, keys: some, bypass_governance };
                 let point = point_of(bucket, &keys[batch[0]].key);
-                async move { self.commit(point, modes.ack, (self.request_id(), &write), deadline).await }
+                // A retry forms the same batches, unless a shard has split in between.
+                let request = once.map_or_else(|| self.request_id(), |once| once.derive(&encode(&(batch, &write))));
+                async move { self.commit(point, modes.ack, (request, &write), deadline).await }
             });
             let (mut wrong_shard, mut no_bucket) = (false, false);
             open.clear();
@@ -326,14 +343,27 @@ impl Router {
         self.core.write(once, bucket, key, modes, write, self.core.deadline()).await
     }
 
+    /// Combines [`write_as`](Self::write_as) and [`write_by`](Self::write_by).
+    pub async fn write_as_by(
+        &self,
+        (once, by): (Option<RequestId>, Instant),
+        bucket: &Bucket,
+        key: &ObjectKey,
+        modes: RequestModes,
+        write: Write,
+    ) -> Result<WriteResult, RouteError> {
+        self.core.write(once, bucket, key, modes, write, by).await
+    }
+
     /// Deletes many keys, with all shards working concurrently. Returns one result per key, in the order given.
     pub async fn delete_many(
         &self,
+        once: Option<RequestId>,
         bucket: &Bucket,
         modes: RequestModes,
         keys: Vec<DeleteKey>,
         bypass_governance: bool,
     ) -> Vec<Result<Deleted, RouteError>> {
-        self.core.delete_many(bucket, modes, keys, bypass_governance).await
+        self.core.delete_many(once, bucket, modes, keys, bypass_governance).await
     }
 }

@@ -2,19 +2,29 @@
 
 mod blob;
 mod chunked;
+pub mod configuration;
 mod form;
 mod identity;
 mod log;
+pub mod mc;
+pub mod notification;
+pub mod partner;
 mod policy;
 mod ranges;
+mod replication;
 mod router;
 mod sigv4;
 mod snapshot;
 mod token;
+mod website;
 mod wire;
 mod xml;
 
 use arbitrary::Unstructured;
+
+#[cfg(test)]
+pub use self::sigv4::scope;
+pub use self::xml::signed;
 
 /// A function of bytes that panics if they violate a property.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +34,7 @@ pub struct Target {
     pub run: fn(&[u8]),
 }
 
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 18] = [
     Target { name: "sigv4", run: sigv4::run },
     Target { name: "chunked", run: chunked::run },
     Target { name: "xml", run: xml::run },
@@ -38,6 +48,11 @@ pub const TARGETS: [Target; 13] = [
     Target { name: "form", run: form::run },
     Target { name: "policy", run: policy::run },
     Target { name: "identity", run: identity::run },
+    Target { name: "website", run: website::run },
+    Target { name: "notification", run: notification::run },
+    Target { name: "replication", run: replication::run },
+    Target { name: "partner", run: partner::run },
+    Target { name: "mc", run: mc::run },
 ];
 
 /// The target of that name.
@@ -106,4 +121,31 @@ fn wait<T>(future: impl Future<Output = T>) -> T {
     thread_local!(static RUNTIME: tokio::runtime::Runtime =
         tokio::runtime::Builder::new_current_thread().enable_time().build().expect("a runtime"));
     RUNTIME.with(|runtime| runtime.block_on(future))
+}
+
+#[cfg(test)]
+mod tests {
+    use sha2::{Digest, Sha512};
+
+    use super::*;
+
+    /// A target that generates only invalid documents would check nothing. `HOLDFAST_FUZZ_INPUTS` runs more inputs.
+    #[test]
+    fn generated_documents_are_both_accepted_and_refused() {
+        type Judge = fn(&mut Unstructured<'_>) -> arbitrary::Result<bool>;
+        let count: usize = std::env::var("HOLDFAST_FUZZ_INPUTS").map_or(100, |count| count.parse().expect("a number"));
+        let judges: [(&str, Judge); 5] = [
+            ("website", website::judge),
+            ("notification", notification::judge),
+            ("replication", replication::judge),
+            ("partner", partner::judge),
+            ("mc", mc::judge),
+        ];
+        for (name, judge) in judges {
+            let input = |seed: usize| [0, 1].map(|half| Sha512::digest(format!("{seed} {half}")).to_vec()).concat();
+            let accepted = (0..count).filter(|seed| judge(&mut Unstructured::new(&input(*seed))) == Ok(true)).count();
+            println!("{name}: {accepted} of {count} accepted");
+            assert!((count / 10..count * 9 / 10).contains(&accepted), "{name}: {accepted} of {count}");
+        }
+    }
 }

@@ -191,9 +191,13 @@ fn document(u: &mut Unstructured<'_>, names: &[&str]) -> arbitrary::Result<Vec<u
     Ok(xml)
 }
 
-fn request(method: &str, target: &str, body: Vec<u8>) -> Bytes {
+/// A request of the root key. It asks that no test event be sent, because there is no network.
+pub fn signed(method: &str, target: &str, body: Vec<u8>) -> Bytes {
     let mut request = Request { method: method.to_owned(), target: target.to_owned(), body, ..Request::default() };
     request.add("host", "stand");
+    if method == "PUT" && target.ends_with("?notification") {
+        request.add("x-amz-skip-destination-validation", "true");
+    }
     if !request.body.is_empty() {
         let md5 = STANDARD.encode(checksum::of(ChecksumAlgorithm::Md5, &request.body));
         request.add("content-md5", &md5);
@@ -213,13 +217,13 @@ pub fn run(data: &[u8]) {
         }
         let mut target = target.to_owned();
         if target.ends_with("uploadId=") {
-            let made = stand.ask([request("POST", "/bucket/k?uploads", Vec::new())]);
+            let made = stand.ask([signed("POST", "/bucket/k?uploads", Vec::new())]);
             let upload = made.element("UploadId").expect("an upload is begun");
             target += &upload;
             let part = format!("/bucket/k?uploadId={upload}&partNumber=1");
-            assert_eq!(stand.ask([request("PUT", &part, b"part".to_vec())]).status, 200);
+            assert_eq!(stand.ask([signed("PUT", &part, b"part".to_vec())]).status, 200);
         }
-        let bytes = request(method, &target, xml.clone());
+        let bytes = signed(method, &target, xml.clone());
         let before = cpu_micros();
         let (answer, held) = measured(|| stand.ask([bytes.clone()]));
         let took = cpu_micros() - before;
@@ -252,7 +256,7 @@ pub fn run(data: &[u8]) {
                 assert!(left.clone().all(|key| kept.iter().any(|kept| kept == key)), "deleted another: {}", shown());
             }
             "Tagging" => {
-                let told = stand.ask([request("GET", &target, Vec::new())]);
+                let told = stand.ask([signed("GET", &target, Vec::new())]);
                 for name in ["Key", "Value"] {
                     let path = ["Tagging", "TagSet", "Tag", name];
                     let (mut sent, mut kept) =

@@ -6,6 +6,8 @@
 //! ```
 //! Only [`AccessChecker::authorize`] creates an [`AccessPermit`], and no operation runs without one.
 
+mod every_key;
+mod inherited_tags;
 mod standing;
 
 use std::sync::Arc;
@@ -19,7 +21,7 @@ pub use self::standing::{FeedGrant, StandingAccess};
 use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};
 use super::facts::CallerContext;
 use super::keyring::Keyring;
-use super::required::{RequiredAction, RequirementReason, ResourceRef, required};
+use super::required::{RequiredAction, RequirementReason, ResourceRef, alternative, required};
 use super::upload;
 use crate::call::{
     Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params, SignedHead,
@@ -258,12 +260,19 @@ impl AccessChecker {
         // The object that supplies the bytes of the response or the copy.
         let read = intent.source.as_ref().map_or(target, ResourceRef::from);
         let mut basis = None;
-        for required in &all {
+        for mut required in all {
             let bucket = match required.place.bucket {
                 name if name == target.bucket => own.clone(),
                 name => self.bucket(context.who, name).await?,
             };
-            let (decision, judged) = self.decide(&context, required, &intent.params, bucket.as_deref()).await?;
+            let (mut decision, judged) = self.decide(&context, &required, &intent.params, bucket.as_deref()).await?;
+            if let Some(other) = alternative(call.operation, &required).filter(|_| !decision.is_denied()) {
+                let (second, _) = Box::pin(self.decide(&context, &other, &intent.params, bucket.as_deref())).await?;
+                // If neither is allowed, the error names the alternative, which is what AWS's clients look for.
+                if second.is_denied() || !decision.is_allowed() {
+                    (required, decision) = (other, second);
+                }
+            }
             if required.place == read && judged.is_some() {
                 if basis.is_some() && basis != judged {
                     // The object was replaced between two decisions, so neither covers both.
@@ -277,6 +286,12 @@ impl AccessChecker {
             {
                 return Err(reject(call, context.who, required.action, required.place.arn(), decision));
             }
+        }
+        if let Some(source) = intent.source.as_ref().filter(|_| intent.params.inherits_tags)
+            && let Some(judged) = Box::pin(self.check_inherited_tags(call, source, &intent.target)).await?
+            && basis.get_or_insert_with(|| judged.clone()) != &judged
+        {
+            return Err(slow_down());
         }
         Ok(basis)
     }

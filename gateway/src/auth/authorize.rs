@@ -15,11 +15,11 @@ use parking_lot::Mutex;
 
 use super::facts::{CallerContext, RequestFacts};
 use super::required::{RequiredAction, RequirementReason, ResourceRef};
-use crate::call::{DecisionSubject, ObjectFingerprint, Params, Tags, named};
+use crate::call::{CallerIdentity, DecisionSubject, ObjectFingerprint, Params, Tags, named};
 use crate::feed::FeedSource;
 use crate::ownership::{self, Ownership};
 use crate::policy::acl::{self, AclVerdict, Acls, OwnedAcl};
-use crate::policy::evaluate::{SHOW_BUCKET, SHOW_BY_PREFIX};
+use crate::policy::evaluate::{EXISTING_TAGS, SHOW_BUCKET, SHOW_BY_PREFIX, evaluate_concealing_tags};
 use crate::policy::keys::ActionKey;
 use crate::policy::{AccessQuery, Decision, Policy, PolicySet, evaluate, public};
 use crate::public_access::PublicAccess;
@@ -221,7 +221,7 @@ impl Authorizer {
         let mut seen = None;
         if ActionKey::ExistingTag.applies_to(required.action)
             && let (Some(bucket), Some(buckets)) = (bucket, buckets)
-            && all().any(|policy| policy.asks_for("s3:existingobjecttag/"))
+            && all().any(|policy| policy.asks_for(EXISTING_TAGS))
         {
             seen = Some(buckets.record(bucket, required.place.key, required.place.version).await?);
         }
@@ -238,10 +238,8 @@ impl Authorizer {
             let (identity, session) = (named(identity), named(session));
             let question =
                 AccessQuery { action: required.action, resource: &resource, caller: who.caller(), facts: &facts };
-            evaluate(
-                &question,
-                &PolicySet { identity: &identity, session: &session, bucket: own, owner, granted, restricted },
-            )
+            let all = PolicySet { identity: &identity, session: &session, bucket: own, owner, granted, restricted };
+            if seen.is_some() { evaluate_concealing_tags(&question, &all) } else { evaluate(&question, &all) }
         };
         let list = compiled.as_deref().and_then(|compiled| compiled.list.as_ref());
         let (Some(bucket), Some(buckets), Some((list, public))) = (bucket, buckets, list) else {
@@ -278,6 +276,24 @@ impl Authorizer {
         };
         let object = record.as_ref().map(|record| OwnedAcl { owner: &record.owner, list: record.acl.as_ref() });
         Ok((judged(required.action, object), of(record)))
+    }
+
+    /// The explicit denial of an action that needs no grant, if there is one.
+    pub fn denial(&self, facts: &RequestFacts<'_>) -> Option<Decision> {
+        let (who, compiled) = (facts.context.who, facts.bucket.map(|bucket| self.compiled(bucket)));
+        let bucket = compiled.as_ref().and_then(|compiled| compiled.policy.as_ref().ok()?.as_deref());
+        let (identity, session, resource) =
+            (named(who.policies().0), named(who.policies().1), facts.required.place.arn());
+        let question = AccessQuery { action: facts.required.action, resource: &resource, caller: who.caller(), facts };
+        let all = PolicySet { identity: &identity, session: &session, bucket, ..PolicySet::default() };
+        Some(evaluate(&question, &all)).filter(Decision::is_denied)
+    }
+
+    /// Whether a policy of the caller or of `bucket` refers to a condition key that begins with `prefix` (lower case).
+    pub fn asks_for(&self, who: &CallerIdentity, bucket: Option<&Bucket>, prefix: &str) -> bool {
+        let (compiled, (identity, limits)) = (bucket.map(|bucket| self.compiled(bucket)), who.policies());
+        let own = compiled.iter().flat_map(|compiled| compiled.policy.iter().flatten());
+        identity.iter().chain(limits).map(|(_, policy)| policy).chain(own).any(|policy| policy.asks_for(prefix))
     }
 
     /// Whether a list of buckets shows `bucket` to the caller.

@@ -17,10 +17,10 @@ use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, Params, Proven
 use crate::form;
 use crate::guard::query;
 use crate::operation::Operation;
-use crate::policy::condition::{Condition, ConditionCheck, fold};
+use crate::policy::condition::{Condition, fold};
 use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use crate::policy::principal::ACCOUNT;
-use crate::policy::{Caller, ConditionFacts, kms, value};
+use crate::policy::{Caller, ConditionFacts, kms, value, version};
 use crate::seal::key_name;
 
 const DAY_MS: i128 = 86_400_000;
@@ -251,6 +251,15 @@ impl RequestFacts<'_> {
         let is_remote = self.bucket.is_some_and(|bucket| RemoteBucket::of(bucket).is_some());
         Some(if is_remote && by_name != denies { condition.holds(self) } else { by_name })
     }
+
+    /// Evaluates a condition on the version ID for every ID of that version; `None` if the request names no version.
+    fn holds_for_version(&self, condition: &Condition, denies: bool) -> Option<bool> {
+        let id = self.values(&condition.key)?.pop()?;
+        // The IDs that an aborted migration has issued stay valid in the remote bucket.
+        let is_migrated = self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned)
+            || moving::ingested_seq(&id).is_some();
+        version::holds_for_version(condition, &id, is_migrated.then_some(denies), self)
+    }
 }
 
 /// The values of all tags whose key is `folded` in any case.
@@ -268,20 +277,13 @@ impl ConditionFacts for RequestFacts<'_> {
     }
 
     fn assumed_result(&self, condition: &Condition, denies: bool) -> Option<bool> {
-        let is_migrated = || {
-            // The IDs that an aborted migration has issued stay valid in the remote bucket.
-            self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned)
-                || self.required.place.version.and_then(moving::ingested_seq).is_some()
-        };
-        let names_a_value = matches!(condition.demand, ConditionCheck::Match { negated: false, .. });
         match ConditionKey::parse(&condition.key)? {
             ConditionKey::Action(key, _) if !key.applies_to(self.required.action) => None,
             ConditionKey::Action(key, _) if self.params.checked_at_creation && upload::is_set_at_creation(key) => {
                 Some(!denies)
             }
             ConditionKey::Action(ActionKey::KmsKeyId, _) => self.holds_for_key(condition, denies),
-            // A migrated version also has the ID that its source gave it, and a denial may name either ID.
-            ConditionKey::Action(ActionKey::VersionId, _) => (denies && names_a_value && is_migrated()).then_some(true),
+            ConditionKey::Action(ActionKey::VersionId, _) => self.holds_for_version(condition, denies),
             _ => self.context.assumed_result(condition, denies),
         }
     }

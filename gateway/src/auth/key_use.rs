@@ -11,12 +11,12 @@ use s3s::S3Result;
 use super::access::reject;
 use super::facts::CallerContext;
 use super::required::ResourceRef;
-use crate::call::{Call, CallerIdentity, named};
-use crate::policy::condition::fold;
+use crate::call::{Call, CallerIdentity, ObjectName, named};
+use crate::policy::condition::{Condition, fold};
 use crate::policy::keys::{ActionKey, ConditionKey};
 use crate::policy::kms::{DECRYPT, GENERATE_DATA_KEY};
 use crate::policy::principal::ACCOUNT;
-use crate::policy::{AccessQuery, ConditionFacts, Decision, PolicySet, evaluate};
+use crate::policy::{AccessQuery, ConditionFacts, Decision, Effect, PolicySet, evaluate};
 
 /// The entry that S3 adds to every encryption context.
 const S3_ARN: &str = "aws:s3:arn";
@@ -60,19 +60,62 @@ pub fn authorize(call: &Call, used: &KeyUse<'_>) -> S3Result<()> {
     }
     let context = call.permit()?.context(call, who);
     let Some(decision) = denial(&context, used) else { return Ok(()) };
-    let resource = format!("arn:aws:kms:{}:{ACCOUNT}:key/{}", context.region, used.name);
-    Err(reject(call, who, used.action.name(), resource, decision))
+    Err(reject(call, who, used.action.name(), key_arn(&context, used.name), decision))
+}
+
+/// Whether a policy may deny the caller some key. If not, there is no need to ask a remote which key it uses.
+pub fn may_be_denied(call: &Call) -> bool {
+    let (Some(who), Ok(permit)) = (call.who(), call.permit()) else { return true };
+    let (context, (identity, limits)) = (permit.context(call, who), who.policies());
+    let may_hold = |condition: &Condition| {
+        condition.asks_for("kms:")
+            || context.assumed_result(condition, true).unwrap_or_else(|| condition.holds(&context))
+    };
+    identity.iter().chain(limits).flat_map(|(_, policy)| &policy.statements).any(|statement| {
+        statement.effect == Effect::Deny
+            && [DECRYPT, GENERATE_DATA_KEY].iter().any(|action| statement.covers_action(action))
+            && statement.conditions.iter().all(may_hold)
+    })
+}
+
+/// Like [`authorize`], for a key of a remote store. That needs no grant, because the remote's KMS decides for the
+/// remote's access key, but denials apply. If the remote chooses the key, only denials of all keys can match. Unless
+/// `knows_context`, a denial applies whatever it demands of the client's part of the encryption context.
+pub fn authorize_remote(
+    call: &Call,
+    action: KeyAction,
+    (choice, knows_context): (&KmsChoice, bool),
+    object: &ObjectName,
+) -> S3Result<()> {
+    let who = call.who().unwrap_or(&CallerIdentity::Anonymous);
+    let context = call.permit()?.context(call, who);
+    let name = choice.key_id.as_deref().map_or("", remote_key_name);
+    let used = KeyUse { action, name, choice, bucket: &object.bucket, key: &object.key };
+    match (KeyFacts { context: &context, used: Some(&used), knows_context }).decide(action.name(), name) {
+        decision @ Decision::Denied(_) => Err(reject(call, who, action.name(), key_arn(&context, name), decision)),
+        Decision::Allowed(_) | Decision::NotAllowed | Decision::NotInSession => Ok(()),
+    }
+}
+
+/// The name in a key ID of a remote store, which may allow more partitions and characters than this cluster does.
+fn remote_key_name(id: &str) -> &str {
+    let resource = id.strip_prefix("arn:").and_then(|arn| arn.splitn(5, ':').last()).unwrap_or(id);
+    resource.strip_prefix("key/").or_else(|| resource.strip_prefix("alias/")).unwrap_or(resource)
+}
+
+fn key_arn(context: &CallerContext<'_>, name: &str) -> String {
+    format!("arn:aws:kms:{}:{ACCOUNT}:key/{}", context.region, if name.is_empty() { "*" } else { name })
 }
 
 /// Decides a `kms:` action on the key `name` for `explain`, which supplies the encryption context as given values.
 pub fn decide_without_object(context: &CallerContext<'_>, action: &str, name: &str) -> Decision {
-    KeyFacts { context, used: None }.decide(action, name)
+    KeyFacts { context, used: None, knows_context: true }.decide(action, name)
 }
 
 /// Like `aws/s3` at AWS, the default key needs no grant, but is subject to denials.
 fn denial(context: &CallerContext<'_>, used: &KeyUse<'_>) -> Option<Decision> {
     let needs_grant = used.choice.key_id.is_some() || matches!(context.who, CallerIdentity::Anonymous);
-    let facts = KeyFacts { context, used: Some(used) };
+    let facts = KeyFacts { context, used: Some(used), knows_context: true };
     Some(facts.decide(used.action.name(), used.name)).filter(|decision| match decision {
         Decision::Allowed(_) => false,
         Decision::Denied(_) => true,
@@ -84,6 +127,8 @@ fn denial(context: &CallerContext<'_>, used: &KeyUse<'_>) -> Option<Decision> {
 struct KeyFacts<'a> {
     context: &'a CallerContext<'a>,
     used: Option<&'a KeyUse<'a>>,
+    /// Whether the entries that the writer has added to the encryption context are known.
+    knows_context: bool,
 }
 
 impl KeyFacts<'_> {
@@ -127,7 +172,11 @@ impl ConditionFacts for KeyFacts<'_> {
     }
 
     fn is_unknown(&self, key: &str) -> bool {
-        self.context.is_unknown(key)
+        match ConditionKey::parse(key) {
+            Some(ConditionKey::Action(ActionKey::EncryptionContext, entry)) => !self.knows_context && entry != S3_ARN,
+            Some(ConditionKey::Action(ActionKey::EncryptionContextKeys, _)) => !self.knows_context,
+            _ => self.context.is_unknown(key),
+        }
     }
 }
 
@@ -185,6 +234,13 @@ mod tests {
             (user(&deny, &allow), (false, false)),
         ] {
             assert_eq!((may(&who, &chosen()), may(&who, &KmsChoice::default())), expected, "{who:?}");
+        }
+    }
+
+    #[test]
+    fn a_key_of_a_remote_store_is_known_by_its_name() {
+        for prefix in ["", "alias/", "arn:aws:kms:", "arn:aws:kms:r:1:key/", "arn:aws-cn:kms:r:1:alias/"] {
+            assert_eq!(remote_key_name(&format!("{prefix}team/red")), "team/red", "{prefix}");
         }
     }
 

@@ -8,6 +8,10 @@ use crate::operation::{Operation, RequirementCondition, RequirementTarget};
 use crate::ownership::Ownership;
 use crate::policy::keys::ActionKey;
 
+/// AWS's action for the tags of a new bucket. It is not in the [list](crate::policy::action) that bucket policies may
+/// use: none applies to a new bucket, and older gateways could not load it.
+pub const TAG_RESOURCE: &str = "s3:TagResource";
+
 /// An object or a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResourceRef<'a> {
@@ -103,13 +107,21 @@ pub fn required<'a>(
             RequirementCondition::Probe => params.probes,
         };
         let reason = match (need.when, need.on) {
-            (RequirementCondition::Tags | RequirementCondition::Probe, _) => RequirementReason::Implied,
+            (RequirementCondition::Tags, RequirementTarget::Object) | (RequirementCondition::Probe, _) => {
+                RequirementReason::Implied
+            }
             (RequirementCondition::Shared, RequirementTarget::Object) => RequirementReason::NewAcl,
             _ => RequirementReason::Direct,
         };
         all.extend(applies.then_some(RequiredAction { action: need.action, place, reason }));
     }
     (!all.is_empty()).then_some(all)
+}
+
+/// An action that can be allowed instead of one that `operation` requires. A denial of either refuses the request.
+pub fn alternative<'a>(operation: Operation, required: &RequiredAction<'a>) -> Option<RequiredAction<'a>> {
+    (operation == Operation::CreateBucket && required.action == "s3:PutBucketTagging")
+        .then_some(RequiredAction { action: TAG_RESOURCE, ..*required })
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use ring::hmac;
 use s3s_sigv4::{AmzContentSha256, AmzDate, AuthorizationV4, Payload};
 
 use super::keys::RootKey;
-use crate::guard::{head, query};
+use crate::guard::{credentials, head, query};
 
 /// The largest difference between the client's clock and ours, as in S3.
 const MAX_SKEW_MS: u64 = 15 * 60 * 1000;
@@ -50,7 +50,8 @@ pub fn verify(parts: &Parts, root: &RootKey, now_ms: u64) -> Result<[u8; 32], Ro
     let authorization = AuthorizationV4::parse(header("authorization")?).map_err(|_| Malformed)?;
     let AuthorizationV4 { algorithm, credential, mut signed_headers, signature } = authorization;
     let scope = (algorithm, credential.aws_region, credential.aws_service);
-    if scope != ("AWS4-HMAC-SHA256", "", "s3") || !signed_headers.contains(&"host") {
+    let repeats = credentials::repeats_too_often(signed_headers.iter().copied());
+    if scope != ("AWS4-HMAC-SHA256", "", "s3") || repeats || !signed_headers.contains(&"host") {
         return Err(Malformed);
     }
     if !root.is(credential.access_key_id) {

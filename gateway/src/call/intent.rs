@@ -47,6 +47,8 @@ pub struct Params {
     values: Vec<(ActionKey, String)>,
     /// The tags that the object or the new bucket gets.
     pub tags: Tags,
+    /// Whether the object gets the tags of its source instead.
+    pub inherits_tags: bool,
     /// Whether the request asks to bypass governance retention.
     pub bypass_governance: bool,
     /// Whether a new bucket gets Object Lock.

@@ -12,6 +12,7 @@ mod caller;
 mod form;
 mod head;
 mod intent;
+mod invocation;
 mod notes;
 mod origin;
 
@@ -29,6 +30,7 @@ pub use self::caller::{ANONYMOUS, CallerIdentity, Federation, NamedPolicy, Polic
 pub use self::form::FormFields;
 pub use self::head::SignedHead;
 pub use self::intent::{Intent, ObjectName, Params, Tags};
+pub use self::invocation::Invocation;
 pub use self::notes::{BadArgument, CallNotes, DeniedAction};
 pub use self::origin::ClientOrigin;
 use crate::auth::AccessPermit;

@@ -13,6 +13,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedChange, FeedResponse, PAGE_MAX, Pull, PulledPage};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::request::TrailingField;
 use tokio::time::sleep;
 
 use super::cursor::Cursor;
@@ -139,7 +140,15 @@ impl ShardPulls {
 
     fn pull(&self, range: HashRange, after: Option<u64>, wait: Duration) -> Pull {
         let wait_ms = wait.as_millis() as u32;
-        Pull { bucket: self.bucket, range, prefix: self.prefix.clone(), after, limit: self.limit, wait_ms }
+        Pull {
+            bucket: self.bucket,
+            range,
+            prefix: self.prefix.clone(),
+            after,
+            limit: self.limit,
+            wait_ms,
+            reader: TrailingField(None),
+        }
     }
 
     fn send(&mut self, pull: Pull, delay: Duration) {

@@ -4,6 +4,7 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use holdfast_wire::id::KEY_BYTES_MAX;
 use http::header;
 use http::request::Parts;
 use s3s::StdError;
@@ -11,16 +12,10 @@ use s3s_multipart::{Boundary, Error, FinalPartDataStream, Multipart, parse_conte
 
 use super::{bad, invalid, malformed};
 use crate::call::FormFields;
+use crate::document_limits::{FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
 use crate::guard::head;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
-/// The maximum total size of all fields, and of all their headers. Amazon's limit is 20 KB, but session tokens are
-/// long.
-pub const FIELDS_MAX: usize = 256 << 10;
-/// The maximum size of one field, and of one part's headers.
-pub const FIELD_MAX: usize = 64 << 10;
-/// The maximum number of parts in a form.
-pub const PARTS_MAX: usize = 100;
 /// What follows the file's last byte besides the boundary: `\r\n--` before it and `--\r\n` after it.
 const AROUND_LAST_BOUNDARY: u64 = 8;
 
@@ -43,7 +38,7 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFil
     let length = head::length(&parts.headers).ok_or_else(malformed)?;
     let source: FormBody =
         Box::pin(body.map(|piece: Result<Bytes, StdError>| piece.map_err(Error::stream_read_failed)));
-    let mut parser = Multipart::new(source, &boundary, FIELD_MAX);
+    let mut parser = Multipart::new(source, &boundary, FORM_FIELD_BYTES);
     let mut fields = FormFields::default();
     let (mut size, mut count) = (0, 0);
     while let Some(mut part) = parser.next_part().await.map_err(broken)? {
@@ -58,23 +53,21 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFil
             }
         }
         let name = name.ok_or_else(malformed)?;
-        if count > PARTS_MAX || size > FIELDS_MAX {
-            return Err(too_large());
-        }
+        at_most(count, FORM_FIELDS, "fields")?;
+        at_most(size, FORM_BYTES, "bytes")?;
         if name.eq_ignore_ascii_case("file") {
             let stream = part.take_data_stream().map_err(broken)?.into_final();
             let behind = AROUND_LAST_BOUNDARY + boundary.len() as u64;
             let len = length.checked_sub(stream.multipart_consumed()).and_then(|rest| rest.checked_sub(behind));
             let len = len.ok_or_else(malformed)?;
-            name_file(&mut fields, &file_name.unwrap_or_default());
+            name_file(&mut fields, &file_name.unwrap_or_default())?;
             return Ok((fields, FormFile { stream, len }));
         }
         let mut value = Vec::new();
         while let Some(piece) = part.next_data().await.map_err(broken)? {
             size += piece.len();
-            if value.len() + piece.len() > FIELD_MAX || size > FIELDS_MAX {
-                return Err(too_large());
-            }
+            at_most(value.len() + piece.len(), FORM_FIELD_BYTES, "bytes in one field")?;
+            at_most(size, FORM_BYTES, "bytes")?;
             value.extend_from_slice(&piece);
         }
         fields.add(&name, text(&value)?);
@@ -83,12 +76,17 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFil
 }
 
 /// Substitutes the file name in the key, before the policy is checked.
-fn name_file(fields: &mut FormFields, file_name: &str) {
+fn name_file(fields: &mut FormFields, file_name: &str) -> Result<(), GuardRefusal> {
     if let Some(key) = fields.get_mut("key").filter(|key| key.contains("${filename}")) {
         // Old browsers sent the full path.
         let last = file_name.rsplit(['/', '\\']).next().unwrap_or(file_name);
+        // The result grows with the product of two lengths, so it is measured before it is built.
+        if key.matches("${filename}").count() * last.len() > KEY_BYTES_MAX {
+            return Err(bad("KeyTooLongError", format!("Your key is too long. The limit is {KEY_BYTES_MAX} bytes.")));
+        }
         *key = key.replace("${filename}", last);
     }
+    Ok(())
 }
 
 fn text(bytes: &[u8]) -> Result<String, GuardRefusal> {
@@ -105,8 +103,13 @@ fn boundary(kind: &str) -> Option<&str> {
     Some(value).filter(|value| !value.is_empty())
 }
 
-fn too_large() -> GuardRefusal {
-    bad("MaxPostPreDataLengthExceededError", "Your POST request fields preceding the upload file were too large.")
+fn at_most(count: usize, max: usize, what: &str) -> Result<(), GuardRefusal> {
+    if count <= max { Ok(()) } else { Err(too_large(max, what)) }
+}
+
+fn too_large(max: usize, what: &str) -> GuardRefusal {
+    let message = "Your POST request fields preceding the upload file were too large.";
+    bad("MaxPostPreDataLengthExceededError", format!("{message} The limit is {max} {what}."))
 }
 
 fn broken(error: Error) -> GuardRefusal {
@@ -117,7 +120,7 @@ fn broken(error: Error) -> GuardRefusal {
             "You did not provide the number of bytes specified by the Content-Length HTTP header.",
             RefusalCause::BrokenBody,
         ),
-        Error::HeaderSizeExceeded { .. } => too_large(),
+        Error::HeaderSizeExceeded { .. } => too_large(FORM_FIELD_BYTES, "bytes in the headers of one field"),
         _ => malformed(),
     }
 }
@@ -143,7 +146,10 @@ mod tests {
     #[test]
     fn a_key_may_name_the_file() {
         let mut fields = FormFields::from([("key", "up/${filename}/${filename}")]);
-        name_file(&mut fields, "C:\\docs\\one.txt");
+        name_file(&mut fields, "C:\\docs\\one.txt").unwrap();
         assert_eq!(fields.get("key"), Some("up/one.txt/one.txt"));
+        let twice = || FormFields::from([("key", "${filename}${filename}")]);
+        assert!(name_file(&mut twice(), &"a".repeat(KEY_BYTES_MAX / 2)).is_ok());
+        assert_eq!(name_file(&mut twice(), &"a".repeat(KEY_BYTES_MAX / 2 + 1)).unwrap_err().code, "KeyTooLongError");
     }
 }

@@ -100,7 +100,7 @@ impl FormValidator {
     }
 }
 
-fn bad(code: &'static str, message: &'static str) -> GuardRefusal {
+fn bad(code: &'static str, message: impl Into<std::borrow::Cow<'static, str>>) -> GuardRefusal {
     GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Form)
 }
 

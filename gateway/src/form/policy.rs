@@ -10,10 +10,8 @@ use time::format_description::well_known::Rfc3339;
 
 use super::version_2;
 use crate::call::FormFields;
+use crate::document_limits::{POST_POLICY_CONDITIONS, json_too_deep};
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
-
-/// The maximum number of conditions in a policy.
-const CONDITIONS_MAX: usize = 1000;
 
 /// One condition; field names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +35,8 @@ impl PostPolicy {
     /// Parses the form's `policy` field.
     pub fn parse(text: &str) -> Result<Self, GuardRefusal> {
         let bytes = STANDARD.decode(text).map_err(|_| invalid("Invalid Base64."))?;
-        let value: Value = serde_json::from_slice(&bytes).map_err(|_| invalid("Invalid JSON."))?;
+        let value: Value = serde_json::from_slice(&bytes)
+            .map_err(|error| invalid(json_too_deep(&error).unwrap_or_else(|| "Invalid JSON.".to_owned())))?;
         let members = value.as_object().ok_or_else(|| invalid("Invalid JSON."))?;
         // Member names are case-sensitive.
         if let Some(other) = members.keys().find(|name| *name != "expiration" && *name != "conditions") {
@@ -49,8 +48,8 @@ impl PostPolicy {
         let parsed = parsed.map_err(|_| invalid(format!("Invalid 'expiration' value: '{until}'")))?;
         let conditions = members.get("conditions").ok_or_else(|| invalid("Policy missing conditions."))?;
         let conditions = conditions.as_array().ok_or_else(|| invalid("Invalid 'conditions' value: must be a List."))?;
-        if conditions.len() > CONDITIONS_MAX {
-            return Err(invalid(format!("The policy must not have more than {CONDITIONS_MAX} conditions.")));
+        if conditions.len() > POST_POLICY_CONDITIONS {
+            return Err(invalid(format!("The policy must not have more than {POST_POLICY_CONDITIONS} conditions.")));
         }
         let conditions = conditions.iter().map(PostCondition::parse).collect::<Result<_, _>>()?;
         Ok(Self { until_ms: parsed.unix_timestamp_nanos() / 1_000_000, conditions })
@@ -74,11 +73,12 @@ impl PostPolicy {
             "bucket" if !is_other => bucket,
             field => fields.get(field).unwrap_or_default(),
         };
+        let types_start = common_start(said("content-type").split(',').map(str::trim_start));
         for condition in &self.conditions {
             let met = match condition {
                 PostCondition::Eq { field, value } => said(field) == value,
                 PostCondition::StartsWith { field, value } if field == "content-type" => {
-                    said(field).split(',').all(|one| one.trim_start().starts_with(value.as_str()))
+                    types_start.starts_with(value.as_bytes())
                 }
                 PostCondition::StartsWith { field, value } => said(field).starts_with(value.as_str()),
                 PostCondition::Length { least, .. } if file < *least => {
@@ -97,6 +97,12 @@ impl PostPolicy {
         }
         Ok(())
     }
+}
+
+/// The bytes with which all `texts` begin.
+fn common_start<'a>(texts: impl Iterator<Item = &'a str>) -> &'a [u8] {
+    let common = |one: &'a [u8], other: &'a [u8]| &one[..one.iter().zip(other).take_while(|(a, b)| a == b).count()];
+    texts.map(str::as_bytes).reduce(common).unwrap_or_default()
 }
 
 impl PostCondition {

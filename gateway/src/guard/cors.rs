@@ -9,6 +9,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use s3s::dto::{CORSConfiguration, CORSRule};
 
 use super::refusal::{GuardRefusal, RefusalCause};
+use crate::document_limits::PREFLIGHT_HEADERS;
 use crate::operation::PathKind;
 
 const VARY: HeaderValue =
@@ -28,15 +29,19 @@ impl<'a> CorsRequest<'a> {
         let names = headers.get_all(header::ACCESS_CONTROL_REQUEST_HEADERS).iter();
         let names = names.filter_map(|value| value.to_str().ok()).flat_map(|value| value.split(','));
         let names = names.map(|name| name.trim().to_ascii_lowercase()).filter(|name| !name.is_empty());
-        Some(Self { origin, method, headers: names.collect() })
+        Some(Self { origin, method, headers: names.take(PREFLIGHT_HEADERS + 1).collect() })
     }
 
     /// The first rule that allows the request, and the origin to return.
     fn rule<'r>(&self, rules: &'r CORSConfiguration) -> Option<(&'r CORSRule, &'a str)> {
+        if self.headers.len() > PREFLIGHT_HEADERS {
+            return None;
+        }
         rules.cors_rules.iter().find_map(|rule| {
             let pattern = rule.allowed_origins.iter().find(|pattern| fits(pattern, self.origin))?;
-            let allowed = rule.allowed_headers.as_deref().unwrap_or_default();
-            let passes = |name: &String| allowed.iter().any(|pattern| fits(&pattern.to_ascii_lowercase(), name));
+            let allowed = rule.allowed_headers.iter().flatten().filter(|_| !self.headers.is_empty());
+            let allowed: Vec<_> = allowed.map(|pattern| pattern.to_ascii_lowercase()).collect();
+            let passes = |name: &String| allowed.iter().any(|pattern| fits(pattern, name));
             let method = rule.allowed_methods.iter().any(|method| method == self.method);
             let origin = if pattern == "*" { "*" } else { self.origin };
             (method && self.headers.iter().all(passes)).then_some((rule, origin))
@@ -68,6 +73,10 @@ pub fn preflight(
         let message = "Insufficient information. Origin and Access-Control-Request-Method request headers needed.";
         return Err(Box::new(GuardRefusal::new(StatusCode::BAD_REQUEST, "BadRequest", message, RefusalCause::Cors)));
     };
+    if asked.headers.len() > PREFLIGHT_HEADERS {
+        let message = format!("Access-Control-Request-Headers can name at most {PREFLIGHT_HEADERS} headers.");
+        return Err(Box::new(GuardRefusal::new(StatusCode::BAD_REQUEST, "BadRequest", message, RefusalCause::Cors)));
+    }
     let refuse = |message| {
         let refusal = GuardRefusal::new(StatusCode::FORBIDDEN, "AccessForbidden", message, RefusalCause::Cors);
         Err(Box::new(refusal.with("Method", method).with("ResourceType", kind.name())))

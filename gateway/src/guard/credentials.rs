@@ -7,11 +7,12 @@
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
-use s3s_sigv4::CredentialV4;
+use s3s_sigv4::{AuthorizationV4, CredentialV4};
 
 use super::query::{self, QueryPair};
 use super::refusal::{GuardRefusal, RefusalCause};
 use super::version_2::PresignedV2;
+use crate::document_limits::SIGNED_HEADER_REPEATS;
 use crate::operation::Operation;
 
 /// The prefix of the access key IDs of sessions. No other key may use it.
@@ -26,6 +27,7 @@ struct QueryCredentials {
     token: bool,
     session_key: bool,
     signs_host: bool,
+    repeats_headers: bool,
     /// The service in the credential scope, if it is not one of ours.
     elsewhere: Option<String>,
 }
@@ -47,7 +49,10 @@ impl QueryCredentials {
             }
             "X-Amz-Algorithm" => self.version_4 = true,
             "X-Amz-Signature" => (self.version_4, self.signature) = (true, true),
-            "X-Amz-SignedHeaders" => self.signs_host = covers_host(&pair.value),
+            "X-Amz-SignedHeaders" => {
+                self.signs_host = covers_host(&pair.value);
+                self.repeats_headers |= repeats_too_often(pair.value.split(';'));
+            }
             "AWSAccessKeyId" => (self.version_2, self.session_key) = (true, pair.value.starts_with(SESSION_PREFIX)),
             "Signature" => self.version_2 = true,
             name if name.eq_ignore_ascii_case("x-amz-security-token") => self.token = true,
@@ -74,6 +79,11 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
             RefusalCause::Credentials,
         )
         .with("ArgumentName", "Authorization"));
+    }
+    let parsed = in_header.and_then(|value| AuthorizationV4::parse(str::from_utf8(value.as_bytes()).ok()?).ok());
+    if in_query.repeats_headers || parsed.is_some_and(|parsed| repeats_too_often(parsed.signed_headers)) {
+        let message = format!("A name can occur at most {SIGNED_HEADER_REPEATS} times in SignedHeaders");
+        return Err(GuardRefusal::invalid_argument(message, RefusalCause::Credentials));
     }
     if in_query.version_4 {
         return presigned(&in_query);
@@ -156,6 +166,14 @@ fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
     }
 }
 
+/// Whether a list of signed headers would make the canonical request many times as large as the request.
+pub fn repeats_too_often<'a>(names: impl IntoIterator<Item = &'a str>) -> bool {
+    let mut names: Vec<_> = names.into_iter().map(str::trim).collect();
+    let folded = |name: &'a str| name.bytes().map(|byte| byte.to_ascii_lowercase());
+    names.sort_unstable_by(|one, other| folded(one).cmp(folded(other)));
+    names.windows(SIGNED_HEADER_REPEATS + 1).any(|run| run[0].eq_ignore_ascii_case(run[SIGNED_HEADER_REPEATS]))
+}
+
 fn covers_host(list: &str) -> bool {
     list.split(';').any(|name| name.trim().eq_ignore_ascii_case("host"))
 }
@@ -194,6 +212,17 @@ mod tests {
         let form = super::super::head::is_form(&parts.headers);
         let operation = if form { Operation::PostObject } else { Operation::PutObject };
         check(&parts, operation, query).err().map(|refusal| refusal.code)
+    }
+
+    #[test]
+    fn a_header_cannot_be_signed_over_and_over() {
+        for (names, expected) in [("a;host;A;a;a", None), ("a;host;A;a;b;a;A", Some("InvalidArgument"))] {
+            let (credential, signature) = ("A/20260101/r/s3/aws4_request", "0".repeat(64));
+            let header =
+                format!("AWS4-HMAC-SHA256 Credential={credential}, SignedHeaders={names}, Signature={signature}");
+            assert_eq!(refused("", &[("authorization", &header)]), expected, "{names}");
+            assert_eq!(refused(&format!("X-Amz-Signature=0&X-Amz-SignedHeaders={names}"), &[]), expected, "{names}");
+        }
     }
 
     #[test]

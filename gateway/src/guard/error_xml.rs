@@ -58,7 +58,7 @@ pub fn code(body: &[u8]) -> Option<&str> {
 /// The text of the error's `Message`, or its code if it has none.
 pub fn message(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
-    let document = roxmltree::Document::parse(&text).ok();
+    let document = crate::xml::shape::response(&text);
     let message = document.as_ref().and_then(|it| it.descendants().find(|node| node.has_tag_name("Message"))?.text());
     message.or(code(body)).unwrap_or_default().to_owned()
 }

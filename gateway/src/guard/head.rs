@@ -4,6 +4,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header};
 
 use super::refusal::{GuardRefusal, RefusalCause};
+use crate::document_limits::BodyLimit;
 use crate::limits::Limits;
 use crate::operation::Operation;
 
@@ -148,21 +149,19 @@ pub fn length(headers: &HeaderMap) -> Option<u64> {
     }
 }
 
-/// 400 `MaxMessageLengthExceeded`: the document is larger than any valid S3 document.
-pub fn document_too_large() -> GuardRefusal {
-    GuardRefusal::new(
-        StatusCode::BAD_REQUEST,
-        "MaxMessageLengthExceeded",
-        "Your request was too big.",
-        RefusalCause::Head,
-    )
+/// 400 `MaxMessageLengthExceeded`: the document has more than `max` bytes.
+pub fn document_too_large(max: usize) -> GuardRefusal {
+    let message = format!("Your request was too big. Its body can have at most {max} bytes.");
+    GuardRefusal::new(StatusCode::BAD_REQUEST, "MaxMessageLengthExceeded", message, RefusalCause::Head)
+        .with("MaxMessageLengthBytes", max.to_string())
 }
 
 /// Checks that a document is small, and that an upload declares its length where required. A form upload without a
 /// length would be buffered in memory before it was authenticated.
-pub fn check_body(parts: &Parts, operation: Operation, limits: &Limits) -> Result<(), GuardRefusal> {
-    if !operation.streams() && length(&parts.headers).is_some_and(|length| length > limits.max_document_bytes) {
-        return Err(document_too_large());
+pub fn check_body(parts: &Parts, operation: Operation) -> Result<(), GuardRefusal> {
+    let max = BodyLimit::of(operation).bytes;
+    if !operation.streams() && length(&parts.headers).is_some_and(|length| length > max as u64) {
+        return Err(document_too_large(max));
     }
     let has = |name: HeaderName| parts.headers.contains_key(name);
     let framed = match operation {

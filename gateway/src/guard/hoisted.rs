@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use http::request::Parts;
-use http::{HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue};
 
 use super::query;
 use super::refusal::{GuardRefusal, RefusalCause};
@@ -35,7 +35,7 @@ pub fn lift(parts: &mut Parts) -> Result<HoistedHeaders, GuardRefusal> {
     if !version_2 && !query::pairs(query).any(|pair| pair.name.eq_ignore_ascii_case("x-amz-signature")) {
         return Ok(HoistedHeaders::default());
     }
-    let mut lifted: Vec<(HeaderName, HeaderValue)> = Vec::new();
+    let mut lifted = HeaderMap::new();
     for pair in query::pairs(query) {
         let name = pair.name.to_ascii_lowercase();
         if !name.starts_with(PREFIX) || (!version_2 && SIGNATURE.contains(&name.as_str())) {
@@ -49,21 +49,19 @@ pub fn lift(parts: &mut Parts) -> Result<HoistedHeaders, GuardRefusal> {
         };
         let value = HeaderValue::from_str(&pair.value).map_err(|_| bad())?;
         let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| bad())?;
-        let given =
-            parts.headers.get(&name).or(lifted.iter().find(|(known, _)| *known == name).map(|(_, value)| value));
-        match given {
+        match parts.headers.get(&name).or(lifted.get(&name)) {
             Some(given) if *given != value => {
                 let message = format!("{name} is specified twice with different values");
                 return Err(GuardRefusal::invalid_request(message, RefusalCause::Query));
             }
-            _ => lifted.push((name, value)),
+            _ => drop(lifted.insert(name, value)),
         }
     }
     if lifted.is_empty() {
         return Ok(HoistedHeaders::default());
     }
-    let names = HoistedHeaders(lifted.iter().map(|(name, _)| name.clone()).collect());
-    lifted.into_iter().for_each(|(name, value)| drop(parts.headers.insert(name, value)));
+    let names = HoistedHeaders(lifted.keys().cloned().collect());
+    parts.headers.extend(lifted);
     Ok(names)
 }
 

@@ -97,7 +97,7 @@ pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Insp
     let query = parts.uri.query().unwrap_or_default();
     let operation = selection::operation(&parts.method, kind, query, &parts.headers)?;
     headers::check(parts, operation)?;
-    head::check_body(parts, operation, limits)?;
+    head::check_body(parts, operation)?;
     credentials::check(parts, operation, query)?;
     Ok(InspectedRequest { operation, kind })
 }

@@ -17,6 +17,7 @@ use super::completion::Completion;
 use super::last_chunk::LastChunk;
 use crate::checksum::ChecksumHasher;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
+use crate::document_limits::BodyLimit;
 use crate::limits::Limits;
 use crate::metrics::GatewayMetrics;
 use crate::throughput::ThroughputMeter;
@@ -69,17 +70,19 @@ struct BodyReportState {
     requested: AtomicBool,
     /// The bytes received, for documents only. They are shared with s3s.
     kept: Option<Mutex<Vec<Bytes>>>,
+    max_bytes: usize,
     /// How the document differs from the checksums in the headers.
     mismatch: OnceLock<ChecksumMismatch>,
 }
 
 impl BodyReport {
-    fn new(keep: bool) -> Self {
-        let kept = keep.then(Mutex::default);
+    fn new(max_bytes: Option<usize>) -> Self {
+        let kept = max_bytes.map(|_| Mutex::default());
         Self(Arc::new(BodyReportState {
             progress: AtomicU8::new(BodyProgress::Unread as u8),
             requested: AtomicBool::new(false),
             kept,
+            max_bytes: max_bytes.unwrap_or(usize::MAX),
             mismatch: OnceLock::new(),
         }))
     }
@@ -97,6 +100,11 @@ impl BodyReport {
     /// Whether there was an attempt to read the body, which sends `100 Continue` to a client that waits for it.
     pub fn was_requested(&self) -> bool {
         self.0.requested.load(Ordering::Relaxed)
+    }
+
+    /// The size above which the body is [too large](BodyProgress::TooLarge).
+    pub fn max_bytes(&self) -> usize {
+        self.0.max_bytes
     }
 
     pub fn progress(&self) -> BodyProgress {
@@ -169,19 +177,19 @@ pub struct RequestBody {
 }
 
 impl RequestBody {
-    /// Wraps `inner`. A `document` is read whole by s3s, and ends in an error unless it matches `claim`.
+    /// Wraps `inner`. A document, which has a limit, is kept whole, and ends in an error unless it matches `claim`.
     pub fn new(
         inner: Incoming,
-        document: bool,
+        document: Option<BodyLimit>,
         claim: Option<ChecksumClaim>,
         last_chunk: Option<LastChunk>,
         limits: &Limits,
         metrics: Arc<GatewayMetrics>,
         pulse: Arc<ConnectionActivity>,
     ) -> (Self, BodyReport) {
-        let report = BodyReport::new(document);
+        let report = BodyReport::new(document.map(|limit| limit.bytes));
         let pace = ThroughputMeter::new(limits.upload_timeout, limits.min_body_rate);
-        let room = if document { limits.max_document_bytes } else { u64::MAX };
+        let room = document.map_or(u64::MAX, |limit| limit.bytes as u64);
         (Self { inner, pace, pulse, room, claim, last_chunk, metrics, report: report.clone() }, report)
     }
 

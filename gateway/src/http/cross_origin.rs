@@ -1,5 +1,7 @@
 //! CORS handling: preflights, and the headers that a bucket's rules add to every response.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, Method, Response};
@@ -40,17 +42,21 @@ impl CrossOrigin {
     }
 }
 
-async fn cors_rules(shared: &GatewayShared, bucket: Option<&str>, headers: &HeaderMap) -> Option<CORSConfiguration> {
+async fn cors_rules(
+    shared: &GatewayShared,
+    bucket: Option<&str>,
+    headers: &HeaderMap,
+) -> Option<Arc<CORSConfiguration>> {
     let own = match bucket {
         None => None,
         Some(name) => match shared.buckets.as_ref()?.find(name).await {
-            BucketLookup::Found(bucket) => crate::s3::document::cors_rules(&bucket).ok()?,
+            BucketLookup::Found(bucket) => shared.cors.of(&bucket).ok()?,
             BucketLookup::Missing => None,
             // The bucket may have stricter rules than the default.
             BucketLookup::Unknown => return None,
         },
     };
-    own.or_else(|| Some(shared.minio.as_ref()?.cors_rules(headers)))
+    own.or_else(|| Some(Arc::new(shared.minio.as_ref()?.cors_rules(headers))))
 }
 
 /// Answers a preflight.
@@ -58,7 +64,7 @@ pub async fn preflight(shared: &GatewayShared, parts: &Parts, completion: &Compl
     let allowed = match guard::inspect_preflight(parts, &shared.domains, &shared.limits) {
         Ok((kind, bucket)) => {
             let rules = cors_rules(shared, bucket.as_deref(), &parts.headers).await;
-            cors::preflight(&parts.headers, kind, rules.as_ref()).map_err(|refusal| *refusal)
+            cors::preflight(&parts.headers, kind, rules.as_deref()).map_err(|refusal| *refusal)
         }
         Err(refusal) => Err(refusal),
     };

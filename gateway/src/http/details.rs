@@ -18,6 +18,8 @@ const MAX_SKEW_MS: u64 = 900_000;
 /// An error that s3s wrote.
 pub struct S3sError<'a> {
     pub code: &'a str,
+    /// The error document.
+    pub text: &'a [u8],
     /// The argument that caused the error, if the code does not identify it.
     pub argument: Option<BadArgument>,
     /// The response headers.
@@ -61,7 +63,10 @@ impl S3sError<'_> {
             "MissingRequestBodyError" => "Request Body is empty".into(),
             "MalformedXML" => {
                 let element = document().and_then(|text| guard::malformed::element(xml::text(&text).as_bytes()));
-                ErrorDetails { message: Some(xml::MALFORMED.into()), ..[("Element", element)].into() }
+                // A message that begins like that of S3 goes on to name a limit.
+                let message =
+                    (!guard::error_xml::message(self.text).starts_with(xml::MALFORMED)).then(|| xml::MALFORMED.into());
+                ErrorDetails { message, ..[("Element", element)].into() }
             }
             _ => self.subject(),
         }
@@ -219,6 +224,7 @@ mod tests {
         let answer = answer.iter().map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap())).collect();
         let domains = Domains::new(&[]).unwrap();
         let failed = S3sError {
+            text: b"",
             code,
             argument,
             answer: &answer,

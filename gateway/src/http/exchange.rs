@@ -24,6 +24,7 @@ use super::registry::Shortage;
 use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin, partner, watch};
 use crate::auth::slashes;
 use crate::call::{Call, SignedHead};
+use crate::document_limits::BodyLimit;
 use crate::form::FormRejection;
 use crate::guard::hoisted::{self, HoistedHeaders};
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
@@ -89,7 +90,7 @@ pub async fn answer(
         let mut answer = match admitted {
             Ok((operation, lifted, claim)) => {
                 let upload = incoming.map(|incoming| {
-                    let document = !operation.streams();
+                    let document = (!operation.streams()).then(|| BodyLimit::of(operation));
                     let last = LastChunk::of(&parts.headers);
                     let (upload, told) = RequestBody::new(
                         incoming,

@@ -70,7 +70,7 @@ pub fn client_body_error(status: StatusCode, report: &BodyReport, head: &SignedH
             bad("BadDigest", mismatch.to_string().into())
         }
         BodyProgress::TooSlow => Some(GuardRefusal::request_timeout(RefusalCause::SlowBody)),
-        BodyProgress::TooLarge => Some(head::document_too_large()),
+        BodyProgress::TooLarge => Some(head::document_too_large(report.max_bytes())),
         BodyProgress::Broken if status.is_server_error() => bad(
             "IncompleteBody",
             "You did not provide the number of bytes specified by the Content-Length HTTP header.".into(),
@@ -108,6 +108,7 @@ fn complete(
         vec![("Resource", completion.uri.path()), ("RequestId", completion.id.as_str()), ("HostId", host)];
     let shared = &completion.shared;
     let failed = S3sError {
+        text: &text,
         code: error_xml::code(&text).unwrap_or_default(),
         argument: call.notes().argument,
         answer: &parts.headers,

@@ -67,6 +67,7 @@ use crate::s3s::protocol;
 use crate::sampling::Sampling;
 use crate::sts::Sts;
 use crate::sts::oidc::{self, OidcConfig, OidcNets};
+use crate::xml::stored::ParsedDocuments;
 
 /// The path of the readiness check on the S3 port.
 pub const READY_PATH: &str = "/_health/ready";
@@ -178,6 +179,7 @@ struct GatewayShared {
     places: Arc<Semaphore>,
     ids: RequestIds,
     forms: form::FormValidator,
+    cors: ParsedDocuments<s3s::dto::CORSConfiguration>,
     minio_admin: OnceLock<Box<dyn MinioAdmin>>,
     region: HeaderValue,
     readiness: Readiness,
@@ -264,7 +266,6 @@ impl Gateway {
         let access = AccessChecker::new(keyring.clone(), buckets.clone(), config.region.clone());
         let parts = protocol::ProtocolConfig {
             region: config.region.clone(),
-            max_document_bytes: config.limits.max_document_bytes,
             domains: domains.clone(),
             sts: Sts::new(keyring.clone(), seams.random.clone(), providers, config.region.clone()),
             keyring: keyring.clone(),
@@ -303,6 +304,7 @@ impl Gateway {
             places: Arc::new(Semaphore::new(config.limits.max_connections)),
             ids: RequestIds::new(seams.random.as_ref()),
             minio_admin: OnceLock::new(),
+            cors: ParsedDocuments::new(holdfast_wire::configuration::Document::Cors),
             forms: form::FormValidator {
                 keyring: keyring.clone(),
                 clock: seams.clock.clone(),

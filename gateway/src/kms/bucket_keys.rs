@@ -9,11 +9,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::sealed::BucketKey;
+use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use super::cache::KeyCache;
+use super::listing::Listing;
 use super::transit::Transit;
 use crate::seal::{KeyProviderError, WrappingKey};
 
@@ -40,12 +42,19 @@ struct Current {
     wraps: AtomicU64,
 }
 
-type WritingKey = (Arc<Current>, Arc<WrappingKey>);
+#[derive(Clone)]
+struct WritingKey {
+    current: Arc<Current>,
+    key: Arc<WrappingKey>,
+    /// The start of the request in which the KMS confirmed that the master key has no later version.
+    confirmed: Instant,
+}
 
 /// The bucket keys of one gateway.
 pub struct BucketKeys {
     writing: KeyCache<String, WritingKey>,
     source: Arc<KeySource>,
+    pub listing: Mutex<Listing>,
 }
 
 /// The part of [`BucketKeys`] that loading a key for writing needs.
@@ -70,13 +79,22 @@ impl BucketKeys {
             trials: Semaphore::new(TRIALS),
             waiting: Semaphore::new(TRIALS_WAITING),
         };
-        Self { writing: KeyCache::new(WRITING_MAX, ttl), source: Arc::new(source) }
+        Self { writing: KeyCache::new(WRITING_MAX, ttl), source: Arc::new(source), listing: Mutex::default() }
     }
 
     /// Returns the bucket key for one new data key under the master key `name`, encrypted and in plaintext.
     pub async fn for_writing(&self, name: &str) -> Result<(BucketKey, Arc<WrappingKey>), KeyProviderError> {
-        let lookup = self.writing.get(name, || self.source.clone().load(name.to_owned()));
-        let (current, key) = lookup.value().await?;
+        let lookup = || self.writing.get(name, || self.source.clone().load(name.to_owned()));
+        let mut found = lookup().value().await?;
+        if !self.listing.lock().covers(found.confirmed, Instant::now()) {
+            self.writing.remove(&found.current.stored.master);
+            found = lookup().value().await?;
+            if !self.listing.lock().covers(found.confirmed, Instant::now()) {
+                let reason = "it responds too slowly for a gateway that has not reported its key settings yet";
+                return Err(KeyProviderError::Unavailable(reason.to_owned()));
+            }
+        }
+        let WritingKey { current, key, .. } = found;
         if current.wraps.fetch_add(1, Ordering::Relaxed) >= WRAPS_MAX {
             self.writing.remove(&current.stored.master);
         }
@@ -89,6 +107,12 @@ impl BucketKeys {
             async move { transit.decrypt(&stored).await }
         });
         lookup.value().await
+    }
+
+    /// A lower bound on the time since the master key `name` reached `version`.
+    pub fn known_for(&self, name: &str, version: u32) -> Duration {
+        let current = self.source.current.get(name).filter(|current| current.stored.version >= version);
+        current.map_or(Duration::ZERO, |current| current.created.elapsed())
     }
 
     pub fn drop_expired(&self) {
@@ -104,7 +128,7 @@ impl BucketKeys {
 
 impl KeySource {
     async fn load(self: Arc<Self>, name: String) -> Result<WritingKey, KeyProviderError> {
-        let current = self.current.get(&name);
+        let (current, confirmed) = (self.current.get(&name), Instant::now());
         let fresh = match current.is_some() || self.configured.contains(&name) {
             true => self.transit.generate(&name).await?,
             false => self.try_new_name(&name).await?,
@@ -118,12 +142,12 @@ impl KeySource {
         if let Some(current) = reusable
             && let Ok(key) = self.decrypt(&current.stored).await
         {
-            return Ok((current, key));
+            return Ok(WritingKey { current, key, confirmed });
         }
         let key = self.decrypt(&fresh).await?;
         let current = Arc::new(Current { stored: fresh, created: Instant::now(), wraps: AtomicU64::new(0) });
         self.current.insert(name, current.clone());
-        Ok((current, key))
+        Ok(WritingKey { current, key, confirmed })
     }
 
     async fn try_new_name(&self, name: &str) -> Result<BucketKey, KeyProviderError> {

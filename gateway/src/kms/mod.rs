@@ -26,6 +26,7 @@ mod bucket_keys;
 mod cache;
 mod client;
 mod config;
+mod listing;
 mod login;
 mod provider;
 mod session;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use holdfast_wire::sealed::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 use holdfast_wire::seam::{Net, Random, Scheduler};
+use tokio::time::Instant;
 
 use super::bucket_keys::BucketKeys;
 use super::config::{KmsConfig, KmsFiles};
@@ -51,6 +52,12 @@ impl KmsKeys {
 
     pub fn config(&self) -> &KmsConfig {
         &self.config
+    }
+
+    /// Records that the cluster lists this gateway and its cache TTL from now to `until`. While it is not listed, it
+    /// asks the KMS every second for the keys with which it writes.
+    pub fn listed_until(&self, until: Instant) {
+        self.bucket_keys.listing.lock().extend(Instant::now(), until);
     }
 
     /// Returns the current state without contacting the KMS.
@@ -127,6 +134,10 @@ impl KeyProvider for KmsKeys {
 
     fn staleness(&self) -> Duration {
         self.config.cache_ttl
+    }
+
+    fn known_for(&self, name: &str, version: u32) -> Duration {
+        self.bucket_keys.known_for(name, version)
     }
 }
 

@@ -13,6 +13,7 @@ use crate::feed::rules::{NotificationRules, RuleError};
 use crate::store::RemoteRequestError;
 use crate::store::migrating::{MigratingBucket, MigrationError};
 use crate::store::remote::RemoteStore;
+use crate::xml::shape;
 
 const NOT_COPIED: &str = "not copied: event notifications";
 /// The notes are stored in the migration's record, so their number and length are limited.
@@ -41,7 +42,7 @@ impl SourceNotifications {
 
     /// Takes the rules for the local bucket `name` one by one, so that one that is not supported keeps no other back.
     pub fn select(text: &str, name: &str, remotes: &Remotes) -> Self {
-        let Ok(document) = roxmltree::Document::parse(text) else {
+        let Some(document) = shape::response(text) else {
             return Self::none(format!("{NOT_COPIED}: they are not valid XML"));
         };
         let parse = |rules: &str| {

@@ -3,7 +3,6 @@
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::moving::{KeySelection, Migration, SourceSettings};
 use holdfast_wire::sealed::KmsChoice;
-use roxmltree::Document;
 
 use super::source::{BucketSettings, CopyTime, configuration};
 use crate::guard::error_xml::escape;
@@ -11,7 +10,7 @@ use crate::s3::lock;
 use crate::store::migrating::{MigratingBucket, MigrationError};
 use crate::store::remote::Product;
 use crate::store::{KmsKeyMap, RemoteError, RemoteRequestError};
-use crate::xml::stored;
+use crate::xml::{shape, stored};
 
 /// The note of a migration that also copies the bucket's policy, CORS rules, tags and lifecycle rules. It is stored in
 /// the record and tells the worker so, and therefore must not change.
@@ -168,7 +167,7 @@ impl MigratingBucket {
     /// Returns the texts of all elements with one name in a configuration.
     async fn values(&self, name: &'static str, element: &str) -> Result<Vec<String>, MigrationStartError> {
         let Some(text) = self.configuration(name).await? else { return Ok(Vec::new()) };
-        let parsed = Document::parse(&text).ok();
+        let parsed = shape::response(&text);
         let parsed =
             parsed.filter(|parsed| !matches!(parsed.root_element().tag_name().name(), "html" | "HTML" | "Error"));
         let parsed = parsed.ok_or_else(|| malformed(name))?;

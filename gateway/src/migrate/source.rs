@@ -10,6 +10,7 @@ use s3s::dto::{
 use s3s::xml::{Deserialize, Deserializer};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+use crate::document_limits::{CORS_BYTES, WEBSITE_BYTES};
 use crate::public_access::PublicAccess;
 use crate::s3::document::check_cors;
 use crate::s3::lifecycle::rules::of_rules;
@@ -18,7 +19,7 @@ use crate::store::remote::request::OutgoingRequest;
 use crate::store::remote::{Product, RemoteStore};
 use crate::store::{RemoteError, RemoteRequestError};
 use crate::website::validate;
-use crate::xml::stored;
+use crate::xml::{shape, stored};
 
 /// The settings of a source bucket, apart from those that every migration adopts.
 #[derive(Debug, Default)]
@@ -146,13 +147,13 @@ fn bucket_tags(text: &str) -> S3Result<BucketChange> {
 }
 
 fn cors(text: &str) -> S3Result<BucketChange> {
-    let rules: CORSConfiguration = parse(text)?;
+    let rules: CORSConfiguration = parse(at_most(text, CORS_BYTES)?)?;
     check_cors(&rules)?;
     Ok(BucketChange::Document(Document::Cors, Some(stored::write(&rules)?)))
 }
 
 fn website(text: &str) -> S3Result<BucketChange> {
-    let website: WebsiteConfiguration = parse(text)?;
+    let website: WebsiteConfiguration = parse(at_most(text, WEBSITE_BYTES)?)?;
     validate::configuration(&website)?;
     Ok(BucketChange::Document(Document::Website, Some(stored::write(&website)?)))
 }
@@ -162,6 +163,10 @@ fn public_access(text: &str) -> Result<(&'static str, BucketChange), RemoteError
         parse(text).map_err(|_| RemoteError::invalid_response("the Block Public Access settings cannot be parsed"))?;
     let document = Some(PublicAccess::from(asked).document());
     Ok(("Block Public Access", BucketChange::Document(Document::PublicAccessBlock, document)))
+}
+
+fn at_most(text: &str, max: usize) -> S3Result<&str> {
+    if text.len() <= max { Ok(text) } else { Err(s3_error!(InvalidRequest, "it has more than {max} bytes")) }
 }
 
 fn parse<T: for<'xml> Deserialize<'xml>>(text: &str) -> S3Result<T> {
@@ -178,7 +183,9 @@ fn local(bucket: &Bucket, change: &BucketChange) -> Option<BucketChange> {
         }
         BucketChange::Lifecycle(_) => Some(BucketChange::Lifecycle(Some(configuration.lifecycle.clone()?))),
         BucketChange::Quota(_) => Some(BucketChange::Quota(Some(configuration.quota?))),
-        BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Feed(_) => None,
+        BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Feed(_) | BucketChange::Owner { .. } => {
+            None
+        }
     }
 }
 
@@ -198,7 +205,7 @@ async fn quota(store: &RemoteStore, bucket: &str) -> Result<Option<BucketChange>
 /// Lists the buckets that the remote's credentials can see.
 pub async fn bucket_names(store: &RemoteStore) -> Result<Vec<String>, RemoteRequestError> {
     let text = store.text(&OutgoingRequest::new(Method::GET, "", "")).await?;
-    let document = roxmltree::Document::parse(&text).ok();
+    let document = shape::response(&text);
     let document = document.filter(|document| document.root_element().has_tag_name("ListAllMyBucketsResult"));
     let document = document.ok_or_else(|| RemoteError::invalid_response("unexpected document"))?;
     let names = document.descendants().filter(|node| node.has_tag_name("Name"));

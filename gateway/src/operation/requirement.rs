@@ -23,7 +23,7 @@ pub enum RequirementCondition {
     /// When no version is named, or the bucket has no versioning here: the version `null` is then the current object,
     /// and a remote store may ignore a version id altogether.
     CurrentOrUnversioned,
-    /// When an upload has tags.
+    /// When an upload or a new bucket has tags.
     Tags,
     /// When an upload sets a retention.
     Retention,

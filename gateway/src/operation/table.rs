@@ -100,7 +100,8 @@ operations! {
             PutBucketObjectLockConfiguration Bucket if ObjectLock,
             PutBucketVersioning Bucket if ObjectLock,
             PutBucketOwnershipControls Bucket if Ownership,
-            PutBucketAcl Bucket if Shared
+            PutBucketAcl Bucket if Shared,
+            PutBucketTagging Bucket if Tags
         }
         PutBucketTagging { "tagging" Served: PutBucketTagging Bucket }
     } as PutBucketConfiguration {

@@ -8,9 +8,8 @@ use http::{Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Limited};
 
 use super::{HttpClient, buffered};
+use crate::document_limits::PROVIDER_BYTES;
 
-/// The maximum document size in bytes.
-const DOCUMENT_MAX: usize = 256 << 10;
 const FORM: &str = "application/x-www-form-urlencoded";
 
 /// A form to post.
@@ -58,8 +57,12 @@ pub async fn ask(
     if status != StatusCode::OK && !posts {
         return Err(format!("the server returned {status}"));
     }
-    let body = Limited::new(response.into_body(), DOCUMENT_MAX).collect().await;
-    let body = body.map_err(|error| error.to_string())?.to_bytes();
+    let body = Limited::new(response.into_body(), PROVIDER_BYTES).collect().await;
+    let body = body.map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
+        true => format!("the response has more than {PROVIDER_BYTES} bytes"),
+        false => error.to_string(),
+    });
+    let body = body?.to_bytes();
     if status != StatusCode::OK {
         // The error response to a form: RFC 6749, section 5.2.
         let error: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();

@@ -161,7 +161,9 @@ pub fn suggest_action(name: &str) -> Option<&'static str> {
     }
     let written = name.to_ascii_lowercase();
     let slips = |action: &str| strsim::osa_distance(&written, &action.to_ascii_lowercase());
-    let nearest = all().map(|(action, _)| (slips(action), action)).min_by_key(|(slips, _)| *slips)?;
+    let len = written.chars().count();
+    let near = all().filter(|(action, _)| action.len().abs_diff(len) <= TYPOS_MAX);
+    let nearest = near.map(|(action, _)| (slips(action), action)).min_by_key(|(slips, _)| *slips)?;
     (nearest.0 <= TYPOS_MAX).then_some(nearest.1)
 }
 

@@ -99,7 +99,7 @@ pub enum ValueTest {
 }
 
 impl ValueTest {
-    fn holds(&self, text: &str, facts: &dyn ConditionFacts) -> bool {
+    pub(super) fn holds(&self, text: &str, facts: &dyn ConditionFacts) -> bool {
         match self {
             Self::Text { pattern, any_case: false } => pattern.matches(text, facts).unwrap_or(false),
             Self::Text { pattern, any_case: true } => pattern.matches_any_case(text, facts).unwrap_or(false),

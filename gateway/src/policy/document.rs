@@ -71,12 +71,14 @@ pub struct Policy {
 impl Policy {
     /// Whether any condition or variable refers to a key that begins with `prefix` (lower case).
     pub fn asks_for(&self, prefix: &str) -> bool {
-        let patterns = |statement: &Statement| {
-            let resources = statement.resources.iter().flat_map(Scope::items);
-            resources.flat_map(Pattern::variables).any(|key| key.starts_with(prefix))
-        };
-        let conditions =
-            |statement: &Statement| statement.conditions.iter().any(|condition| condition.asks_for(prefix));
-        self.statements.iter().any(|statement| patterns(statement) || conditions(statement))
+        self.statements.iter().any(|statement| statement.asks_for(prefix))
+    }
+}
+
+impl Statement {
+    /// Whether any condition or variable refers to a key that begins with `prefix` (lower case).
+    pub fn asks_for(&self, prefix: &str) -> bool {
+        let mut variables = self.resources.iter().flat_map(Scope::items).flat_map(Pattern::variables);
+        variables.any(|key| key.starts_with(prefix)) || self.conditions.iter().any(|it| it.asks_for(prefix))
     }
 }

@@ -14,6 +14,9 @@ pub const SHOW_BUCKET: &str = "holdfast:ShowBucket";
 /// Denying this action hides a bucket from ListBuckets if the caller may list only some prefixes of it.
 pub const SHOW_BY_PREFIX: &str = "holdfast:ShowBucketByPrefix";
 
+/// The start of the condition keys for the tags that an object has, in lower case.
+pub const EXISTING_TAGS: &str = "s3:existingobjecttag/";
+
 /// The request to evaluate.
 #[derive(Clone, Copy)]
 pub struct AccessQuery<'a> {
@@ -90,10 +93,37 @@ impl Decision {
     pub fn is_allowed(&self) -> bool {
         matches!(self, Self::Allowed(_))
     }
+
+    /// Whether a statement denies the request explicitly.
+    pub fn is_denied(&self) -> bool {
+        matches!(self, Self::Denied(_))
+    }
 }
 
 /// Evaluates a request against the policies.
 pub fn evaluate(question: &AccessQuery<'_>, policies: &PolicySet<'_>) -> Decision {
+    evaluate_statements(question, policies, |_| true)
+}
+
+/// Allows the same requests as [`evaluate`], but the reason for a refusal does not reveal the tags of the object.
+/// Callers write their own session policies, so such a policy is the reason only if all others allow the request. A
+/// denial that tests tags is the reason only if the request would be allowed without it.
+pub fn evaluate_concealing_tags(question: &AccessQuery<'_>, policies: &PolicySet<'_>) -> Decision {
+    let without_session = PolicySet { session: &[], ..*policies };
+    let is_kept = |statement: &Statement| statement.effect == Effect::Allow || !statement.asks_for(EXISTING_TAGS);
+    let earlier = [evaluate_statements(question, &without_session, is_kept), evaluate(question, &without_session)];
+    earlier.into_iter().find(|decision| !decision.is_allowed()).unwrap_or_else(|| evaluate(question, policies))
+}
+
+fn evaluate_statements(
+    question: &AccessQuery<'_>,
+    policies: &PolicySet<'_>,
+    is_kept: fn(&Statement) -> bool,
+) -> Decision {
+    let first = |question: &AccessQuery<'_>, policy: &Policy, effect: Effect| {
+        let applies = |it: &Statement| it.effect == effect && is_kept(it) && it.applies(question);
+        policy.statements.iter().position(applies).map(|index| (index, policy.statements[index].sid.clone()))
+    };
     let identity = |effect| {
         let of = |(name, policy): &(&str, &Policy)| {
             first(question, policy, effect).map(|(statement, sid)| StatementSource::Identity {
@@ -141,13 +171,6 @@ pub fn evaluate(question: &AccessQuery<'_>, policies: &PolicySet<'_>) -> Decisio
 fn must_be_named(action: &str, effect: Effect) -> bool {
     let service = action.split(':').next().unwrap_or_default();
     service.eq_ignore_ascii_case("holdfast") || (effect == Effect::Allow && service.eq_ignore_ascii_case("admin"))
-}
-
-fn first(question: &AccessQuery<'_>, policy: &Policy, effect: Effect) -> Option<(usize, Option<String>)> {
-    let mut statements = policy.statements.iter().enumerate();
-    statements
-        .find(|(_, statement)| statement.effect == effect && statement.applies(question))
-        .map(|(index, statement)| (index, statement.sid.clone()))
 }
 
 impl Statement {

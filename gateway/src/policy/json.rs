@@ -1,9 +1,12 @@
 //! A JSON tree that preserves the order of members and rejects duplicates, so that the meaning of two `Effect` members
 //! cannot depend on the parser.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+
+use crate::document_limits::POLICY_BYTES;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
@@ -64,13 +67,40 @@ impl<'de> Visitor<'de> for JsonVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Json, A::Error> {
-        let mut members: Vec<(String, Json)> = Vec::new();
+        let (mut members, mut names) = (Vec::new(), BTreeSet::new());
         while let Some((name, value)) = map.next_entry::<String, Json>()? {
-            if members.iter().any(|(known, _)| *known == name) {
+            if !names.insert(name.clone()) {
                 return Err(A::Error::custom(format_args!("duplicate element {name:?}")));
             }
             members.push((name, value));
         }
         Ok(Json::Object(members))
+    }
+}
+
+/// Removes the whitespace between the tokens of a policy that is otherwise too large. S3 does not count it.
+pub fn within_limit(mut text: String) -> String {
+    // In invalid JSON, removing whitespace could join two tokens into a valid one.
+    if text.len() > POLICY_BYTES && serde_json::from_str::<IgnoredAny>(&text).is_ok() {
+        let (mut in_string, mut escaped) = (false, false);
+        text.retain(|character| {
+            in_string ^= character == '"' && !escaped;
+            escaped = character == '\\' && !escaped;
+            in_string || !character.is_ascii_whitespace()
+        });
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_valid_policy_that_is_too_large_loses_its_whitespace() {
+        let (text, padding) = (r#"{ "a b\\": [ "\" c", 1 ] }"#, "\n".repeat(POLICY_BYTES));
+        assert_eq!(within_limit(text.to_owned()), text);
+        assert_eq!(within_limit(format!("{text}{padding}")), r#"{"a b\\":["\" c",1]}"#);
+        assert!(within_limit(format!("[1{padding}2]")).len() > POLICY_BYTES);
     }
 }

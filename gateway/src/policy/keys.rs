@@ -62,7 +62,7 @@ impl<'a> ConditionKey<'a> {
 macro_rules! keys {
     ($(#[$doc:meta])* $kind:ident { $($variant:ident $name:literal,)* }) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum $kind { $(#[doc = concat!("`", $name, "`")] $variant,)* }
 
         impl $kind {
@@ -181,11 +181,8 @@ impl ActionKey {
             | Self::GrantWriteAcp => {
                 &[BYPASS, "CreateBucket", "PutBucketAcl", "PutObject", "PutObjectAcl", "PutObjectVersionAcl"]
             }
-            Self::BucketNamespace
-            | Self::BucketTag
-            | Self::BucketTagKeys
-            | Self::LocationConstraint
-            | Self::ObjectOwnership => &["CreateBucket"],
+            Self::BucketNamespace | Self::LocationConstraint | Self::ObjectOwnership => &["CreateBucket"],
+            Self::BucketTag | Self::BucketTagKeys => &["CreateBucket", "TagResource"],
             Self::CallerAccount | Self::EncryptionContext | Self::EncryptionContextKeys | Self::ViaService => {
                 &["Decrypt", "GenerateDataKey"]
             }

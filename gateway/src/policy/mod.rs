@@ -25,11 +25,14 @@ pub mod principal;
 pub mod public;
 pub mod review;
 pub mod value;
+pub mod version;
+mod wildcard;
 
 pub use self::condition::{ConditionFacts, NoFacts};
 pub use self::document::{Effect, Policy, PolicyKind, Statement};
 pub use self::error::{MalformedPolicy, PolicyProblem};
 pub use self::evaluate::{AccessQuery, Decision, PolicySet, StatementSource, evaluate};
+pub use self::json::within_limit;
 pub use self::position::TextPosition;
 pub use self::principal::Caller;
 

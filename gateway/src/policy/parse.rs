@@ -1,5 +1,7 @@
 //! The strict policy parser: every element must be known, occur once and have the correct type.
 
+use std::collections::BTreeSet;
+
 use super::action::{self, ActionLevel};
 use super::condition::{Condition, ConditionError, Operator, UNSUPPORTED_KEYS, fold, is_known_key};
 use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
@@ -11,9 +13,7 @@ use super::position::TextPosition;
 use super::principal::{Principals, canonical_arn};
 use super::review::{Finding, review};
 use super::value::arn;
-
-/// The maximum document size in bytes (AWS allows 20 KiB for bucket policies).
-const MAX: usize = 20 << 10;
+use crate::document_limits::{POLICY_BYTES, json_too_deep};
 
 /// The context in which a policy is parsed.
 #[derive(Clone, Copy)]
@@ -79,7 +79,7 @@ impl Policy {
     ) -> Result<Self, MalformedPolicy> {
         let policy = Self::read(text, kind, bucket, stored != Some(text)).map_err(|error| error.placed(text))?;
         let stored = stored.and_then(|text| Self::parse(text, kind, bucket).ok());
-        let known: Vec<_> = stored.iter().flat_map(|stored| review(stored, kind)).map(|it| it.issue).collect();
+        let known: BTreeSet<_> = stored.iter().flat_map(|stored| review(stored, kind)).map(|it| it.issue).collect();
         let is_new_error = |finding: &Finding| finding.issue.is_error() && !known.contains(&finding.issue);
         let Some(finding) = review(&policy, kind).into_iter().find(is_new_error) else {
             return Ok(policy);
@@ -104,8 +104,8 @@ impl Policy {
     }
 
     fn read(text: &str, kind: PolicyKind, bucket: &str, new: bool) -> Result<Self, MalformedPolicy> {
-        if text.len() > MAX {
-            return Err(wrong("", PolicyProblem::TooLarge(MAX)));
+        if text.len() > POLICY_BYTES {
+            return Err(wrong("", PolicyProblem::TooLarge(POLICY_BYTES)));
         }
         let tree: Json = serde_json::from_str(text).map_err(|error| no_json(text, &error))?;
         let mut members = object(tree, "", "an object")?;
@@ -130,11 +130,10 @@ impl Policy {
         let reader = PolicyParser { kind, bucket, variables, new };
         let read = |(index, tree)| reader.statement(tree, &format!("Statement[{index}]"));
         let statements: Vec<Statement> = statements.into_iter().enumerate().map(read).collect::<Result<_, _>>()?;
+        let mut sids = BTreeSet::new();
         for (index, statement) in statements.iter().enumerate() {
-            let sid = statement.sid.as_ref();
-            if sid.is_some_and(|_| statements[..index].iter().any(|before| before.sid.as_ref() == sid)) {
-                let problem = PolicyProblem::SameSid(sid.cloned().unwrap_or_default());
-                return Err(wrong(format!("Statement[{index}].Sid"), problem));
+            if let Some(sid) = statement.sid.as_ref().filter(|sid| !sids.insert(*sid)) {
+                return Err(wrong(format!("Statement[{index}].Sid"), PolicyProblem::SameSid(sid.clone())));
             }
         }
         Ok(Self { statements })
@@ -402,7 +401,7 @@ fn wrong(at: impl Into<String>, problem: PolicyProblem) -> MalformedPolicy {
 
 /// The JSON parser's error, with the offending character.
 fn no_json(text: &str, error: &serde_json::Error) -> MalformedPolicy {
-    let said = error.to_string();
+    let said = json_too_deep(error).unwrap_or_else(|| error.to_string());
     let reason = said.rsplit_once(" at line ").map_or(said.as_str(), |(reason, _)| reason);
     let before: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     let offset = text.floor_char_boundary(before + error.column().saturating_sub(1));

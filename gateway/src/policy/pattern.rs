@@ -5,25 +5,21 @@
 use std::borrow::Cow;
 
 use super::condition::{ConditionFacts, fold};
-
-/// One step of a pattern.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum PatternToken {
-    Char(char),
-    One,
-    Many,
-    Variable {
-        /// In lower case.
-        key: String,
-        default: Option<String>,
-    },
-}
+use super::wildcard::{self, PatternToken};
 
 /// A compiled pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pattern {
     steps: Vec<PatternToken>,
-    variables: bool,
+    /// One for each [`PatternToken::Variable`], in order.
+    variables: Vec<PolicyVariable>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct PolicyVariable {
+    /// In lower case.
+    key: String,
+    default: Option<String>,
 }
 
 /// An unterminated `${`, or one without a name.
@@ -34,12 +30,17 @@ impl Pattern {
     /// Compiles `text`. Variables exist since policy version 2012-10-17. Wildcards are recognized only if `wild` is
     /// set.
     pub fn new(text: &str, variables: bool, wild: bool) -> Result<Self, PolicyVariableError> {
-        let mut steps = Vec::with_capacity(text.len());
+        let (mut steps, mut named) = (Vec::with_capacity(text.len()), Vec::new());
         let mut rest = text;
         while let Some(first) = rest.chars().next() {
             if variables && let Some(inner) = rest.strip_prefix("${") {
                 let (name, behind) = inner.split_once('}').ok_or(PolicyVariableError)?;
-                steps.push(variable(name)?);
+                if let "*" | "?" | "$" = name {
+                    steps.extend(name.chars().map(PatternToken::Char));
+                } else {
+                    steps.push(PatternToken::Variable);
+                    named.push(variable(name)?);
+                }
                 rest = behind;
                 continue;
             }
@@ -51,18 +52,18 @@ impl Pattern {
             });
         }
         steps.dedup_by(|next, before| *next == PatternToken::Many && *before == PatternToken::Many);
-        Ok(Self::of(steps))
-    }
-
-    fn of(steps: Vec<PatternToken>) -> Self {
-        let variables = steps.iter().any(|step| matches!(step, PatternToken::Variable { .. }));
-        Self { steps, variables }
+        Ok(Self { steps, variables: named })
     }
 
     /// Splits it into at most `count` parts. A separator in the name of a variable does not count.
     pub fn split(&self, count: usize, separator: char) -> Vec<Self> {
         let parts = self.steps.splitn(count, |step| *step == PatternToken::Char(separator));
-        parts.map(|steps| Self::of(steps.to_vec())).collect()
+        let mut variables = self.variables.iter().cloned();
+        let part = |steps: &[PatternToken]| {
+            let count = steps.iter().filter(|step| **step == PatternToken::Variable).count();
+            Self { steps: steps.to_vec(), variables: variables.by_ref().take(count).collect() }
+        };
+        parts.map(part).collect()
     }
 
     /// Whether it has neither wildcards nor variables.
@@ -72,29 +73,24 @@ impl Pattern {
 
     /// The variables that it uses, in lower case.
     pub fn variables(&self) -> impl Iterator<Item = &str> {
-        self.steps.iter().filter_map(|step| match step {
-            PatternToken::Variable { key, .. } => Some(key.as_str()),
-            _ => None,
-        })
+        self.variables.iter().map(|variable| variable.key.as_str())
     }
 
     /// Whether it matches all of `text`; `None` when a variable has no value.
     pub fn matches(&self, text: &str, facts: &dyn ConditionFacts) -> Option<bool> {
-        Some(run(&self.resolve(facts)?, text, false))
+        Some(wildcard::matches(&self.resolve(facts, text.len())?, text, false))
     }
 
     /// Like [`matches`](Self::matches), but ignores the case of ASCII letters.
     pub fn matches_any_case(&self, text: &str, facts: &dyn ConditionFacts) -> Option<bool> {
-        Some(run(&self.resolve(facts)?, text, true))
+        Some(wildcard::matches(&self.resolve(facts, text.len())?, text, true))
     }
 
     /// Whether it matches `text` if every variable may stand for any text.
     pub fn could_match(&self, text: &str) -> bool {
-        let loose = self
-            .steps
-            .iter()
-            .map(|step| if let PatternToken::Variable { .. } = step { PatternToken::Many } else { step.clone() });
-        run(&loose.collect::<Vec<_>>(), text, false)
+        let loose =
+            self.steps.iter().map(|step| if *step == PatternToken::Variable { PatternToken::Many } else { *step });
+        wildcard::matches(&loose.collect::<Vec<_>>(), text, false)
     }
 
     /// A short text that it matches; `None` when a variable has no value.
@@ -102,37 +98,39 @@ impl Pattern {
         let character = |step: &PatternToken| match step {
             PatternToken::Char(character) => Some(*character),
             PatternToken::One => Some('x'),
-            PatternToken::Many | PatternToken::Variable { .. } => None,
+            PatternToken::Many | PatternToken::Variable => None,
         };
-        Some(self.resolve(facts)?.iter().filter_map(character).collect())
+        Some(self.resolve(facts, usize::MAX)?.iter().filter_map(character).collect())
     }
 
-    fn resolve(&self, facts: &dyn ConditionFacts) -> Option<Cow<'_, [PatternToken]>> {
-        if !self.variables {
+    /// Substitutes the variables. Once their values have more than `longest` characters, no text of that length can
+    /// match, so the rest is left out. Otherwise many variables with a long value would take memory without bound.
+    fn resolve(&self, facts: &dyn ConditionFacts, longest: usize) -> Option<Cow<'_, [PatternToken]>> {
+        if self.variables.is_empty() {
             return Some(Cow::Borrowed(&self.steps));
         }
         let mut steps = Vec::with_capacity(self.steps.len() + 32);
+        let (mut variables, mut room) = (self.variables.iter(), longest.saturating_add(1));
         for step in &self.steps {
-            match step {
-                PatternToken::Variable { key, default } => {
-                    // A key with several values cannot be substituted.
-                    let value = match facts.values(key) {
-                        Some(values) if values.len() == 1 => values.into_iter().next()?.into_owned(),
-                        Some(_) | None => default.clone()?,
-                    };
-                    steps.extend(value.chars().map(PatternToken::Char));
-                }
-                other => steps.push(other.clone()),
+            if *step != PatternToken::Variable {
+                steps.push(*step);
+                continue;
             }
+            let PolicyVariable { key, default } = variables.next()?;
+            // A key with several values cannot be substituted.
+            let value = match facts.values(key) {
+                Some(values) if values.len() == 1 => values.into_iter().next()?,
+                Some(_) | None => Cow::Borrowed(default.as_deref()?),
+            };
+            let before = steps.len();
+            steps.extend(value.chars().take(room).map(PatternToken::Char));
+            room -= steps.len() - before;
         }
         Some(Cow::Owned(steps))
     }
 }
 
-fn variable(name: &str) -> Result<PatternToken, PolicyVariableError> {
-    if let "*" | "?" | "$" = name {
-        return Ok(PatternToken::Char(name.chars().next().ok_or(PolicyVariableError)?));
-    }
+fn variable(name: &str) -> Result<PolicyVariable, PolicyVariableError> {
     let (key, default) = match name.split_once(',') {
         None => (name, None),
         Some((key, default)) => {
@@ -145,37 +143,5 @@ fn variable(name: &str) -> Result<PatternToken, PolicyVariableError> {
     if !key.contains(':') || key.is_empty() || !key.chars().all(legal) {
         return Err(PolicyVariableError);
     }
-    Ok(PatternToken::Variable { key: fold(key), default })
-}
-
-/// Whether `steps` match all of `text`. Backtracking to the last `*` is sufficient.
-fn run(steps: &[PatternToken], text: &str, any_case: bool) -> bool {
-    let same = |a: char, b: char| a == b || (any_case && a.eq_ignore_ascii_case(&b));
-    let (mut step, mut at) = (0, 0);
-    let mut back: Option<(usize, usize)> = None;
-    loop {
-        let next = text[at..].chars().next();
-        match (steps.get(step), next) {
-            (Some(PatternToken::Many), _) => {
-                back = Some((step, at));
-                step += 1;
-                continue;
-            }
-            (Some(PatternToken::One), Some(found)) => {
-                (step, at) = (step + 1, at + found.len_utf8());
-                continue;
-            }
-            (Some(PatternToken::Char(wanted)), Some(found)) if same(*wanted, found) => {
-                (step, at) = (step + 1, at + found.len_utf8());
-                continue;
-            }
-            (None, None) => return true,
-            _ => {}
-        }
-        // Let the last `*` consume one more character.
-        let Some((star, from)) = back else { return false };
-        let Some(taken) = text[from..].chars().next() else { return false };
-        back = Some((star, from + taken.len_utf8()));
-        (step, at) = (star + 1, from + taken.len_utf8());
-    }
+    Ok(PolicyVariable { key: fold(key), default })
 }

@@ -11,6 +11,7 @@ use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use super::kms::{DECRYPT, GENERATE_DATA_KEY};
 use super::pattern::Pattern;
 use super::principal::Principals;
+use crate::auth::required::TAG_RESOURCE;
 use crate::operation::{Operation, OperationSupport};
 
 /// An issue in one statement.
@@ -23,7 +24,7 @@ pub struct Finding {
 }
 
 /// What is wrong with a statement, or has changed about it. Condition keys are given as the policy spells them.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum Issue {
     #[error("the condition key {0} never has a value in Holdfast")]
@@ -93,7 +94,7 @@ pub fn enforced_actions() -> BTreeSet<&'static str> {
     let served = Operation::ALL.iter().filter(|operation| operation.row().fate != OperationSupport::Refused);
     let s3 = served.flat_map(|operation| operation.row().needs).map(|need| need.action);
     let others = ["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "admin:Read", "admin:Write"];
-    s3.chain(others).chain([DECRYPT, GENERATE_DATA_KEY]).collect()
+    s3.chain(others).chain([DECRYPT, GENERATE_DATA_KEY, TAG_RESOURCE]).collect()
 }
 
 /// Reviews every statement of a policy.
@@ -112,12 +113,10 @@ pub fn review(policy: &Policy, kind: PolicyKind) -> Vec<Finding> {
         if actions.is_empty() {
             continue;
         }
-        for issue in (Review { statement, kind, actions }).issues() {
-            let finding = Finding { statement: index, issue };
-            if !findings.contains(&finding) {
-                findings.push(finding);
-            }
-        }
+        let mut seen = BTreeSet::new();
+        let issues =
+            Review { statement, kind, actions }.issues().into_iter().filter(|issue| seen.insert(issue.clone()));
+        findings.extend(issues.map(|issue| Finding { statement: index, issue }));
     }
     findings
 }

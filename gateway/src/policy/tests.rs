@@ -35,6 +35,39 @@ fn ask(policy: &Policy, action: &str, resource: &str, facts: &Table) -> bool {
     evaluate(&question, &PolicySet { identity: &[("p", policy)], ..Default::default() }).is_allowed()
 }
 
+#[test]
+fn the_reason_for_a_refusal_does_not_depend_on_tags_that_did_not_decide() {
+    let policy = |effect: &str, tag: Option<&str>| {
+        let mut statement = serde_json::json!({ "Effect": effect, "Action": "s3:GetObject", "Resource": "*" });
+        if let Some(tag) = tag {
+            statement["Condition"] =
+                serde_json::json!({ "StringLike": { format!("s3:ExistingObjectTag/{tag}"): "9*" } });
+        }
+        Policy::identity(&serde_json::json!({ "Statement": statement }).to_string()).unwrap()
+    };
+    let (grant, denial, by_class) = (policy("Allow", None), policy("Deny", None), policy("Deny", Some("class")));
+    let probes = [policy("Deny", Some("salary")), policy("Allow", Some("salary"))];
+    let decide = |policies: &PolicySet<'_>, salary: &str| {
+        let facts = &facts(&[("s3:existingobjecttag/salary", &[salary]), ("s3:existingobjecttag/class", &["9"])]);
+        let question =
+            AccessQuery { action: "s3:GetObject", resource: "arn:aws:s3:::b/k", caller: Caller::User("u"), facts };
+        let decision = evaluate::evaluate_concealing_tags(&question, policies);
+        assert_eq!(decision.is_allowed(), evaluate(&question, policies).is_allowed());
+        decision
+    };
+    let granted = [("p", &grant)];
+    for probe in &probes {
+        let session = &[("s", probe)];
+        for (identity, bucket) in [(&[][..], None), (&granted[..], Some(&denial)), (&granted[..], Some(&by_class))] {
+            let policies = PolicySet { identity, session, bucket, ..PolicySet::default() };
+            assert_eq!(decide(&policies, "915"), decide(&policies, "815"));
+        }
+    }
+    assert_eq!(decide(&PolicySet { bucket: Some(&by_class), ..PolicySet::default() }, ""), Decision::NotAllowed);
+    let limited = PolicySet { identity: &granted, session: &[("s", &probes[0])], ..PolicySet::default() };
+    assert!(matches!(decide(&limited, "915"), Decision::Denied(StatementSource::Session { .. })));
+}
+
 fn allow(action: &str, resource: &str) -> Policy {
     let text = format!(
         r#"{{"Version":"2012-10-17","Statement":[{{"Effect":"Allow","Action":{action},"Resource":{resource}}}]}}"#

@@ -19,6 +19,8 @@ pub enum ReplicationError {
     /// The other site has understood the request and rejected it.
     #[error("the other site refused: {0}")]
     Partner(#[from] PartnerRefusal),
+    #[error("the standby is ahead of this bucket, which has gone back to an older state; both are now fenced")]
+    PartnerAhead,
     /// This object cannot be sent to this destination. The text says why.
     #[error("{0}")]
     Unsendable(&'static str),

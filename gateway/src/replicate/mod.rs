@@ -4,6 +4,7 @@
 //! ```text
 //! feed::delivery ─▶ one change ─┬─▶ store    ─▶ transfer ═▶ any S3
 //!                               └─▶ standby  ─▶ partner  ═▶ POST /BUCKET?replica ─▶ server ─▶ the standby's shards
+//! gate     ─▶ demands a proof for whatever either way would destroy
 //! job      ─▶ announces this site, records up to when the other is complete, and runs the pass
 //! control  ─▶ start, stop, verify, demote and promote
 //! ```
@@ -11,21 +12,25 @@
 mod compare;
 pub mod control;
 mod error;
+mod gate;
 pub mod job;
 mod partner;
-mod protocol;
+pub mod protocol;
 pub mod rules;
 pub mod server;
 mod standby;
 mod store;
 mod stored;
 
+use std::sync::Arc;
+
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::replication::SiteId;
+use holdfast_wire::replication::{ProgressSelection, ReplicationProgress, SiteId};
 use holdfast_wire::seam::Seams;
 
 pub use self::error::ReplicationError;
+pub(crate) use self::gate::history::HistoryChecks;
 pub use self::partner::PartnerRefusal;
 use crate::store::Stores;
 
@@ -48,6 +53,18 @@ impl Replicator {
     /// The current time in Unix milliseconds.
     fn now_ms(&self) -> u64 {
         self.seams.clock.unix_millis()
+    }
+
+    /// Reads the bucket from the root group. Fails if it has been recreated.
+    async fn same_bucket_now(&self, bucket: &Bucket) -> Result<Arc<Bucket>, RouteError> {
+        Some(self.router().bucket_now(&bucket.name).await?)
+            .filter(|now| now.id == bucket.id)
+            .ok_or(RouteError::NoSuchBucket)
+    }
+
+    async fn progress_now(&self, bucket: &Bucket) -> Result<ReplicationProgress, RouteError> {
+        let stored = self.router().replications(ProgressSelection::Of(bucket.id)).await?.pop();
+        Ok(stored.unwrap_or_else(|| ReplicationProgress::new(bucket, self.now_ms())))
     }
 
     /// How the other site knows a bucket of this cluster.

@@ -8,12 +8,14 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::replication::{
-    Era, RecordPage, ReplicationChange, ReplicationLink, ReplicationRefusal, SharedSettings, SiteAnnouncement, SiteId,
+    DatedRecords, Era, RecordPage, ReplicationLink, ReplicationRefusal, SharedSettings, SiteAnnouncement, SiteId,
     SiteReport,
 };
 use holdfast_wire::seam::scheduler;
 use http::{HeaderValue, Method};
 
+use super::gate::history::StandbyMemory;
+use super::gate::stamp::AnnouncementStamp;
 pub use super::protocol::PartnerRefusal;
 use super::protocol::frame::{self, HEAD_DIGEST, OutgoingFrame, PartnerFrameError};
 use super::protocol::{DENIED, NOT_PAIRED, PartnerCall, PartnerRequest, PartnerResponse, UNREADABLE};
@@ -53,10 +55,21 @@ impl Replicator {
         bucket: &Bucket,
         complete_ms: Option<u64>,
     ) -> Result<SiteReport, ReplicationError> {
-        let link = ReplicationLink::of(bucket).ok_or(ReplicationRefusal::NotReplicated)?;
-        if !(link.role.is_paired() && link.role.sends()) {
-            return Err(ReplicationRefusal::Role(link.role).into());
-        }
+        // An announcement replaces the standby's evidence of a later history.
+        Box::pin(self.check_history(bucket, &primary_link(bucket)?)).await?;
+        self.announce_checked(bucket, complete_ms).await
+    }
+
+    /// Like [`announce`](Self::announce), for a caller that has just compared the histories.
+    pub(super) async fn announce_checked(
+        &self,
+        bucket: &Bucket,
+        complete_ms: Option<u64>,
+    ) -> Result<SiteReport, ReplicationError> {
+        let link = primary_link(bucket)?;
+        let progress = self.progress_now(bucket).await?;
+        let limit_ms = progress.vouched_ms(&link).unwrap_or(u64::MAX);
+        let complete_ms = complete_ms.map(|complete_ms| complete_ms.min(limit_ms));
         let partner = self.partner(bucket, &link.other).await?;
         let announcement = SiteAnnouncement {
             from: partner.from,
@@ -64,7 +77,7 @@ impl Replicator {
             // No standby has this bucket's own ID.
             to: partner.to.unwrap_or(partner.from),
             era: partner.era,
-            revision: bucket.revision,
+            revision: AnnouncementStamp::new(bucket.revision, progress.heard_revision).0,
             settings: SharedSettings::of(bucket),
             complete_ms,
         };
@@ -72,9 +85,8 @@ impl Replicator {
             return Err(unexpected_response());
         };
         if Some(report.id) != link.partner || report.era > partner.era || report.calls_with != link.key {
-            let met = self.router().change_replication(bucket.id, ReplicationChange::Meet(report.clone())).await;
-            match met.map_err(ReplicationError::from) {
-                Ok(_) => {}
+            match Box::pin(self.meet(bucket, report.clone())).await {
+                Ok(()) => {}
                 // The report tells the caller why: for example, the other bucket is paired with a third.
                 Err(ReplicationError::Refused(refusal)) => {
                     tracing::debug!(bucket = %bucket.name, %refusal, "the report of the other site changed nothing");
@@ -86,12 +98,33 @@ impl Replicator {
     }
 }
 
+fn primary_link(bucket: &Bucket) -> Result<ReplicationLink, ReplicationRefusal> {
+    let link = ReplicationLink::of(bucket).ok_or(ReplicationRefusal::NotReplicated)?;
+    if link.role.is_paired() && link.role.sends() { Ok(link) } else { Err(ReplicationRefusal::Role(link.role)) }
+}
+
 impl Partner {
     /// Returns `None` for an ordinary S3 bucket, which includes a Holdfast bucket that is not paired.
     pub async fn probe(&self) -> Result<Option<SiteReport>, ReplicationError> {
         let frame = OutgoingFrame::new(&self.head(PartnerCall::Probe), 0, stream::empty().boxed());
         let outgoing = self.request(&frame);
         report_of(self.store.probe(&outgoing, buffer(frame.body).await?).await)
+    }
+
+    /// Addresses the calls to `id`, although this bucket may remember another partner.
+    pub(super) fn addressed_to(self, id: SiteId) -> Self {
+        Self { to: Some(id), ..self }
+    }
+
+    /// Asks what the partner was last told; `None` if it runs an older release.
+    pub(super) async fn recall(&self) -> Result<Option<StandbyMemory>, ReplicationError> {
+        match self.call_if_known(PartnerCall::Recall).await? {
+            Some(PartnerResponse::Recalled { report, heard_ms, heard_revision }) => {
+                Ok(Some(StandbyMemory { report, complete_ms: heard_ms, stamp: heard_revision.map(AnnouncementStamp) }))
+            }
+            Some(_) => Err(unexpected_response()),
+            None => Ok(None),
+        }
     }
 
     /// Asks the partner to grant `era` to this bucket.
@@ -110,6 +143,19 @@ impl Partner {
         match self.call(PartnerCall::Records { after, limit, as_standby }).await? {
             PartnerResponse::Records(page) => Ok(page),
             _ => Err(unexpected_response()),
+        }
+    }
+
+    /// Lists the versions of this bucket's standby, with their noncurrent times unless it runs an older release.
+    pub async fn dated_records(
+        &self,
+        after: Option<(String, Seq)>,
+        limit: u32,
+    ) -> Result<DatedRecords, ReplicationError> {
+        match self.call_if_known(PartnerCall::DatedRecords { after: after.clone(), limit }).await? {
+            Some(PartnerResponse::DatedRecords(page)) => Ok(page),
+            Some(_) => Err(unexpected_response()),
+            None => self.records(after, limit, true).await.map(DatedRecords::from),
         }
     }
 
@@ -134,6 +180,14 @@ impl Partner {
         self.send(call, 0, stream::empty().boxed()).await
     }
 
+    /// Like [`call`](Self::call); `None` if the other site runs a release that does not know the call.
+    pub(super) async fn call_if_known(&self, call: PartnerCall) -> Result<Option<PartnerResponse>, ReplicationError> {
+        match self.call(call).await {
+            Err(error) if is_unknown_call(&error) => Ok(None),
+            response => response.map(Some),
+        }
+    }
+
     /// Sends a call and `len` bytes of data, once. A refusal is an error.
     pub(super) async fn send(
         &self,
@@ -156,7 +210,10 @@ impl Partner {
 
     fn head(&self, call: PartnerCall) -> PartnerRequest {
         // A shard may know a later era than this gateway's record of the bucket.
-        let era = if let PartnerCall::Apply(step) = &call { step.as_of.era } else { self.era };
+        let era = match &call {
+            PartnerCall::Apply(step) | PartnerCall::ApplyIfProven(step, _) => step.as_of.era,
+            _ => self.era,
+        };
         PartnerRequest { from: self.from, to: self.to, era, call }
     }
 
@@ -164,6 +221,14 @@ impl Partner {
         let digest = HeaderValue::try_from(&frame.digest).expect("hexadecimal digits make a header");
         OutgoingRequest::new(Method::POST, &self.bucket, "").with("replica", "").header(HEAD_DIGEST, digest)
     }
+}
+
+/// The reason that stands for [`UNREADABLE`].
+const NOT_UNDERSTOOD: &str = "the request was damaged, or is of a version that it does not support; its log says which";
+
+/// Whether the other site may run a release that does not know the call.
+pub(super) fn is_unknown_call(error: &ReplicationError) -> bool {
+    matches!(error, ReplicationError::Partner(PartnerRefusal::Other(reason)) if reason == NOT_UNDERSTOOD)
 }
 
 /// Fails unless the response is [`PartnerResponse::Done`].
@@ -193,10 +258,7 @@ fn of_remote(error: RemoteRequestError) -> ReplicationError {
     match rejection.code().as_str() {
         NOT_PAIRED => PartnerRefusal::NotPaired.into(),
         DENIED | "AccessDenied" => PartnerRefusal::Denied.into(),
-        UNREADABLE => {
-            let reason = "the request was damaged, or is of a version that it does not support; its log says which";
-            PartnerRefusal::Other(reason.to_owned()).into()
-        }
+        UNREADABLE => PartnerRefusal::Other(NOT_UNDERSTOOD.to_owned()).into(),
         _ => error.into(),
     }
 }

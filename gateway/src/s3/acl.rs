@@ -82,5 +82,5 @@ pub async fn put_object(
     let seen = object.summary.version().to_string();
     let subject = LockTarget { bucket: &input.bucket, owner: expected, key: name, version: Some(&seen) };
     let kept = Some(list).filter(|list| *list != Acl::private(parties.owner));
-    s3.amend(&req.headers, subject, Amendment::Acl(kept), |_| PutObjectAclOutput::default()).await
+    s3.amend((&req.headers, &req.extensions), subject, Amendment::Acl(kept), |_| PutObjectAclOutput::default()).await
 }

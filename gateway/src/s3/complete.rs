@@ -22,14 +22,12 @@ use super::list::Encoding;
 use super::multipart::{parse_kind, type_mismatch};
 use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
-use crate::call::attributed;
+use crate::call::{Invocation, attributed};
 use crate::checksum::claim::ChecksumMismatch;
 use crate::checksum::{self, combine};
+use crate::document_limits::COMPLETION_PARTS;
 use crate::error::of_route;
 use crate::store::local::{KeyUser, LocalStore, authorize_decrypt, unexpected};
-
-/// Maximum number of parts in one upload.
-const PARTS_MAX: usize = 10_000;
 
 /// A part as listed in the request.
 struct RequestedPart {
@@ -58,7 +56,10 @@ fn at_most_one(claimed: &[(ChecksumAlgorithm, &str)]) -> S3Result<Option<(Checks
 }
 
 fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<RequestedPart>> {
-    if parts.is_empty() || parts.len() > PARTS_MAX {
+    if parts.len() > COMPLETION_PARTS {
+        return Err(crate::xml::too_many(COMPLETION_PARTS, "parts"));
+    }
+    if parts.is_empty() {
         return Err(s3_error!(MalformedXML));
     }
     let parts = parts.into_iter().map(|part| {
@@ -179,11 +180,9 @@ async fn finish(
         etag,
         checksum,
     };
-    Ok((
-        store.router.write(&bucket, &key, modes, Write::CompleteUpload(complete)).await.map_err(of_route)?,
-        seal,
-        expires,
-    ))
+    let once = Invocation::request_id_in(&extensions);
+    let answer = store.router.write_as(once, &bucket, &key, modes, Write::CompleteUpload(complete)).await;
+    Ok((answer.map_err(of_route)?, seal, expires))
 }
 
 pub async fn upload(

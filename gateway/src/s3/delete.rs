@@ -11,13 +11,11 @@ use s3s::{S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 use super::answer::written;
 use super::request::{RequestedVersion, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
-use crate::call::{Call, ObjectName};
+use crate::call::{Call, Invocation, ObjectName};
+use crate::document_limits::DELETE_KEYS;
 use crate::error::of_route;
 use crate::store::ObjectIndex;
 use crate::store::local::unexpected;
-
-/// Maximum number of keys in one DeleteObjects request.
-const KEYS_MAX: usize = 1000;
 
 pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3Result<S3Response<DeleteObjectOutput>> {
     let input = &mut req.input;
@@ -39,7 +37,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3
     };
     let keys = vec![DeleteKey { key: key.clone(), version, condition }];
     let write = Write::Delete { bucket: bucket.id, keys, bypass_governance };
-    let answer = s3.router.write(&bucket, &key, modes, write).await.map_err(of_route)?;
+    let once = Invocation::request_id_in(&req.extensions);
+    let answer = s3.router.write_as(once, &bucket, &key, modes, write).await.map_err(of_route)?;
     match &answer.outcome {
         WriteOutcome::Deleted { seq, keys } => match keys.first() {
             None | Some(Err(Refusal::NoSuchKey)) => Ok(written(shown(Deleted::default()), *seq, answer.ack)),
@@ -61,7 +60,10 @@ fn shown(deleted: Deleted) -> DeleteObjectOutput {
 /// Rejects a batch that is empty, too long or contains an empty key. An empty key must neither delete anything nor be
 /// skipped silently.
 pub fn check_batch(objects: &[ObjectIdentifier]) -> S3Result<()> {
-    match objects.is_empty() || objects.len() > KEYS_MAX || objects.iter().any(|object| object.key.is_empty()) {
+    if objects.len() > DELETE_KEYS {
+        return Err(crate::xml::too_many(DELETE_KEYS, "keys"));
+    }
+    match objects.is_empty() || objects.iter().any(|object| object.key.is_empty()) {
         true => Err(s3_error!(MalformedXML)),
         false => Ok(()),
     }
@@ -115,7 +117,8 @@ pub async fn objects(
         });
     }
     let bypass_governance = input.bypass_governance_retention.unwrap_or(false);
-    let mut answers = s3.router.delete_many(&bucket, modes, asked, bypass_governance).await.into_iter();
+    let once = Invocation::request_id_in(&req.extensions);
+    let mut answers = s3.router.delete_many(once, &bucket, modes, asked, bypass_governance).await.into_iter();
     let quiet = input.delete.quiet.unwrap_or(false);
     for (object, result) in named.into_iter().zip(results) {
         let audited = audited(&object.key, object.version_id.as_deref());

@@ -35,6 +35,9 @@ impl S3Service {
             return Ok(None);
         }
         let Some(bucket) = self.confirmed(name).await? else { return Ok(None) };
+        if !call.head.method.is_safe() {
+            self.check_superseded(&bucket).await?;
+        }
         if RemoteBucket::of(&bucket).is_none() && MigrationStage::of(&bucket).is_none() {
             return self.crosses(call, None).await.map(|_| None);
         }
@@ -129,6 +132,7 @@ impl S3Service {
         let Some(call) = Call::of(&req.extensions).cloned() else { return Ok(None) };
         let input = &mut req.input;
         let Some(bucket) = self.confirmed(&input.bucket).await? else { return Ok(None) };
+        self.check_superseded(&bucket).await?;
         let (bucket, registered) = self.writable(&call, bucket).await?;
         let at = match Location::of(&bucket) {
             Location::Local => return Ok(None),

@@ -15,12 +15,11 @@ use super::S3Service;
 
 use super::request::not_implemented;
 use super::unconfigured::MissingConfiguration;
+use crate::document_limits::{BLOCKED_ENCRYPTION_TYPES, CORS_RULES, KMS_KEY_ID_BYTES};
 use crate::error::of_route;
 use crate::store::local::Wrapping;
 use crate::xml::stored::{read, write};
-
-/// Maximum number of rules in a CORS configuration.
-const CORS_RULES_MAX: usize = 100;
+use crate::xml::too_many;
 
 impl S3Service {
     pub(super) async fn set_document(
@@ -67,7 +66,10 @@ pub async fn put_cors(s3: &S3Service, req: S3Request<PutBucketCorsInput>) -> S3R
 /// Validates the rules as S3 does ("CORSRule" in the API reference).
 pub(crate) fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
     let rules = &configuration.cors_rules;
-    if rules.is_empty() || rules.len() > CORS_RULES_MAX {
+    if rules.len() > CORS_RULES {
+        return Err(too_many(CORS_RULES, "rules"));
+    }
+    if rules.is_empty() {
         return Err(s3_error!(MalformedXML));
     }
     for rule in rules {
@@ -114,11 +116,6 @@ pub async fn delete_cors(
     Ok(S3Response::new(DeleteBucketCorsOutput {}))
 }
 
-/// The CORS rules of a bucket.
-pub fn cors_rules(bucket: &Bucket) -> S3Result<Option<CORSConfiguration>> {
-    bucket.document(Document::Cors).map(read).transpose()
-}
-
 pub async fn put_encryption(
     s3: &S3Service,
     req: S3Request<PutBucketEncryptionInput>,
@@ -126,6 +123,9 @@ pub async fn put_encryption(
     let configuration = &req.input.server_side_encryption_configuration;
     let [rule] = &configuration.rules[..] else { return Err(s3_error!(MalformedXML)) };
     if let Some(default) = &rule.apply_server_side_encryption_by_default {
+        if default.kms_master_key_id.as_ref().is_some_and(|id| id.len() > KMS_KEY_ID_BYTES) {
+            return Err(s3_error!(InvalidArgument, "A KMSMasterKeyID can have at most {KMS_KEY_ID_BYTES} bytes"));
+        }
         match default.sse_algorithm.as_str() {
             "AES256" if default.kms_master_key_id.is_some() => {
                 return Err(s3_error!(
@@ -139,6 +139,9 @@ pub async fn put_encryption(
         }
     }
     let blocked = rule.blocked_encryption_types.iter().filter_map(|blocked| blocked.encryption_type.as_ref());
+    if blocked.clone().flatten().count() > BLOCKED_ENCRYPTION_TYPES {
+        return Err(too_many(BLOCKED_ENCRYPTION_TYPES, "blocked encryption types"));
+    }
     if blocked.flatten().any(|kind| !matches!(kind.as_str(), "SSE-C" | "NONE")) {
         return Err(s3_error!(MalformedXML));
     }

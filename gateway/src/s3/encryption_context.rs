@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use s3s::{S3Result, s3_error};
 
-/// The maximum size of the JSON, in bytes. The context is stored in the object's record.
-const JSON_MAX: usize = 4096;
+use crate::document_limits::ENCRYPTION_CONTEXT_BYTES;
+
 /// The pair that S3 adds to every context.
 const ARN: &str = "aws:s3:arn";
 
@@ -22,8 +22,11 @@ pub fn parse(header: &str, bucket: &str, key: &str) -> S3Result<BTreeMap<String,
         )
     };
     let json = STANDARD.decode(header).map_err(|_| malformed())?;
-    if json.len() > JSON_MAX {
-        return Err(s3_error!(InvalidArgument, "The encryption context must not be longer than {JSON_MAX} bytes"));
+    if json.len() > ENCRYPTION_CONTEXT_BYTES {
+        return Err(s3_error!(
+            InvalidArgument,
+            "The encryption context must not be longer than {ENCRYPTION_CONTEXT_BYTES} bytes"
+        ));
     }
     let mut context: BTreeMap<String, String> = serde_json::from_slice(&json).map_err(|_| malformed())?;
     let arns = [format!("arn:aws:s3:::{bucket}/{key}"), format!("arn:aws:s3:::{bucket}")];
@@ -57,7 +60,7 @@ mod tests {
 
     #[test]
     fn invalid_contexts_are_refused() {
-        let long = format!(r#"{{"a":"{}"}}"#, "x".repeat(JSON_MAX));
+        let long = format!(r#"{{"a":"{}"}}"#, "x".repeat(ENCRYPTION_CONTEXT_BYTES));
         let arns = [r#"{"aws:s3:arn":"arn:aws:s3:::b/other"}"#, r#"{"AWS:S3:ARN":"arn:aws:s3:::b/k"}"#];
         for json in ["", "[]", "null", r#"{"a":1}"#, r#"{"a":{}}"#, r#"{"":"a"}"#, &long, arns[0], arns[1]] {
             assert_eq!(of(json).unwrap_err().code(), &S3ErrorCode::InvalidArgument, "{json}");

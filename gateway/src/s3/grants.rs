@@ -10,6 +10,7 @@ use super::S3Service;
 use super::request::not_implemented;
 use crate::auth::records;
 use crate::call::{ANONYMOUS, BadArgument};
+use crate::document_limits::ACL_GRANTS;
 use crate::error::{custom, of_route};
 use crate::ownership::Ownership;
 use crate::public_access::PublicAccess;
@@ -210,7 +211,11 @@ fn of_document(policy: &AccessControlPolicy, owner: &str) -> S3Result<Acl> {
 }
 
 fn bounded(list: Acl) -> S3Result<Acl> {
-    if list.0.len() > Acl::GRANTS_MAX { Err(malformed()) } else { Ok(list) }
+    if list.0.len() <= ACL_GRANTS {
+        return Ok(list);
+    }
+    let message = format!("{}: an ACL can have at most {ACL_GRANTS} grants", crate::xml::MALFORMED);
+    Err(custom("MalformedACLError", StatusCode::BAD_REQUEST, message))
 }
 
 fn permission(name: &str) -> Option<Permission> {

@@ -20,6 +20,7 @@ use time::OffsetDateTime;
 use super::S3Service;
 use super::answer::written;
 use super::request::{key, modes, version};
+use crate::call::Invocation;
 use crate::error::{custom, of_route};
 use crate::store::local::unexpected;
 
@@ -217,7 +218,7 @@ impl S3Service {
     /// Changes a version's metadata without touching its data.
     pub(super) async fn amend<T>(
         &self,
-        headers: &http::HeaderMap,
+        (headers, extensions): (&http::HeaderMap, &http::Extensions),
         subject: LockTarget<'_>,
         change: Amendment,
         output: impl FnOnce(Option<String>) -> T,
@@ -226,7 +227,8 @@ impl S3Service {
         let (key, version) = (key(subject.key)?, version(subject.version)?);
         let bucket = self.bucket(subject.bucket, subject.owner).await?;
         let amend = Amend { bucket: bucket.id, key: key.clone(), version, change };
-        let answer = self.router.write(&bucket, &key, modes, Write::Amend(amend)).await.map_err(of_route)?;
+        let once = Invocation::request_id_in(extensions);
+        let answer = self.router.write_as(once, &bucket, &key, modes, Write::Amend(amend)).await.map_err(of_route)?;
         let WriteOutcome::Stored { seq, version, .. } = answer.outcome else { return Err(unexpected(&answer)) };
         Ok(written(output(version.map(|version| version.to_string())), seq, answer.ack))
     }
@@ -274,7 +276,7 @@ pub async fn put_retention(
     let bypass_governance = input.bypass_governance_retention.unwrap_or(false);
     let change = Amendment::Retention { retention, bypass_governance };
     let output = |_| PutObjectRetentionOutput::default();
-    s3.amend(&req.headers, subject!(input), change, output).await
+    s3.amend((&req.headers, &req.extensions), subject!(input), change, output).await
 }
 
 pub async fn legal_hold(
@@ -300,7 +302,7 @@ pub async fn put_legal_hold(
         None | Some(_) => return Err(s3_error!(MalformedXML)),
     };
     let output = |_| PutObjectLegalHoldOutput::default();
-    s3.amend(&req.headers, subject!(input), Amendment::LegalHold(hold), output).await
+    s3.amend((&req.headers, &req.extensions), subject!(input), Amendment::LegalHold(hold), output).await
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ use tokio_util::task::TaskTracker;
 #[cfg(feature = "fuzzing")]
 pub use list::{token, untoken};
 
-use self::replication::ReplicationRulesCache;
+use self::replication::{CheckedPrimaries, ReplicationRulesCache};
 use crate::cache::BodyCache;
 use crate::feed::target::TargetRegistry;
 use crate::minio::MinioDefaults;
@@ -143,6 +143,7 @@ pub struct S3Service {
     /// Set together with the remotes.
     seams: Option<Seams>,
     replication_rules: Arc<ReplicationRulesCache>,
+    checked_primaries: Arc<CheckedPrimaries>,
 }
 
 impl S3Service {
@@ -152,7 +153,8 @@ impl S3Service {
         let local =
             LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
         let (stores, replication_rules) = (Stores::new(local), Arc::new(ReplicationRulesCache::new()));
-        Self { router, config: Arc::new(config), stores, targets: None, seams: None, replication_rules }
+        let (config, checked_primaries) = (Arc::new(config), Arc::new(CheckedPrimaries::new()));
+        Self { router, config, stores, targets: None, seams: None, replication_rules, checked_primaries }
     }
 
     /// Adds the remotes. Remote buckets and notifications cannot be used without them.

@@ -1,9 +1,10 @@
 //! Multipart uploads: create, upload a part, abort.
 
 use holdfast_cluster::router::RouteError;
-use holdfast_wire::id::UploadId;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Upload};
-use holdfast_wire::request::{Write, WriteOutcome};
+use holdfast_wire::request::{ListUploads, NotRead, Write, WriteOutcome};
 use s3s::dto::{
     self, AbortMultipartUploadInput, AbortMultipartUploadOutput, ChecksumType, CreateMultipartUploadInput,
     CreateMultipartUploadOutput, UploadPartInput, UploadPartOutput,
@@ -16,11 +17,18 @@ use super::encryption::{customer, encryption_headers, new_object};
 use super::grants::acl_request;
 use super::put::client_body;
 use super::request::{key, modes, not_implemented, part_number, raw_attributes, requester, upload_id};
+use crate::call::Invocation;
 use crate::checksum::claim::ChecksumClaim;
 use crate::checksum::{self, combine};
 use crate::error::of_route;
 use crate::ownership::Ownership;
 use crate::store::local::{KeyUser, unexpected};
+
+/// The lower bits of an upload ID are random, so that no ID is ever used twice. The upper ones are the same in every
+/// attempt of a client's request.
+const RANDOM_BITS: u32 = 80;
+/// The page size of the search for an earlier attempt's upload.
+const SEARCH_PAGE: u32 = 1000;
 
 /// Validates the checksum algorithm and type of a CreateMultipartUpload request.
 fn named_checksum(
@@ -80,14 +88,18 @@ pub async fn create(
     let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
     let seal = s3.stores.local.new_key(&bucket, wanted.borrowed(), user).await?.map(|new| new.seal);
     attributes.seal.clone_from(&seal);
-    let id = UploadId(s3.stores.local.random.next_u128());
+    let (once, random) = (Invocation::request_id_in(&req.extensions), s3.stores.local.random.next_u128());
+    let mut id = UploadId(once.map_or(random, |once| once.0 << RANDOM_BITS | random >> (u128::BITS - RANDOM_BITS)));
     let upload = Upload { key: key.clone(), id, initiated_ms: 0, owner, attributes, checksum };
     let answer = s3
         .router
-        .write(&bucket, &key, modes, Write::CreateUpload { bucket: bucket.id, upload })
+        .write_as(once, &bucket, &key, modes, Write::CreateUpload { bucket: bucket.id, upload })
         .await
         .map_err(of_route)?;
-    let WriteOutcome::Stored { seq, .. } = answer.outcome else { return Err(unexpected(&answer)) };
+    let WriteOutcome::Stored { seq, modified_ms, .. } = answer.outcome else { return Err(unexpected(&answer)) };
+    if once.is_some() {
+        id = created_upload(s3, (&bucket, &key), id, modified_ms).await.map_err(of_route)?;
+    }
     let mut output = CreateMultipartUploadOutput {
         bucket: Some(bucket.name.to_string()),
         key: writable(key.into()),
@@ -100,6 +112,34 @@ pub async fn create(
     encryption_headers!(output, seal.as_ref(), wanted.customer());
     output.ssekms_encryption_context = input.ssekms_encryption_context.take();
     Ok(written(output, seq, answer.ack))
+}
+
+/// The upload that a request has created at `initiated_ms`: `own`, or that of an earlier attempt. If that has ended
+/// already, the client gets `own`, which names no open upload either.
+async fn created_upload(
+    s3: &S3Service,
+    (bucket, key): (&Bucket, &ObjectKey),
+    own: UploadId,
+    initiated_ms: u64,
+) -> Result<UploadId, RouteError> {
+    match s3.router.list_parts(bucket, key, own, u16::MAX, 1).await {
+        Err(RouteError::NotRead(NotRead::NoSuchUpload)) => {}
+        open => return open.map(|_| own),
+    }
+    let mut after = None;
+    loop {
+        let list =
+            ListUploads { bucket: bucket.id, prefix: key.to_string(), delimiter: None, after, limit: SEARCH_PAGE };
+        let (uploads, _, more) = s3.router.list_uploads(bucket, list).await?;
+        let is_earlier = |upload: &&Upload| {
+            upload.key == *key && upload.initiated_ms == initiated_ms && (upload.id.0 ^ own.0) >> RANDOM_BITS == 0
+        };
+        match (uploads.iter().find(is_earlier), uploads.last()) {
+            (Some(earlier), _) => return Ok(earlier.id),
+            (None, Some(last)) if more && last.key == *key => after = Some((key.to_string(), Some(last.id))),
+            (None, _) => return Ok(own),
+        }
+    }
 }
 
 /// Determines which checksum to compute for a part: the upload's algorithm, unless the client names one. Any algorithm
@@ -164,7 +204,8 @@ pub async fn abort(
     }
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let write = Write::AbortUpload { bucket: bucket.id, key: key.clone(), upload };
-    let answer = s3.router.write(&bucket, &key, modes, write).await.map_err(of_route)?;
+    let once = Invocation::request_id_in(&req.extensions);
+    let answer = s3.router.write_as(once, &bucket, &key, modes, write).await.map_err(of_route)?;
     match &answer.outcome {
         WriteOutcome::Deleted { seq, keys } => match keys.first() {
             None | Some(Ok(_)) => Ok(written(AbortMultipartUploadOutput::default(), *seq, answer.ack)),

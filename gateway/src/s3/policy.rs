@@ -19,7 +19,7 @@ use super::unconfigured::MissingConfiguration;
 use super::{ResponseStatus, S3Service};
 use crate::error::custom;
 use crate::ownership::{self, Ownership};
-use crate::policy::{Policy, PolicyKind, public};
+use crate::policy::{Policy, PolicyKind, public, within_limit};
 use crate::public_access::PublicAccess;
 
 /// Builds the 204 response that S3 returns for these operations.
@@ -32,21 +32,18 @@ fn done<T: Default>() -> S3Response<T> {
 pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Result<S3Response<PutBucketPolicyOutput>> {
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let policy = Policy::parse_replacing(
-        &input.policy,
-        PolicyKind::Bucket,
-        bucket.name.as_str(),
-        bucket.document(Document::Policy),
-    )
-    .map_err(|error| custom("MalformedPolicy", StatusCode::BAD_REQUEST, error.to_string()))?;
+    let text = within_limit(input.policy);
+    let policy =
+        Policy::parse_replacing(&text, PolicyKind::Bucket, bucket.name.as_str(), bucket.document(Document::Policy))
+            .map_err(|error| custom("MalformedPolicy", StatusCode::BAD_REQUEST, error.to_string()))?;
     if public::is_public(&policy) && PublicAccess::of(&bucket).block_public_policy {
         return Err(s3_error!(AccessDenied, "The public access block of the bucket does not allow public policies"));
     }
-    s3.store_document(&bucket, Document::Policy, Some(input.policy)).await?;
+    s3.store_document(&bucket, Document::Policy, Some(text)).await?;
     Ok(done())
 }
 
-/// Returns the policy exactly as it was uploaded.
+/// Returns the policy exactly as it was uploaded, unless it fitted only without its whitespace.
 pub async fn get(s3: &S3Service, req: S3Request<GetBucketPolicyInput>) -> S3Result<S3Response<GetBucketPolicyOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     let policy = bucket.document(Document::Policy).ok_or_else(|| MissingConfiguration::Policy.error())?.to_owned();

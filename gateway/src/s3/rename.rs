@@ -3,21 +3,21 @@
 use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ETags, ReadCondition};
-use holdfast_wire::id::{ObjectKey, RequestId};
+use holdfast_wire::id::ObjectKey;
 use holdfast_wire::request::{GetObject, RangeSpec, Refusal, RenameObject, Write, WriteOutcome};
 use s3s::dto::{ETagCondition, RenameObjectInput, RenameObjectOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
-use sha2::{Digest, Sha256};
 
 use super::answer::written;
-use super::request::{key, modes, requester};
+use super::request::{key, modes};
 use super::{S3Service, condition};
+use crate::call::Invocation;
 use crate::error::{custom, of_route};
 use crate::guard::copied;
 use crate::store::local::{KeyUser, authorize_decrypt, unexpected};
 
 /// How often a rename is tried if its source may have been replaced after the access check.
-const ATTEMPTS: u128 = 3;
+const ATTEMPTS: u8 = 3;
 
 fn source(text: &str, bucket: &Bucket) -> S3Result<ObjectKey> {
     let source = copied::renamed(text, bucket.name.as_str());
@@ -33,20 +33,12 @@ fn tag(text: Option<&str>) -> S3Result<Option<ETagCondition>> {
 /// Maximum length of `x-amz-client-token`, in characters.
 const TOKEN_MAX: usize = 64;
 
-/// Derives the request ID from the client's idempotency token. A retry of the same rename with the same token gets the
-/// original outcome for as long as the shard remembers it.
-fn once(token: &str, caller: &str, bucket: &Bucket, (from, to): (&ObjectKey, &ObjectKey)) -> S3Result<RequestId> {
+/// Validates the client's idempotency token, which identifies its [`Invocation`].
+fn check_token(token: &str) -> S3Result<()> {
     if token.len() > TOKEN_MAX || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(s3_error!(InvalidArgument, "x-amz-client-token must be at most {TOKEN_MAX} printable characters"));
     }
-    let mut hash = Sha256::new();
-    for text in ["rename", token, caller, &bucket.id.0.to_string(), from.as_str(), to.as_str()] {
-        hash.update((text.len() as u64).to_be_bytes());
-        hash.update(text);
-    }
-    let hash: [u8; 32] = hash.finalize().into();
-    let (id, _) = hash.split_first_chunk().expect("32 bytes are more than 16");
-    Ok(RequestId(u128::from_be_bytes(*id)))
+    Ok(())
 }
 
 pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3Result<S3Response<RenameObjectOutput>> {
@@ -67,13 +59,12 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
         input.source_if_modified_since.as_ref(),
         input.source_if_unmodified_since.as_ref(),
     );
-    // With a token, this may be a retry of a rename from before a shard split, so the shard must decide.
-    if input.client_token.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
+    input.client_token.as_deref().map(check_token).transpose()?;
+    let once = Invocation::request_id_in(&req.extensions);
+    // With a request ID, this may be a retry of a rename from before a shard split, so the shard must decide.
+    if once.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
         return Err(across_shards());
     }
-    let token = req.input.client_token.as_deref();
-    let caller = requester(&req.extensions).unwrap_or_default();
-    let first = token.map(|token| once(token, &caller, &bucket, (&from_key, &key))).transpose()?;
     let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), from_key.as_str());
     let checks_key = s3.config.keys.is_some() && !user.is_root();
     let mut attempt = 0;
@@ -85,7 +76,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
         let (key, from_key, condition) = (key.clone(), from_key.clone(), target.clone());
         let rename = RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition, from_condition };
         // A client's retry goes through the same IDs, and so arrives at the same outcome.
-        let request = first.map(|RequestId(id)| RequestId(id.wrapping_add(attempt)));
+        let request = once.map(|once| once.derive(&[attempt]));
         attempt += 1;
         match s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await {
             Err(RouteError::Refused(Refusal::Condition(_))) if checks_key && attempt < ATTEMPTS => {}
@@ -116,7 +107,7 @@ async fn authorized_source(
     };
     let source = match s3.router.get(bucket, RequestModes::default(), get).await {
         Ok(got) => Some(got.object),
-        // The shard gives the error, or the outcome of an earlier request with the same token.
+        // The shard gives the error, or the outcome of an earlier attempt.
         Err(RouteError::NotRead(_) | RouteError::Absent(_)) => None,
         Err(error) => return Err(of_route(error)),
     };
@@ -158,15 +149,9 @@ mod tests {
     }
 
     #[test]
-    fn a_token_stands_for_one_rename_of_one_caller() {
-        let bucket = bucket();
-        let key = |text: &str| key(text.to_owned()).unwrap();
-        let id =
-            |token: &str, caller: &str, from: &str| once(token, caller, &bucket, (&key(from), &key("new"))).unwrap();
-        assert_eq!(id("t", "ann", "old"), id("t", "ann", "old"));
-        let others = [id("u", "ann", "old"), id("t", "bob", "old"), id("t", "ann", "older"), id("ta", "nn", "old")];
-        assert!(others.iter().all(|other| *other != id("t", "ann", "old")));
-        assert!(once(&"t".repeat(65), "ann", &bucket, (&key("a"), &key("b"))).is_err());
+    fn a_token_is_short_and_printable() {
+        assert!(check_token(&"t".repeat(64)).is_ok());
+        assert!(check_token(&"t".repeat(65)).is_err() && check_token("a b").is_err());
     }
 
     #[test]

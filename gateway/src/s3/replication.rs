@@ -1,6 +1,7 @@
 //! PutBucketReplication, GetBucketReplication and DeleteBucketReplication, and what replication means for requests
 //! to objects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use s3s::dto::{
     PutBucketReplicationInput, PutBucketReplicationOutput, ReplicationStatus,
 };
 use s3s::{S3Request, S3Response, S3Result};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::S3Service;
 use super::request::not_implemented;
@@ -51,6 +52,18 @@ impl ReplicationRulesCache {
             self.0.insert(key, rules.clone());
             Some(rules)
         })
+    }
+}
+
+/// The primaries for which this process has checked whether they were superseded while it was down.
+pub(super) struct CheckedPrimaries {
+    started: Instant,
+    buckets: parking_lot::RwLock<BTreeSet<BucketId>>,
+}
+
+impl CheckedPrimaries {
+    pub fn new() -> Self {
+        Self { started: Instant::now(), buckets: Default::default() }
     }
 }
 
@@ -115,6 +128,22 @@ fn replicator(s3: &S3Service) -> S3Result<Replicator> {
 }
 
 impl S3Service {
+    /// Holds back the first writes to a primary until the other site has had the chance to fence it.
+    pub(super) async fn check_superseded(&self, bucket: &Bucket) -> S3Result<()> {
+        let CheckedPrimaries { started, buckets } = &*self.checked_primaries;
+        if SiteRole::of(bucket) != Some(SiteRole::Primary) || buckets.read().contains(&bucket.id) {
+            return Ok(());
+        }
+        Box::pin(async {
+            if let Some(replicator) = self.replicator() {
+                replicator.fence_if_superseded(bucket, started.elapsed()).await?;
+            }
+            buckets.write().insert(bucket.id);
+            Ok(())
+        })
+        .await
+    }
+
     /// Rejects a write to a standby or a fenced bucket before its body is uploaded. The cached record may predate a
     /// promotion, so the shard decides unless the root group confirms the role.
     pub(super) async fn check_site_role(&self, bucket: &Bucket) -> S3Result<()> {

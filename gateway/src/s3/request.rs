@@ -14,13 +14,11 @@ use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use super::lock::RawLock;
 use super::{S3Service, tags};
 use crate::call::{BadArgument, Call, CallerIdentity};
+use crate::document_limits::METADATA_BYTES;
 use crate::error::of_route;
 use crate::header::{ACK, READ, SEQ};
 use crate::policy::principal::ACCOUNT;
 use crate::store::{IMPORT_MARKS, SOURCE_MARK, STORAGE_CLASSES};
-
-/// Maximum size of user metadata in bytes, counting names and values.
-const METADATA_BYTES_MAX: usize = 2 << 10;
 
 /// Parses the acknowledgement mode, read mode and sequence number from the request headers.
 pub fn modes(headers: &HeaderMap) -> S3Result<RequestModes> {
@@ -148,7 +146,14 @@ pub fn metadata(metadata: Option<dto::Metadata>) -> S3Result<Vec<(String, String
         (IMPORT_MARKS.contains(&name.as_str()) || name == SOURCE_MARK) && value.len() <= 128
     };
     let size: usize = metadata.iter().filter(|pair| !is_mark(pair)).map(|(name, value)| name.len() + value.len()).sum();
-    if size > METADATA_BYTES_MAX { Err(s3_error!(MetadataTooLarge)) } else { Ok(metadata) }
+    if size > METADATA_BYTES {
+        Err(s3_error!(
+            MetadataTooLarge,
+            "Your metadata headers exceed the maximum allowed metadata size of {METADATA_BYTES} bytes."
+        ))
+    } else {
+        Ok(metadata)
+    }
 }
 
 /// Returns the storage class to store; `None` means `STANDARD`.

@@ -35,7 +35,7 @@ pub async fn put(
     let input = &mut req.input;
     let change = Amendment::Tags(tags::of_object(std::mem::take(&mut input.tagging.tag_set))?);
     let output = |version_id| PutObjectTaggingOutput { version_id };
-    s3.amend(&req.headers, subject!(input), change, output).await
+    s3.amend((&req.headers, &req.extensions), subject!(input), change, output).await
 }
 
 pub async fn delete(
@@ -44,5 +44,5 @@ pub async fn delete(
 ) -> S3Result<S3Response<DeleteObjectTaggingOutput>> {
     let input = &mut req.input;
     let output = |version_id| DeleteObjectTaggingOutput { version_id };
-    s3.amend(&req.headers, subject!(input), Amendment::Tags(Vec::new()), output).await
+    s3.amend((&req.headers, &req.extensions), subject!(input), Amendment::Tags(Vec::new()), output).await
 }

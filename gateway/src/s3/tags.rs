@@ -8,21 +8,18 @@ use percent_encoding::percent_decode_str;
 use s3s::dto::{Tag, TagSet};
 use s3s::{S3Result, s3_error};
 
+use crate::document_limits::{BUCKET_TAGS, OBJECT_TAGS, TAG_KEY_CHARS, TAG_VALUE_CHARS};
 use crate::error::custom;
 
 /// Maximum number of tags on an object, and the subject of S3's error message.
-const OBJECT_TAGS: (usize, &str) = (10, "Object tags");
+const ON_OBJECT: (usize, &str) = (OBJECT_TAGS, "Object tags");
 /// Maximum number of tags on a bucket, and the subject of S3's error message.
-const BUCKET_TAGS: (usize, &str) = (50, "Bucket tag count");
-/// Maximum length of a tag key, in characters.
-const KEY_MAX: usize = 128;
-/// Maximum length of a tag value, in characters.
-const VALUE_MAX: usize = 256;
+const ON_BUCKET: (usize, &str) = (BUCKET_TAGS, "Bucket tag count");
 
 /// An object's tags from `x-amz-tagging`, checked and sorted by key.
 pub fn of_header(text: &str) -> S3Result<Vec<(String, String)>> {
     let mut tags = decode_header(text)?;
-    check(&tags, OBJECT_TAGS)?;
+    check(&tags, ON_OBJECT)?;
     tags.sort();
     Ok(tags)
 }
@@ -40,11 +37,11 @@ pub fn decode_header(text: &str) -> S3Result<Vec<(String, String)>> {
         Ok(text) => Ok(text.into_owned()),
         Err(_) => Err(misencoded()),
     };
-    let mut tags: Vec<(String, String)> = Vec::new();
+    let (mut tags, mut names) = (Vec::new(), BTreeSet::new());
     for pair in text.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let (name, value) = (decode(name)?, decode(value)?);
-        if name.is_empty() || tags.iter().any(|(other, _)| *other == name) {
+        if name.is_empty() || !names.insert(name.clone()) {
             return Err(misencoded());
         }
         tags.push((name, value));
@@ -55,7 +52,7 @@ pub fn decode_header(text: &str) -> S3Result<Vec<(String, String)>> {
 /// An object's tags from XML.
 pub fn of_object(set: TagSet) -> S3Result<Vec<(String, String)>> {
     let mut tags = from_set(set)?;
-    check(&tags, OBJECT_TAGS)?;
+    check(&tags, ON_OBJECT)?;
     tags.sort();
     Ok(tags)
 }
@@ -68,7 +65,7 @@ fn from_set(set: TagSet) -> S3Result<Vec<(String, String)>> {
 /// A bucket's tags from XML.
 pub fn of_bucket(set: TagSet) -> S3Result<Vec<(String, String)>> {
     let tags = from_set(set)?;
-    check(&tags, BUCKET_TAGS)?;
+    check(&tags, ON_BUCKET)?;
     for (name, value) in &tags {
         let valid = match name.as_str() {
             AckMode::TAG => AckMode::parse(value).is_some(),
@@ -99,10 +96,18 @@ fn check(tags: &[(String, String)], (most, called): (usize, &str)) -> S3Result<(
     let mut seen = BTreeSet::new();
     for (name, value) in tags {
         let sound = |c: char| c.is_alphanumeric() || c.is_whitespace() && !c.is_control() || "+-=._:/@".contains(c);
-        if name.is_empty() || name.chars().count() > KEY_MAX || !name.chars().all(sound) || name.starts_with("aws:") {
+        for (element, text, max) in [("TagKey", name, TAG_KEY_CHARS), ("TagValue", value, TAG_VALUE_CHARS)] {
+            if text.chars().count() > max {
+                return Err(s3_error!(
+                    InvalidTag,
+                    "The {element} you have provided is invalid: it can have at most {max} characters"
+                ));
+            }
+        }
+        if name.is_empty() || !name.chars().all(sound) || name.starts_with("aws:") {
             return Err(s3_error!(InvalidTag, "The TagKey you have provided is invalid"));
         }
-        if value.chars().count() > VALUE_MAX || !value.chars().all(sound) {
+        if !value.chars().all(sound) {
             return Err(s3_error!(InvalidTag, "The TagValue you have provided is invalid"));
         }
         if !seen.insert(name) {

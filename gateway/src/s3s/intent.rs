@@ -249,6 +249,7 @@ describe!(RenameObjectInput => |input| {
     let mut params =
         creating(Params::default(), input.destination_if_match.as_ref(), input.destination_if_none_match.as_ref());
     params.probes |= input.destination_if_modified_since.is_some() || input.destination_if_unmodified_since.is_some();
+    params.inherits_tags = true;
     Intent { source: Some(ObjectName::new(&input.bucket, &source)), ..object(&input.bucket, &input.key, params) }
 });
 
@@ -264,7 +265,8 @@ impl Describe for CopyObjectInput {
         // Without REPLACE the copy keeps the tags of its source, whatever `x-amz-tagging` says.
         let replaces = self.tagging_directive.as_ref().is_some_and(|it| it.as_str() == TaggingDirective::REPLACE);
         let params = tagged(new_object!(self), self.tagging.as_deref().filter(|_| replaces))?;
-        let params = with!(params, self; MetadataDirective = metadata_directive);
+        let mut params = with!(params, self; MetadataDirective = metadata_directive);
+        params.inherits_tags = !replaces;
         let params = creating(params, self.if_match.as_ref(), self.if_none_match.as_ref());
         let (source, params) = copy_source(&mut self.copy_source, headers, params)?;
         Ok(Intent { source: Some(source), ..object(&self.bucket, &self.key, params) })

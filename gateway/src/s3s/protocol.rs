@@ -9,7 +9,7 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 use super::route::Routes;
 use super::rules::Rules;
 use crate::auth::{AccessChecker, Keyring, SecretProvider};
-use crate::form::fields::{FIELD_MAX, FIELDS_MAX, PARTS_MAX};
+use crate::document_limits::{COMPLETION_BYTES, FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
 use crate::guard::host::Domains;
 use crate::sts::Sts;
 
@@ -21,8 +21,6 @@ const MAX_SIGNED_CHUNK: usize = 16 << 20;
 pub struct ProtocolConfig {
     /// The region that signatures must name.
     pub region: String,
-    /// The maximum size of an XML request body.
-    pub max_document_bytes: u64,
     /// The domains for virtual-hosted-style requests.
     pub domains: Domains,
     /// The token service, on the same port.
@@ -40,12 +38,13 @@ impl ProtocolConfig {
         rules.enable_sig_v2 = false;
         rules.put_object_max_size = Some(MAX_PUT);
         rules.post_object_max_file_size = MAX_PUT;
-        rules.xml_max_body_size = usize::try_from(self.max_document_bytes).unwrap_or(usize::MAX);
+        // s3s gets a document that has passed our limits. Normalization can turn one byte into the six of `&quot;`.
+        rules.xml_max_body_size = 6 * COMPLETION_BYTES;
         rules.aws_chunked_stream_max_chunk_size = MAX_SIGNED_CHUNK;
         // The form that s3s receives has passed our own limits, and contains renamed fields twice.
-        rules.form_max_fields_size = 2 * FIELDS_MAX;
-        rules.form_max_field_size = 4 * FIELD_MAX;
-        rules.form_max_parts = 2 * PARTS_MAX;
+        rules.form_max_fields_size = 2 * FORM_BYTES;
+        rules.form_max_field_size = 4 * FORM_FIELD_BYTES;
+        rules.form_max_parts = 2 * FORM_FIELDS;
         // `x-id` is an undocumented parameter, and must not select an operation that bypasses the allow-list.
         rules.operation_id_routing = false;
         let mut builder = S3ServiceBuilder::new(s3);

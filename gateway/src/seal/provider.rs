@@ -50,8 +50,13 @@ pub trait KeyProvider: Debug + Send + Sync {
     /// Unwraps the data key of an SSE-S3 or SSE-KMS object.
     async fn unwrap(&self, seal: &Encryption) -> Result<DataKey, KeyProviderError>;
 
-    /// The longest time for which a gateway goes on using a key after it was rotated or disabled.
+    /// The longest time for which this process goes on using a key after it was rotated or disabled.
     fn staleness(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// A lower bound on the time since the KMS key `name` reached `version`.
+    fn known_for(&self, _name: &str, _version: u32) -> Duration {
         Duration::ZERO
     }
 }

@@ -43,6 +43,16 @@ impl KmsKeyMap {
         Some(KmsChoice { key_id, ..source.clone() })
     }
 
+    /// Whether some key is mapped to the key `name`.
+    pub fn maps_to(&self, name: &str) -> bool {
+        self.0.iter().any(|(_, new)| is_same_key(new, name))
+    }
+
+    /// Whether the copy of an object that names this key keeps it.
+    pub fn keeps(&self, name: &str) -> bool {
+        !self.0.iter().any(|(old, _)| old == ANY || is_same_key(old, name))
+    }
+
     /// Describes an object with the encryption that its copy is to have.
     pub fn apply(&self, source: &ObjectHead) -> ObjectHead {
         match source.kms().map(|choice| self.choice(choice)) {

@@ -20,6 +20,7 @@ use super::object::{ObjectIndex, ObjectStore};
 use super::remote::{RemoteObjects, RemoteRegistry, RemoteStore};
 use super::remote_error::RemoteError;
 use crate::error::slow_down;
+use crate::replicate::HistoryChecks;
 use crate::seal::CustomerKey;
 
 /// How long a gateway treats a bucket as remote after the root group has confirmed that it is.
@@ -57,11 +58,18 @@ pub struct Stores {
     pub(crate) migrations: Arc<MigrationCache>,
     /// When the root group last confirmed that a remote bucket is not about to be migrated.
     leases: Arc<Mutex<BTreeMap<BucketId, Instant>>>,
+    pub(crate) history_checks: Arc<HistoryChecks>,
 }
 
 impl Stores {
     pub(crate) fn new(local: LocalStore) -> Self {
-        Self { local, remotes: None, migrations: Arc::default(), leases: Arc::default() }
+        Self {
+            local,
+            remotes: None,
+            migrations: Arc::default(),
+            leases: Arc::default(),
+            history_checks: Arc::default(),
+        }
     }
 
     pub(crate) async fn remote(&self, name: &str) -> Result<Arc<RemoteStore>, RemoteError> {

@@ -32,4 +32,4 @@ pub use self::object::{
     BYTES_MAX, ByteRange, ByteStream, IMPORT_MARKS, ObjectHead, ObjectIndex, ObjectSink, ObjectStore, PartPlan,
     PartSize, SOURCE_MARK, STORAGE_CLASSES, ServerEncryption, StoredPart, request_headers, tagging_header,
 };
-pub use self::remote_error::{RemoteError, RemoteRequestError};
+pub use self::remote_error::{RemoteError, RemoteMessage, RemoteRequestError};

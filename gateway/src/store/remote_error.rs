@@ -94,6 +94,15 @@ impl From<RemoteError> for S3Error {
     }
 }
 
+/// The most characters of a remote's message that are shown.
+const MESSAGE_MAX: usize = 200;
+
+/// The text with which a remote has explained a rejection. It is only for operators, because it may reveal internal
+/// details.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct RemoteMessage(pub String);
+
 /// The reason why a request to a remote did not succeed.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteRequestError {
@@ -108,6 +117,14 @@ impl RemoteRequestError {
     /// Whether the remote responded with this error code.
     pub fn has_code(&self, code: &S3ErrorCode) -> bool {
         matches!(self, Self::Rejected(error) if error.code() == code)
+    }
+
+    /// The remote's own [message](RemoteMessage) on one line, if it says more than the code.
+    pub fn remote_message(&self) -> Option<String> {
+        let Self::Rejected(error) = self else { return None };
+        let RemoteMessage(text) = error.source()?.downcast_ref::<RemoteMessage>()?;
+        let printable = text.chars().map(|it| if it.is_control() { ' ' } else { it }).take(MESSAGE_MAX);
+        (text != error.code().as_str()).then(|| printable.collect())
     }
 
     /// Whether the request may well succeed later, so that the failure says nothing about what the remote supports.

@@ -33,19 +33,16 @@ use crate::auth::facts::CallerContext;
 use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
 use crate::auth::{Keyring, access};
 use crate::call::{Call, CallerIdentity, Provenance};
+use crate::document_limits::{SESSION_POLICY_BYTES, STS_FORM_BYTES};
 use crate::guard::{query, selection};
 use crate::operation::Operation;
 use crate::policy::{Policy, PolicyKind};
 
-/// The maximum form size in bytes.
-const FORM_MAX: usize = 64 << 10;
 /// The minimum session duration in seconds.
 const SESSION_MIN_S: u32 = 900;
 const SESSION_S: u32 = 3600;
 /// The maximum duration of a session from role chaining, in seconds.
 const CHAINED_MAX_S: u32 = 3600;
-/// The maximum size of a session policy in bytes.
-const POLICY_MAX: usize = 2048;
 /// How many different roles a chain of sessions may pass through. Their names are in the token.
 const CHAIN_MAX: usize = 16;
 
@@ -137,9 +134,11 @@ impl Sts {
     }
 
     async fn answer(&self, call: &Call, who: &CallerIdentity, body: Body) -> Result<StsResponse, StsError> {
-        let bytes = Limited::new(body, FORM_MAX).collect().await;
+        let bytes = Limited::new(body, STS_FORM_BYTES).collect().await;
         let bytes = bytes
-            .map_err(|_| StsError::Validation("The request body is too large or incomplete".to_owned()))?
+            .map_err(|_| {
+                StsError::Validation(format!("The request body is incomplete, or has more than {STS_FORM_BYTES} bytes"))
+            })?
             .to_bytes();
         let body = std::str::from_utf8(&bytes)
             .map_err(|_| StsError::Validation("The request body is not valid UTF-8".to_owned()))?;
@@ -208,8 +207,10 @@ impl Sts {
             .ok_or_else(|| StsError::AccessDenied(format!("Not authorized to perform {action} on resource: {arn}")))?;
         let policy = form.get("Policy").ok().map(str::to_owned);
         if let Some(text) = &policy {
-            if text.len() > POLICY_MAX {
-                return Err(StsError::Validation(format!("Policy must not be longer than {POLICY_MAX} characters")));
+            if text.len() > SESSION_POLICY_BYTES {
+                return Err(StsError::Validation(format!(
+                    "Policy must not be longer than {SESSION_POLICY_BYTES} characters"
+                )));
             }
             Policy::parse_new(text, PolicyKind::Identity, "")
                 .map_err(|error| StsError::MalformedPolicy(error.to_string()))?;

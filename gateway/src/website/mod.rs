@@ -22,25 +22,31 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_wire::configuration::Document;
 use http::{Request, Response};
 use http_body::Body as _;
 use hyper::body::Incoming;
+use s3s::dto::WebsiteConfiguration;
 
+#[cfg(feature = "fuzzing")]
+pub use self::routing::{RequestedUrl, Route, route};
 use crate::auth::BucketSource;
 use crate::guard::host::Domains;
 use crate::http::{Frontend, FrontendBody, S3Channel};
+use crate::xml::stored::ParsedDocuments;
 
 /// Handles the requests of the website listener. Cheap to clone.
 #[derive(Clone)]
 pub struct Websites {
     domains: Arc<Domains>,
     buckets: Arc<dyn BucketSource>,
+    configurations: Arc<ParsedDocuments<WebsiteConfiguration>>,
 }
 
 impl Websites {
     /// Serves `BUCKET.DOMAIN` for each of the `domains`, and every host that is the name of a bucket.
     pub fn new(domains: Domains, buckets: Arc<dyn BucketSource>) -> Self {
-        Self { domains: Arc::new(domains), buckets }
+        Self { domains: Arc::new(domains), buckets, configurations: Arc::new(ParsedDocuments::new(Document::Website)) }
     }
 }
 

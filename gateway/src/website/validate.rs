@@ -7,9 +7,8 @@ use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::location;
 use super::routing::{error_status, redirect_status};
+use crate::document_limits::WEBSITE_RULES;
 
-/// Maximum number of routing rules in a configuration.
-const ROUTING_RULES_MAX: usize = 50;
 /// Maximum length of `x-amz-website-redirect-location`, in bytes.
 const LOCATION_MAX: usize = 2048;
 
@@ -38,8 +37,8 @@ pub fn configuration(website: &WebsiteConfiguration) -> S3Result<()> {
         return Err(s3_error!(InvalidArgument, "The ErrorDocument Key is not well formed"));
     }
     let rules = routing_rules.as_deref().unwrap_or_default();
-    if rules.len() > ROUTING_RULES_MAX {
-        return Err(s3_error!(InvalidRequest, "The number of routing rules must not exceed {ROUTING_RULES_MAX}"));
+    if rules.len() > WEBSITE_RULES {
+        return Err(s3_error!(InvalidRequest, "The number of routing rules must not exceed {WEBSITE_RULES}"));
     }
     for rule in rules {
         rule.condition.iter().try_for_each(condition)?;
@@ -142,7 +141,7 @@ mod tests {
             (rule("<HttpErrorCodeReturnedEquals>200</HttpErrorCodeReturnedEquals>", host), request),
             (rule("", "<HttpRedirectCode>300</HttpRedirectCode>"), request),
             (rule("", "<ReplaceKeyWith>a</ReplaceKeyWith><ReplaceKeyPrefixWith>b</ReplaceKeyPrefixWith>"), request),
-            (rules(&[("", host); ROUTING_RULES_MAX + 1]), request),
+            (rules(&[("", host); WEBSITE_RULES + 1]), request),
         ] {
             let error = configuration(&website(&text)).err();
             assert_eq!(error.as_ref().map(|error| error.code().as_str()), expected, "{text}");

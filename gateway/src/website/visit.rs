@@ -1,8 +1,9 @@
 //! Answers one request of a visitor, with at most four S3 requests.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::FutureExt;
-use holdfast_wire::configuration::Document;
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
@@ -16,7 +17,6 @@ use super::{Websites, host, location};
 use crate::auth::BucketLookup;
 use crate::guard::head;
 use crate::http::{FrontendBody, S3Channel};
-use crate::xml::stored;
 
 /// The number of bytes up to which an unused S3 error document is read.
 const ERROR_BYTES_MAX: usize = 64 << 10;
@@ -61,7 +61,7 @@ async fn find(
     way: &S3Channel,
     parts: &Parts,
     host: &str,
-) -> Result<(String, WebsiteConfiguration), ErrorPage> {
+) -> Result<(String, Arc<WebsiteConfiguration>), ErrorPage> {
     let _permit = way.admit(parts).await.map_err(|refusal| ErrorPage::of(refusal.status))?;
     if !matches!(parts.method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return Err(ErrorPage::of(StatusCode::METHOD_NOT_ALLOWED));
@@ -70,8 +70,9 @@ async fn find(
     for name in &names {
         match websites.buckets.find(name.as_str()).await {
             BucketLookup::Found(bucket) => {
-                let text = bucket.document(Document::Website).ok_or_else(|| ErrorPage::no_website(name.as_str()))?;
-                let website = stored::read(text).map_err(|_| ErrorPage::of(StatusCode::INTERNAL_SERVER_ERROR))?;
+                let website = websites.configurations.of(&bucket);
+                let website = website.map_err(|_| ErrorPage::of(StatusCode::INTERNAL_SERVER_ERROR))?;
+                let website = website.ok_or_else(|| ErrorPage::no_website(name.as_str()))?;
                 return Ok((name.to_string(), website));
             }
             BucketLookup::Missing => {}

@@ -4,20 +4,23 @@
 //! unknown elements. So it receives documents from this module, normalized to a form that it cannot misread:
 //!
 //! ```text
-//!  bytes ─▶ encoding: text ─▶ reading: elements and text, each known to the schema ─▶ a plain document ─▶ s3s
+//!  bytes ─▶ encoding: text ─▶ shape: limits ─▶ reading: elements and text, each known to the schema ─▶ s3s
 //! ```
 
 pub mod encoding;
 pub mod reading;
 pub mod schema;
+pub mod shape;
 pub mod stored;
 pub mod writing;
 
 use std::borrow::Cow;
 
 use http::StatusCode;
+use s3s::{S3Error, s3_error};
 
 use self::schema::Schema;
+use crate::document_limits::{BodyLimit, COMPLETION_PARTS};
 use crate::guard::malformed;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::operation::Operation;
@@ -25,13 +28,27 @@ use crate::operation::Operation;
 /// S3's message for a document that it cannot parse.
 pub const MALFORMED: &str = "The XML you provided was not well-formed or did not validate against our published schema";
 
+/// The error for a document with more than `max` of `what`. S3 calls such a document malformed.
+pub fn too_many(max: usize, what: &'static str) -> S3Error {
+    let limit = shape::XmlLimitExceeded { max, what };
+    s3_error!(MalformedXML, "{MALFORMED}: {limit}")
+}
+
 /// Normalizes the document of `operation` for s3s, or rejects it.
 pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefusal> {
     match schema::of(operation) {
         Some(Schema::Xml(known)) => {
             let text = encoding::of_xml(document).map_err(|error| unreadable("MalformedXML", &error))?;
+            shape::check(&text, BodyLimit::of(operation).elements).map_err(exceeded)?;
             let plain = match reading::plain(&text, known) {
                 Ok(plain) if operation == Operation::PutBucketReplication => without_delete_replication(&plain),
+                // s3s would allocate hundreds of bytes for each empty part, before the caller is authorized.
+                Ok(plain)
+                    if operation == Operation::CompleteMultipartUpload
+                        && plain.matches("<Part>").count() > COMPLETION_PARTS =>
+                {
+                    return Err(exceeded(shape::XmlLimitExceeded { max: COMPLETION_PARTS, what: "parts" }));
+                }
                 plain => plain,
             };
             plain.map_err(|error| refused(&text, error))
@@ -62,6 +79,10 @@ fn without_delete_replication(plain: &str) -> Result<String, reading::XmlReadErr
 /// The text of a document, as far as its encoding is known.
 pub fn text(document: &[u8]) -> Cow<'_, str> {
     encoding::of_xml(document).unwrap_or_else(|_| String::from_utf8_lossy(document))
+}
+
+fn exceeded(limit: shape::XmlLimitExceeded) -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, "MalformedXML", format!("{MALFORMED}: {limit}"), RefusalCause::Document)
 }
 
 fn unreadable(code: &'static str, error: &encoding::XmlEncodingError) -> GuardRefusal {

@@ -6,8 +6,6 @@ use roxmltree::{Document, Node, NodeType, ParsingOptions};
 
 use super::schema::SchemaElement;
 
-/// The maximum number of elements and text nodes. The longest list of parts, with a checksum each, needs a third of it.
-const NODES_MAX: u32 = 500_000;
 /// The namespace of `xsi:type`, the only attribute in S3 documents.
 const INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
 
@@ -20,12 +18,12 @@ pub enum XmlReadError {
     Unknown(String),
 }
 
-/// Rewrites the document for a parser that supports only elements, text and the predefined entities.
+/// Rewrites the document for a parser that supports only elements, text and the predefined entities. It must have
+/// passed [`shape::check`](super::shape::check).
 pub fn plain(text: &str, known: &'static [SchemaElement]) -> Result<String, XmlReadError> {
     let text = &*lines(text);
     // A document type without its own entities does not affect the text.
-    let options =
-        ParsingOptions { allow_dtd: !text.contains("<!ENTITY"), nodes_limit: NODES_MAX, ..ParsingOptions::default() };
+    let options = ParsingOptions { allow_dtd: !text.contains("<!ENTITY"), ..ParsingOptions::default() };
     let document = Document::parse_with_options(text, options).map_err(|_| XmlReadError::Malformed)?;
     let root = document.root_element();
     let mut writer = NormalizedXmlWriter { xml: String::with_capacity(text.len()), known, open: Vec::new() };

@@ -21,6 +21,8 @@ replicas:
   # When to run the Jobs that drain and decommission nodes during an upgrade: `auto` (when scaling down), `always` or
   # `never`.
   fit: auto
+  # Scale down even if one zone then holds more voters of a shard than may fail. Clusters in one zone never need it.
+  allowSharedZones: false
   # To grow the volumes later, see docs/install-kubernetes.md.
   storage: 100Gi
   storageClass: ""

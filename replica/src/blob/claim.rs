@@ -100,6 +100,32 @@ impl BlobClaim {
         self.store(plan, footer.original().to_vec(), blocks, Some(footer), |shared| &shared.writing).await
     }
 
+    /// Writes `len` bytes as the blob's file, unchecked. Since they may be damaged, they never replace a file.
+    pub(super) async fn write_verbatim(
+        &self,
+        len: u64,
+        mut chunks: BoxStream<'static, Result<Bytes, CallError>>,
+    ) -> Result<(), BlobError> {
+        let right = self.right.clone().lock_owned().await;
+        let mut staged = StagedFile::new(self.shared.clone(), self.group, self.id, StagingPurpose::New);
+        staged = self.shared.writing.run(move || staged.admit().map(|()| staged)).await?;
+        let (mut left, mut received) = (BufferBatch::default(), 0);
+        while let Some(chunk) = chunks.try_next().await.map_err(BlobError::Source)? {
+            received += chunk.len() as u64;
+            left.extend(&self.shared.buffers, &chunk);
+            let full = left.take_full();
+            staged = self.shared.writing.run(move || staged.write(&full).map(|()| staged)).await?;
+        }
+        if received != len {
+            return Err(BlobError::Source(CallError::Aborted));
+        }
+        let finish = move || {
+            let _until_it_has_its_name = right;
+            staged.finish(left, &[])
+        };
+        self.shared.syncing.run(finish).await
+    }
+
     fn trailer(&self, len: u64, created_ms: u64) -> BlobTrailer {
         BlobTrailer { group: self.group, id: self.id, len, created_ms }
     }

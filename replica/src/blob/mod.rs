@@ -43,6 +43,7 @@ mod staged;
 pub mod stats;
 pub mod store;
 mod stored;
+pub mod verbatim;
 pub mod writer;
 
 #[cfg(test)]
@@ -60,4 +61,5 @@ pub use reader::BlobReader;
 pub use stats::BlobStats;
 pub use store::{BlobOptions, BlobStore, ListedBlob};
 pub use stored::{BlobForm, HeldBlob, StoredBlob};
+pub use verbatim::BlobFileState;
 pub use writer::BlobWriter;

@@ -48,6 +48,8 @@ pub struct FileFaults {
     pub room: AtomicI64,
     pub full: AtomicBool,
     pub fail_sync: AtomicBool,
+    /// How long a file's sync takes before it succeeds or fails.
+    pub sync_delay: Mutex<Duration>,
     pub fail_sync_dir: AtomicBool,
     /// Whether a directory is deleted just before it is synced.
     pub delete_before_sync: AtomicBool,
@@ -151,6 +153,8 @@ impl File for FaultyFile {
         self.0.write_all_at(bytes, offset)
     }
     fn sync_data(&self) -> io::Result<()> {
+        let delay = *self.1.sync_delay.lock();
+        std::thread::sleep(delay);
         fail_if(&self.1.fail_sync)?;
         self.1.note("sync_data", &self.2);
         self.0.sync_data()

@@ -1,5 +1,6 @@
 //! Checks that every process of the cluster reads a format version before anything is stored in it.
 
+use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::GroupId;
@@ -8,6 +9,8 @@ use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
 use tokio::time::Instant;
 
 use super::Coordinator;
+use crate::group::RaftGroup;
+use crate::index::command::Command;
 
 /// Why a format version cannot be used yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,11 +43,46 @@ pub fn read_by_all(coordinator: &Coordinator, form: u8) -> Result<(), FormatUpgr
 /// Has the root leader raise the format version for keys in a KMS, unless this node is at that version already. Returns
 /// the reason if that is not possible yet.
 pub async fn raise_for_kms(coordinator: &Coordinator, deadline: Instant) -> Result<Option<String>, CallError> {
-    if coordinator.format.form() >= u32::from(kms_format::FORMAT) {
+    raise(coordinator, kms_format::FORMAT, RootRequest::RaiseKmsFormat, deadline).await
+}
+
+/// Raises the format version of the cluster, and then that of a shard which this node leads, to `form`, which is at
+/// least 4. Returns the reason if that is not possible yet.
+pub async fn raise_shard(
+    coordinator: &Coordinator,
+    shard: &RaftGroup,
+    form: u8,
+    deadline: Instant,
+) -> Result<Option<String>, CallError> {
+    match raise(coordinator, form, RootRequest::RaiseFormat { form }, deadline).await? {
+        None => propose_raise(shard, form, deadline).await.map(|()| None),
+        blocked => Ok(blocked),
+    }
+}
+
+/// Raises the format version of one group. Every process must be known to read it.
+pub(super) async fn propose_raise(group: &RaftGroup, form: u8, deadline: Instant) -> Result<(), CallError> {
+    if group.index().reader().form().map_err(CallError::unavailable)? < form {
+        match group.propose(None, Command::RaiseFormat { form }, AckMode::Majority, deadline).await {
+            Ok(_) => {}
+            Err(error @ CallError::NotLeader { .. }) => return Err(error),
+            // An unknown outcome is not that of the write which needs the format.
+            Err(error) => return Err(CallError::unavailable(error)),
+        }
+    }
+    Ok(())
+}
+
+async fn raise(
+    coordinator: &Coordinator,
+    form: u8,
+    request: RootRequest,
+    deadline: Instant,
+) -> Result<Option<String>, CallError> {
+    if coordinator.format.form() >= u32::from(form) {
         return Ok(None);
     }
-    let request = Request::Root(RootRequest::RaiseKmsFormat);
-    match coordinator.member.router().ask_leader(GroupId::ROOT, &request, deadline).await {
+    match coordinator.member.router().ask_leader(GroupId::ROOT, &Request::Root(request), deadline).await {
         Ok(Response::Done) => Ok(None),
         Ok(Response::RootRefused(RootRefusal::KmsTooEarly(reason))) => Ok(Some(reason)),
         Ok(_) => Err(CallError::Malformed { reason: "unexpected response type".to_owned() }),

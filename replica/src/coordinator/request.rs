@@ -77,6 +77,11 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             {
                 return Ok(refused);
             }
+            if matches!(change, BucketChange::Owner { .. })
+                && let Some(refused) = refuse_before_upgrade(coordinator, 4)?
+            {
+                return Ok(refused);
+            }
             let command = RootCommand::ChangeBucket { name, change };
             let outcome = {
                 let _shared =
@@ -101,7 +106,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             Ok(if granted { Response::Done } else { Response::RootRefused(RootRefusal::QuotaExceeded) })
         }
         RootRequest::DeleteBucket { request, name } => delete_bucket(coordinator, request, name, deadline).await,
-        RootRequest::Join { request, node } => {
+        RootRequest::Join { request, node, .. } => {
             let known = coordinator.member.layout().nodes.iter().any(|known| known.id == node.id);
             if !known {
                 Box::pin(join::check(&coordinator.member, &node, deadline)).await?;
@@ -182,6 +187,13 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         RootRequest::RaiseKmsFormat => {
             respond(coordinator, propose(&coordinator.member, None, RootCommand::RaiseKmsFormat, deadline).await?)
         }
+        RootRequest::RaiseFormat { form } => match upgrade_needed(coordinator, form)? {
+            Some(blocked) => Ok(Response::RootRefused(RootRefusal::KmsTooEarly(blocked.to_string()))),
+            None => {
+                let root = coordinator.member.group(GroupId::ROOT)?;
+                format::propose_raise(&root, form, deadline).await.map(|()| Response::Done)
+            }
+        },
         RootRequest::RemoveNode { request, node } => {
             living_nodes_upgraded(&coordinator.member).map_err(CallError::unavailable)?;
             let outcome =
@@ -227,6 +239,11 @@ async fn change_replication(
                 None => return Ok(Response::RootRefused(RootRefusal::NoSuchBucket)),
             }
         }
+    }
+    if change == ReplicationChange::PrepareMoves
+        && let Some(older) = upgrade_needed(coordinator, 4)?
+    {
+        return Ok(replication_refused(ReplicationRefusal::TooEarly(older.to_string())));
     }
     let command = RootCommand::ChangeReplication { bucket, change };
     let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;

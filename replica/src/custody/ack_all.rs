@@ -42,6 +42,8 @@ enum WrittenContent {
     Part(UploadId, u16),
     /// The write creates the key's current object from existing data.
     Object,
+    /// The write repeats an earlier attempt, which had its own blobs.
+    Earlier,
 }
 
 impl Destination {
@@ -56,10 +58,16 @@ impl Destination {
         Some(Self { key: write.stored_key()?.clone(), content })
     }
 
-    /// The blobs of what was stored as `seq`; `None` if that has been replaced since.
+    /// The destination of an earlier attempt of the same write.
+    pub fn of_earlier_attempt(self) -> Self {
+        Self { content: WrittenContent::Earlier, ..self }
+    }
+
+    /// The blobs of what was stored as `seq`; `None` if that has been replaced since, or they are unknown.
     fn blobs(&self, reader: &IndexReader, bucket: &Bucket, seq: Seq) -> Result<Option<Vec<BlobId>>, IndexError> {
         let stored = match self.content {
             WrittenContent::New(blob) => return Ok(Some(vec![blob])),
+            WrittenContent::Earlier => None,
             WrittenContent::Part(upload, number) => {
                 let parts = reader.list_parts(bucket.id, &self.key, upload, number.saturating_sub(1), 1)?;
                 parts.and_then(|(_, mut parts, _)| parts.pop()).map(|part| (part.seq, part.pieces))

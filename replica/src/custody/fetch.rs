@@ -1,7 +1,6 @@
-//! Fetches one blob from any node that has it, and finds out whether a blob is lost.
+//! Fetches one blob from any node that has it.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
@@ -9,22 +8,19 @@ use holdfast_wire::transport::PeerTarget;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::Custody;
 use super::refill::{RefillError, refill};
 use super::share::{self, ShareState};
 use super::wanted::{RepairItem, RepairOutcome};
+use super::{Custody, survey};
 use crate::blob::peer::{self as blob_peer, FetchError};
 use crate::blob::{BlobError, BlobForm, rebuild};
 use crate::group::RaftGroup;
 use crate::worker::Throttle;
 
-/// The path for checking whether a node has an intact copy. It takes a [`BlobQuery`] and returns a `bool`.
+/// The path on which older releases check for an intact copy. It takes a [`BlobQuery`] and returns a `bool`.
 pub const INTACT_PATH: &str = "/blob/sound";
 /// As [`INTACT_PATH`] for shards that use erasure coding. It returns the form of an intact file, as `Option<BlobForm>`.
 pub const INTACT_FORM_PATH: &str = "/blob/intact-form";
-
-/// The node may have to read the whole blob.
-const INTACT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Identifies a blob in a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -80,7 +76,7 @@ async fn transfer(custody: &Custody, group: &RaftGroup, blob: BlobId, corrupt: b
                 if corrupt {
                     tracing::warn!(group = %ask.group, %blob, %error, "failed to replace a corrupt blob; will retry");
                 }
-                return if is_lost(custody, ask, false).await { RepairOutcome::Lost } else { RepairOutcome::Failed };
+                return Box::pin(survey::judge(custody, group, blob, false)).await;
             }
         }
     }
@@ -90,7 +86,7 @@ async fn transfer(custody: &Custody, group: &RaftGroup, blob: BlobId, corrupt: b
     tracing::debug!(group = %ask.group, %blob, %error, "failed to rebuild this node's share of a blob; will retry");
     match error {
         RefillError::Claimed | RefillError::NoSeat => RepairOutcome::Expected,
-        RefillError::Unavailable(_) if is_lost(custody, ask, true).await => RepairOutcome::Lost,
+        RefillError::Unavailable(_) => Box::pin(survey::judge(custody, group, blob, true)).await,
         _ => RepairOutcome::Failed,
     }
 }
@@ -174,40 +170,6 @@ pub(super) fn sources(custody: &Custody, group: GroupId) -> Vec<PeerTarget> {
         }
     }
     sources
-}
-
-/// Whether every node of the cluster has responded, and their intact files and those of removed voters do not rebuild
-/// the blob. Fragments are asked for only if the shard is `coded`, because older releases do not know the request.
-async fn is_lost(custody: &Custody, ask: BlobQuery, coded: bool) -> bool {
-    let listed: Vec<NodeId> = custody.member.layout().nodes.iter().map(|node| node.id).collect();
-    if listed.is_empty()
-        || listed.iter().any(|node| *node != custody.member.id() && custody.member.peer(*node).is_none())
-    {
-        return false;
-    }
-    let voters = custody.member.group(ask.group).map(|group| group.status().voters).unwrap_or_default();
-    let removed = voters.iter().filter(|voter| !listed.contains(voter));
-    let mut forms = Vec::new();
-    for &node in listed.iter().chain(removed) {
-        let found = match (node == custody.member.id(), coded) {
-            (true, true) => intact_form(custody, ask).await,
-            (true, false) => Ok(None),
-            (false, true) => custody.member.ask_peer(node, INTACT_FORM_PATH, &ask, INTACT_TIMEOUT).await,
-            (false, false) => {
-                let intact = custody.member.ask_peer(node, INTACT_PATH, &ask, INTACT_TIMEOUT).await;
-                intact.map(|intact: bool| intact.then_some(BlobForm::Copy))
-            }
-        };
-        match found {
-            Ok(form) => forms.extend(form),
-            Err(_) if !listed.contains(&node) => {}
-            Err(_) => return false,
-        }
-        if share::rebuilds(&forms) {
-            return false;
-        }
-    }
-    true
 }
 
 /// Handles [`INTACT_PATH`]. A fragment counts too: a node that asks this way lags, and must not take the blob for lost.

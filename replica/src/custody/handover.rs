@@ -3,6 +3,8 @@
 //!
 //! In a shard with seats it takes all voters, since any majority of them must be able to rebuild a coded blob.
 //!
+//! An unreadable blob does not count against a node that a [survey](super::survey) has found dispensable.
+//!
 //! The test does not rely on the barrier. A leader of an older release may have promoted voters that lacked blobs.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +67,10 @@ pub async fn test(custody: &Custody, request: HandoverRequest, deadline: Instant
     sets.iter_mut().for_each(|voters| voters.retain(|voter| *voter != node.0));
     let others: BTreeSet<NodeId> = membership.nodes.iter().copied().filter(|other| *other != node).collect();
     let whole = |reports: &CustodyReports| {
-        let whole = reports.nodes_with(|report| report.whole_to >= index);
+        if reports.0.values().any(|report| report.relies_on(node)) {
+            return false;
+        }
+        let whole = reports.nodes_with(|report| report.whole_without(node) >= index);
         match (coding.seats.is_empty(), while_member) {
             (true, _) => is_quorum(&sets, &whole),
             // Nothing is deleted yet, and these are enough fragments to rebuild the node's share on its successor.
@@ -86,8 +91,10 @@ pub async fn test(custody: &Custody, request: HandoverRequest, deadline: Instant
     if !blocked && !changed && whole(&reports) {
         return Ok(handover);
     }
-    let lacking = reports.0.iter().filter(|(_, report)| report.missing > 0 && report.whole_to < index);
-    let failing = reports.0.values().flat_map(|report| report.failing.iter().copied()).collect();
+    let lacking = reports.0.iter().filter(|(_, report)| report.missing > 0 && report.whole_without(node) < index);
+    // An object that does not hold up the handover is not named as if it did.
+    let waiting = reports.0.values().filter(|report| report.relies_on(node) || report.whole_without(node) < index);
+    let failing = waiting.flat_map(|report| report.failing.iter().copied()).collect();
     let pending = Pending {
         member: blocked || changed,
         lacking: lacking.map(|(node, report)| (*node, report.missing)).collect(),

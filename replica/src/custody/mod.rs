@@ -10,7 +10,8 @@
 //! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a
 //!    node, and [`missing`] names the objects that it waits for.
 //!
-//! [`wanted`] tracks the blobs that this node lacks, and [`fetch`] gets them from other nodes.
+//! [`wanted`] tracks the blobs that this node lacks, and [`fetch`] gets them from other nodes. If that fails, a
+//! [`survey`] finds out whether the blob is lost, and which nodes still have something of it.
 //!
 //! With erasure coding the promise is that any majority of the voters can rebuild the blob, so every voter needs its
 //! [`share`]. A blob is coded only when all voters [`confirm`] their copies, and a file is then [`replace`]d only in
@@ -37,6 +38,7 @@ pub(crate) mod replace;
 pub(crate) mod report;
 pub(crate) mod restore;
 pub(crate) mod share;
+pub(crate) mod survey;
 pub(crate) mod unreduced;
 pub(crate) mod wanted;
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::UnreadableBlobs;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::request::TrailingField;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -30,6 +32,33 @@ pub struct CustodyReport {
     pub missing: u64,
     /// Some blobs that it has failed to fetch.
     pub failing: Vec<BlobId>,
+    /// `None` if it lacks no unreadable blob, or runs an older release.
+    pub unreadable: TrailingField<UnreadableReport>,
+}
+
+/// The results of a member's [surveys](super::survey).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnreadableReport {
+    pub blobs: UnreadableBlobs,
+    /// The nodes whose disks are known to add nothing to any of these blobs.
+    pub dispensable: BTreeSet<NodeId>,
+}
+
+impl CustodyReport {
+    /// Up to this log index, the member has every blob that the responding nodes can supply or rebuild.
+    pub fn reachable_to(&self) -> u64 {
+        self.unreadable.0.as_ref().map_or(self.obtainable_to, |unreadable| unreadable.blobs.reachable_to)
+    }
+
+    /// Whether the disk of `node` may have something of a blob that is unreadable for this member.
+    pub fn relies_on(&self, node: NodeId) -> bool {
+        self.unreadable.0.as_ref().is_some_and(|unreadable| !unreadable.dispensable.contains(&node))
+    }
+
+    /// Up to this log index, the member lacks no blob that `node` could help it to get.
+    pub fn whole_without(&self, node: NodeId) -> u64 {
+        if self.unreadable.0.is_none() || self.relies_on(node) { self.whole_to } else { self.reachable_to() }
+    }
 }
 
 /// Reports by member. A member that did not answer has none.
@@ -62,7 +91,7 @@ pub(super) async fn of(custody: &Custody, group: GroupId, node: NodeId) -> Optio
     // Older releases report only by heartbeat.
     let status = heartbeat.groups.iter().find(|status| status.group == group)?;
     let (whole_to, missing) = (status.whole_to, status.missing_blobs);
-    Some(CustodyReport { whole_to, obtainable_to: whole_to, missing, failing: Vec::new() })
+    Some(CustodyReport { whole_to, obtainable_to: whole_to, missing, ..CustodyReport::default() })
 }
 
 /// Asks `nodes`, at least once, until one round of their reports is `enough` or the time is up. Returns the last round.

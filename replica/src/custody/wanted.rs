@@ -1,17 +1,19 @@
 //! The blobs that this node's indexes reference and that are not known to be on its disk.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::erasure::Seat;
-use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::heartbeat::UnreadableBlobs;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::report::CustodyReport;
+use super::fetch::BlobQuery;
+use super::report::{CustodyReport, UnreadableReport};
 use crate::index::Effects;
 
 /// A follower may still be receiving a blob when the entry that references it is applied, so it waits this long before
@@ -49,7 +51,7 @@ struct RepairState {
 }
 
 /// A blob that is missing or corrupt.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct WantedBlob {
     /// The index of the entry from which on it is missing; 0 if that is unknown.
     at: u64,
@@ -61,11 +63,16 @@ struct WantedBlob {
     corrupt: bool,
     /// The outcome of the last attempt.
     last: RepairOutcome,
+    /// The result of the last [survey](super::survey).
+    dispensable: BTreeSet<NodeId>,
+    /// What its size adds to [`LOST_RETRY_DELAY`].
+    read_time: Duration,
 }
 
 impl WantedBlob {
     fn old() -> Self {
-        Self { at: 0, decoded: 0, until: Instant::now(), corrupt: false, last: RepairOutcome::Expected }
+        let (last, dispensable) = (RepairOutcome::Expected, BTreeSet::new());
+        Self { at: 0, decoded: 0, until: Instant::now(), corrupt: false, last, dispensable, read_time: Duration::ZERO }
     }
 
     fn is_urgent(&self) -> bool {
@@ -93,6 +100,8 @@ pub enum RepairOutcome {
     Expected,
     /// It could not be fetched.
     Failed,
+    /// The responding nodes have neither an intact copy nor enough fragments, but a node that is down may have.
+    Unreachable,
     /// Every node of the cluster has responded, and there is neither an intact copy nor enough fragments.
     Lost,
 }
@@ -110,19 +119,32 @@ impl Repair {
         let state = self.state.lock();
         let uncompared = state.rescan.contains_key(&group);
         let most = if uncompared { 0 } else { applied };
-        let mut report =
-            CustodyReport { whole_to: most, obtainable_to: most, missing: uncompared.into(), failing: Vec::new() };
+        let (whole_to, missing) = (most, uncompared.into());
+        let mut report = CustodyReport { whole_to, obtainable_to: most, missing, ..CustodyReport::default() };
+        let mut blobs = UnreadableBlobs { group, lost: 0, unreachable: 0, obtainable_to: most, reachable_to: most };
+        let mut dispensable: Option<BTreeSet<NodeId>> = None;
         for (blob, named) in state.wanted.get(&group).into_iter().flatten() {
             let before = named.at.saturating_sub(1);
             report.missing += 1;
             report.whole_to = report.whole_to.min(before);
-            if named.last != RepairOutcome::Lost {
-                report.obtainable_to = report.obtainable_to.min(before);
+            if named.last == RepairOutcome::Lost {
+                blobs.lost += 1;
+            } else {
+                blobs.unreachable += u64::from(named.last == RepairOutcome::Unreachable);
+                blobs.obtainable_to = blobs.obtainable_to.min(before);
+            }
+            if named.last >= RepairOutcome::Unreachable {
+                let nodes = dispensable.get_or_insert_with(|| named.dispensable.clone());
+                nodes.retain(|node| named.dispensable.contains(node));
+            } else {
+                blobs.reachable_to = blobs.reachable_to.min(before);
             }
             if named.last >= RepairOutcome::Failed && report.failing.len() < REPORTED {
                 report.failing.push(*blob);
             }
         }
+        report.obtainable_to = blobs.obtainable_to;
+        report.unreadable.0 = dispensable.map(|dispensable| UnreadableReport { blobs, dispensable });
         report
     }
 
@@ -132,12 +154,24 @@ impl Repair {
         state.rescan.contains_key(&group) || state.wanted.get(&group).is_some_and(|wanted| wanted.contains_key(&blob))
     }
 
-    /// Some of a group's blobs that no node can supply or rebuild.
-    pub fn lost(&self, group: GroupId) -> Vec<BlobId> {
+    /// Up to `limit` of a group's blobs whose last attempt had this outcome.
+    pub fn with_outcome(&self, group: GroupId, outcome: RepairOutcome, limit: usize) -> BTreeSet<BlobId> {
         let state = self.state.lock();
-        let lost =
-            state.wanted.get(&group).into_iter().flatten().filter(|(_, named)| named.last == RepairOutcome::Lost);
-        lost.map(|(blob, _)| *blob).take(REPORTED).collect()
+        let found = state.wanted.get(&group).into_iter().flatten().filter(|(_, named)| named.last == outcome);
+        found.map(|(blob, _)| *blob).take(limit).collect()
+    }
+
+    /// The nodes that the last survey of a blob has found dispensable.
+    pub fn dispensable(&self, BlobQuery { group, blob }: BlobQuery) -> BTreeSet<NodeId> {
+        let state = self.state.lock();
+        let named = state.wanted.get(&group).and_then(|wanted| wanted.get(&blob));
+        named.map(|named| named.dispensable.clone()).unwrap_or_default()
+    }
+
+    pub fn surveyed(&self, BlobQuery { group, blob }: BlobQuery, dispensable: BTreeSet<NodeId>, read_time: Duration) {
+        if let Some(named) = self.state.lock().wanted.get_mut(&group).and_then(|wanted| wanted.get_mut(&blob)) {
+            (named.dispensable, named.read_time) = (dispensable, read_time);
+        }
     }
 
     /// The number of queued blobs in all groups.
@@ -172,7 +206,7 @@ impl Repair {
         }
         if !effects.referenced.is_empty() {
             let named = WantedBlob { at: index, until: Instant::now() + SETTLE, ..WantedBlob::old() };
-            let named = effects.referenced.into_iter().map(|blob| (blob, named));
+            let named = effects.referenced.into_iter().map(|blob| (blob, named.clone()));
             state.wanted.entry(group).or_default().extend(named);
             drop(state);
             self.work.notify_one();
@@ -214,11 +248,13 @@ impl Repair {
         match (outcome, wanted.get_mut(&blob).filter(|named| named.decoded == decoded)) {
             (RepairOutcome::Settled, Some(_)) => drop(wanted.remove(&blob)),
             (RepairOutcome::Failed, Some(named)) => named.last = outcome,
-            (RepairOutcome::Lost, Some(named)) => {
-                if named.last != RepairOutcome::Lost {
+            (RepairOutcome::Unreachable | RepairOutcome::Lost, Some(named)) => {
+                if named.last != outcome && outcome == RepairOutcome::Lost {
                     tracing::error!(%group, %blob, "no node of the cluster has an intact copy of a blob");
+                } else if named.last != outcome {
+                    tracing::warn!(%group, %blob, "a blob cannot be rebuilt without the nodes that are down");
                 }
-                (named.last, named.until) = (outcome, Instant::now() + LOST_RETRY_DELAY);
+                (named.last, named.until) = (outcome, Instant::now() + LOST_RETRY_DELAY + named.read_time);
             }
             (RepairOutcome::Expected, _) | (_, None) => {}
         }
@@ -303,11 +339,25 @@ mod tests {
     async fn a_lost_blob_is_excused_for_a_barrier_and_never_counts_as_present() {
         let repair = Repair::default();
         repair.applied(GROUP, 10, named(1));
-        let report = |obtainable_to| CustodyReport { whole_to: 9, obtainable_to, missing: 1, failing: vec![BlobId(1)] };
+        repair.surveyed(BlobQuery { group: GROUP, blob: BlobId(1) }, [NodeId(4)].into(), Duration::ZERO);
+        for (outcome, obtainable_to, reachable_to) in
+            [(RepairOutcome::Lost, 12, 12), (RepairOutcome::Unreachable, 9, 12), (RepairOutcome::Failed, 9, 9)]
+        {
+            try_first(&repair, outcome);
+            let report = repair.report(GROUP, 12);
+            assert_eq!((report.whole_to, report.missing, &report.failing[..]), (9, 1, &[BlobId(1)][..]));
+            assert_eq!((report.obtainable_to, report.reachable_to()), (obtainable_to, reachable_to), "{outcome:?}");
+            assert_eq!([3, 4].map(|node| report.whole_without(NodeId(node))), [9, reachable_to], "{outcome:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_large_lost_blob_is_searched_for_less_often() {
+        let (repair, read_time, began) = (Repair::default(), Duration::from_secs(200), Instant::now());
+        repair.want(GROUP, BlobId(1));
+        repair.surveyed(BlobQuery { group: GROUP, blob: BlobId(1) }, BTreeSet::new(), read_time);
         try_first(&repair, RepairOutcome::Lost);
-        assert_eq!(repair.report(GROUP, 12), report(12));
-        try_first(&repair, RepairOutcome::Failed);
-        assert_eq!(repair.report(GROUP, 12), report(9), "a node has stopped answering");
+        assert!(repair.batch()[0].until > began + read_time);
     }
 
     #[tokio::test]

@@ -8,6 +8,7 @@ use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::placement;
 use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Deleted, Write, WriteOutcome};
+use holdfast_wire::sealed::SealedBy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;
@@ -86,6 +87,7 @@ impl RaftGroup {
                 durable = &mut waiting.durable => if let Ok(index) = durable
                     && self.early.is_settled(*self.applied.borrow())
                     && self.takes_plain_writes(&place)
+                    && !request.is_some_and(|request| request.is_of_client() && self.index.is_repeat(request, index))
                 {
                     return Ok(Proposed { outcome: outcome(Seq { group: self.id, index }), index, ack: AckMode::Leader });
                 },
@@ -158,6 +160,13 @@ impl RaftGroup {
             return None;
         }
         let outcome: Box<dyn FnOnce(Seq) -> CommandOutcome + Send> = match write {
+            // With SSE-C each attempt has its own ETag, and an earlier one may be ahead in the log.
+            Write::Put(put)
+                if request.is_of_client()
+                    && put.attributes.seal.as_ref().is_some_and(|seal| seal.by == SealedBy::Customer) =>
+            {
+                return None;
+            }
             Write::Put(put) => {
                 let (etag, checksum) = (put.etag.clone(), put.checksum.clone());
                 Box::new(move |seq| {
@@ -208,7 +217,7 @@ impl RaftGroup {
     }
 
     /// Waits until every voter has the entry at `index`.
-    async fn wait_for_everybody(&self, index: u64, deadline: Instant) -> Result<(), CallError> {
+    pub(crate) async fn wait_for_everybody(&self, index: u64, deadline: Instant) -> Result<(), CallError> {
         let mut metrics = self.raft.metrics();
         let everybody = metrics.wait_until(|metrics| {
             let Some(replication) = &metrics.replication else { return false };

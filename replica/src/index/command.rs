@@ -178,6 +178,8 @@ pub enum Command {
     /// is planned, and if one of its seats is no longer current. It then changes nothing, and its request is not
     /// remembered.
     CodedWrite(Box<CodedWrite>),
+    /// Changes nothing but the group's format version, which is at least 4. Later entries follow that version's rules.
+    RaiseFormat { form: u8 },
 }
 
 /// A write, and the fragments of its blob that all voters have confirmed.
@@ -244,7 +246,14 @@ impl Command {
             Placement::Nested { .. } => 2,
         };
         match self {
+            Self::Write(Write::Replicate(write)) if write.is_move() => 4,
+            Self::AttributedWrite(Write::Replicate(write), _) if write.is_move() => 4,
+            Self::Root(
+                RootCommand::ChangeBucket { change: BucketChange::Owner { .. }, .. }
+                | RootCommand::ChangeReplication { change: ReplicationChange::PrepareMoves, .. },
+            ) => 4,
             _ if self.needs_kms_format() => kms_format::FORMAT,
+            Self::RaiseFormat { form } => (*form).clamp(4, NEWEST as u8),
             Self::AbortUploads { .. }
             | Self::ClearMarks
             | Self::Write(Write::Replicate(_) | Write::Differs(_))

@@ -13,8 +13,10 @@ pub mod command;
 mod consistency;
 mod decide;
 mod deleted;
+mod delivery;
 mod due;
 pub mod engine;
+mod evicted;
 pub mod feed;
 mod key;
 mod leftover;
@@ -31,6 +33,7 @@ mod requests;
 mod resident;
 mod rows;
 mod seals;
+mod sharing;
 mod snapshot;
 mod split;
 mod tally;
@@ -66,15 +69,17 @@ use self::record::ApplyProgress;
 use self::requests::Requests;
 use self::resident::Resident;
 use self::rows::GroupRows;
+use self::sharing::SharingCount;
 use self::split::SplitBuilder;
 use crate::position::Position;
 
-pub use apply::{Effects, check_codable, check_replicas};
+pub use apply::{Effects, add_node, check_codable, check_replicas};
 pub use names::{BlobReference, ReferenceKind};
 pub use page::UploadPage;
 pub use reader::IndexReader;
 pub use reconcile::reconcile_buckets;
 pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
+pub use requests::Remembered;
 pub use seals::CensusScan;
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{is_in_force, middle};
@@ -134,6 +139,8 @@ struct IndexInner {
     state: RwLock<IndexState>,
     /// Held while an entry is applied or a snapshot is activated, so that there is only one writer.
     writer: Mutex<IndexWriter>,
+    /// Locked after `state`, and for writing only briefly, because the leader reads it for each write of a client.
+    requests: RwLock<Requests>,
     generations: AtomicU32,
     leftovers: Leftovers,
     /// The preparation of a split, if one is in progress. Always locked after `writer`.
@@ -143,7 +150,6 @@ struct IndexInner {
 }
 
 struct IndexWriter {
-    requests: Requests,
     /// While a split is being prepared: the records that have changed since its last view was taken.
     touched: Option<BTreeSet<Suffix>>,
 }
@@ -154,6 +160,7 @@ struct IndexState {
     progress: ApplyProgress,
     membership: Bytes,
     resident: Resident,
+    sharing: SharingCount,
 }
 
 impl Index {
@@ -183,7 +190,8 @@ impl Index {
             group,
             generations: AtomicU32::new(state.generation),
             state: RwLock::new(state),
-            writer: Mutex::new(IndexWriter { requests, touched: None }),
+            writer: Mutex::new(IndexWriter { touched: None }),
+            requests: RwLock::new(requests),
             leftovers,
             halving: Mutex::default(),
             newborn: Mutex::default(),
@@ -209,7 +217,7 @@ impl Index {
     ) -> Result<(CommandOutcome, Effects), IndexError> {
         let inner = &*self.0;
         let mut writer = inner.writer.lock();
-        let (decided, prefix, progress) = {
+        let (decided, outlasting, prefix, progress) = {
             let state = inner.state.read();
             if let Some(applied) = state.progress.position
                 && applied.index >= position.index
@@ -218,9 +226,14 @@ impl Index {
             }
             let prefix = key::generation(inner.group, state.generation);
             let rows = GroupRows::new(&*inner.engine, prefix);
-            let decided = decide(rows, &state.resident, &writer.requests, inner.group, position, &entry)?;
+            let requests = inner.requests.read();
+            let decided = decide(rows, &state.resident, &requests, inner.group, position, &entry)?;
+            let outlasting = match decided.entering {
+                Some((_, now_ms)) if decided.leaving > 0 => requests.outlasting(rows, decided.leaving, now_ms)?,
+                Some(_) | None => Vec::new(),
+            };
             let hash = chain(state.progress.hash, position.index, &decided.changes);
-            (decided, prefix, ApplyProgress { position: Some(position), hash })
+            (decided, outlasting, prefix, ApplyProgress { position: Some(position), hash })
         };
         let Decided { outcome, changes, entering, leaving } = decided;
         if let Some(split) = changes.split {
@@ -232,7 +245,7 @@ impl Index {
             CommittedEntry::Membership(members) => Some(members),
             CommittedEntry::Blank | CommittedEntry::Command(_) => None,
         };
-        let EntryChanges { records, bodies, resident, effects, .. } = changes;
+        let EntryChanges { records, bodies, resident, effects, sharing, .. } = changes;
         if let Some(touched) = &mut writer.touched {
             touched.extend(records.keys().cloned());
         }
@@ -264,13 +277,16 @@ impl Index {
         inner.engine.write(batch, Durability::Buffered)?;
 
         inner.checkpoints.lock().applied(position.index, progress.hash);
-        writer.requests.forget(leaving);
         if let Some((request, at_ms)) = entering {
-            writer.requests.enter(position.index, request, at_ms);
+            let mut requests = inner.requests.write();
+            outlasting.into_iter().for_each(|row| requests.evicted.keep(row));
+            requests.forget(leaving);
+            requests.enter(position.index, request, at_ms);
         }
         let mut state = inner.state.write();
         state.progress = progress;
         state.resident.adopt(resident);
+        sharing.into_iter().for_each(|(blob, before, after)| state.sharing.update(blob, before, after));
         if let Some(members) = membership {
             state.membership = members;
         }
@@ -383,12 +399,6 @@ impl Index {
         self.0.state.read().resident.kept
     }
 
-    /// From when a new request would evict a full batch of remembered ones, in Unix milliseconds. Returns `None` if too
-    /// few are remembered, or an entry is being applied.
-    pub fn requests_stale_at(&self) -> Option<u64> {
-        self.0.writer.try_lock()?.requests.stale_at()
-    }
-
     /// See [`IndexReader::object`].
     pub fn object(&self, bucket: BucketId, key: &ObjectKey) -> Result<Option<Object>, IndexError> {
         self.reader().object(bucket, key)
@@ -480,6 +490,7 @@ impl Index {
             progress: ApplyProgress::default(),
             membership: Bytes::new(),
             resident: Resident::default(),
+            sharing: SharingCount::default(),
         };
         self.replace(state, Requests::default())
     }

@@ -74,6 +74,11 @@ impl IndexReader {
         Ok(progress.and_then(|progress| progress.position).map_or(0, |position| position.index))
     }
 
+    /// The group's format version.
+    pub fn form(&self) -> Result<u8, IndexError> {
+        Ok(self.rows().record(&key::table(Table::Form))?.unwrap_or(1))
+    }
+
     /// The inline body of that number ([`PieceSource::Inline`](holdfast_wire::object::PieceSource)). Numbers are never
     /// reused.
     pub fn inline_body(&self, number: u64) -> Result<Option<Bytes>, IndexError> {

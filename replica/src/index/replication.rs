@@ -1,14 +1,17 @@
 //! Reads the state of replication that the root group and the shards store.
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::feed::ParkedChange;
-use holdfast_wire::id::{BucketId, GroupId, ObjectKey, Seq, VersionId};
+use holdfast_wire::configuration::Versioning;
+use holdfast_wire::id::{BucketId, ObjectKey, VersionId};
+use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    DeliveryState, Era, IN_PROGRESS, KeyView, ListRecords, ProgressSelection, READER, ReadPoint, RecordPage,
-    ReplicationLink, ReplicationProgress, SiteRole, VersionDelivery,
+    DatedRecords, Era, KeyView, LIFECYCLE_FORMAT, ListRecords, ProgressSelection, ReadPoint, ReplicaStep,
+    ReplicaVersion, ReplicaWrite, ReplicationLink, ReplicationProgress, SiteRole, VersionDelivery,
 };
+use holdfast_wire::request::TrailingField;
 
+use super::delivery::{Deliveries, ExpiryHolds};
 use super::engine::KeySpace;
 use super::key::{self, Table};
 use super::reader::IndexReader;
@@ -45,57 +48,68 @@ impl IndexReader {
     /// The newest version of a key and the named ones.
     pub fn key_view(&self, bucket: BucketId, key: &ObjectKey, named: &[VersionId]) -> Result<KeyView, IndexError> {
         let (rows, bytes) = (self.rows(), key.as_str().as_bytes());
-        let era = self.stored_bucket(bucket)?.as_ref().map(Era::of).unwrap_or_default();
+        let home = self.stored_bucket(bucket)?;
+        let era = home.as_ref().map(Era::of).unwrap_or_default();
         let newest = versions::newest(rows, bucket, bytes)?;
         let find = |id: &VersionId| match newest.as_ref().filter(|newest| newest.summary.version() == *id) {
             Some(newest) => Ok((*id, Some(newest.clone()))),
             None => versions::noncurrent(rows, bucket, bytes, *id).map(|found| (*id, found)),
         };
-        let named = named.iter().map(find).collect::<Result<_, _>>()?;
-        Ok(KeyView { as_of: ReadPoint { era, index: self.applied()? }, newest, named })
+        let named: Vec<_> = named.iter().map(find).collect::<Result<_, _>>()?;
+        let has_history = |home: &Bucket| Era::is_used_by(home) && home.versioning() != Versioning::Off;
+        let position = named.first().filter(|_| home.as_ref().is_some_and(has_history)).and_then(|first| match first {
+            (VersionId::Of(seq), _) => Some(*seq),
+            (VersionId::Null, found) => found.as_ref().map(|found| found.summary.seq),
+        });
+        let previous = position.map_or(Ok(None), |seq| versions::before(rows, bucket, bytes, seq))?;
+        Ok(KeyView {
+            as_of: ReadPoint { era, index: self.applied()? },
+            newest,
+            named,
+            previous: TrailingField(previous),
+        })
     }
 
     /// A page of versions; `None` if the shard does not know the round yet.
-    pub fn records(&self, list: &ListRecords) -> Result<Option<RecordPage>, IndexError> {
+    pub fn records(&self, list: &ListRecords) -> Result<Option<DatedRecords>, IndexError> {
         let round =
             self.stored_bucket(list.bucket)?.as_ref().and_then(ReplicationLink::of).map_or(0, |link| link.round);
         (round >= list.round).then(|| versions::records(self.rows(), list)).transpose()
     }
 
-    /// How far a version has come; `None` if the bucket is not replicated.
-    pub fn delivery(&self, id: BucketId, key: &ObjectKey, seq: Seq) -> Result<Option<VersionDelivery>, IndexError> {
-        let Some(bucket) = self.stored_bucket(id)? else { return Ok(None) };
-        let Some(link) = ReplicationLink::of(&bucket) else { return Ok(None) };
-        let is_replica = link.role == SiteRole::Standby || link.role.is_paired() && seq.era().is_odd() != link.odd;
-        let state = if is_replica { DeliveryState::Replica } else { self.sent(&bucket, &link, key, seq)? };
-        Ok(Some(VersionDelivery { state, revision: bucket.revision }))
+    /// How far a version has come; `None` if it is not replicated.
+    pub fn delivery(
+        &self,
+        id: BucketId,
+        key: &ObjectKey,
+        object: &Object,
+    ) -> Result<Option<VersionDelivery>, IndexError> {
+        let Some(mut deliveries) = Deliveries::of(self.rows(), id)? else { return Ok(None) };
+        Ok(deliveries.status(key, object)?.map(|state| VersionDelivery { state, revision: deliveries.revision() }))
     }
 
-    fn sent(
-        &self,
-        bucket: &Bucket,
-        link: &ReplicationLink,
-        key: &ObjectKey,
-        seq: Seq,
-    ) -> Result<DeliveryState, IndexError> {
-        let Some((_, feed, cursor)) = self.feed_reader(bucket.id, READER)? else { return Ok(DeliveryState::Pending) };
-        if feed.parked(cursor.id).rows > 0
-            && let Some(row) = self.rows().under(&key::feed::parked_of(bucket.id, cursor.id, Some(key))).next()
-        {
-            let (suffix, value) = row?;
-            let ParkedChange { error, .. } = read(&suffix, record::decode(&value))?;
-            let has_failed = !error.is_empty() && error != IN_PROGRESS;
-            return Ok(if has_failed { DeliveryState::Failed } else { DeliveryState::Pending });
+    /// How many of the first `limit` expiry rows precede the first one that waits for replication.
+    pub fn delivered_expiry_rows(&self, limit: u32) -> Result<u32, IndexError> {
+        let (mut holds, mut count) = (ExpiryHolds::new(self.rows()), 0);
+        for row in self.rows().under(&key::table(Table::Expiry)).take(limit as usize) {
+            let row = key::read_expiry(&row?.0).ok_or(IndexError::Corrupt { table: Table::Expiry as u8 })?;
+            if holds.holds(row.bucket, &row.what)? {
+                break;
+            }
+            count += 1;
         }
-        // The numbers of migrated versions and of those of earlier eras are no positions in this log.
-        let is_own = seq.era() == Era::of(bucket) && seq.position().group != GroupId::ROOT;
-        let index = if is_own { seq.index } else { 0 };
-        let awaits_pass =
-            !link.complete && index <= cursor.round_index || cursor.unannounced().is_some_and(|gap| index <= gap.index);
-        Ok(match index > cursor.index || awaits_pass && !PlantedBug::CompletedEarly.is_planted() {
-            true => DeliveryState::Pending,
-            false => DeliveryState::Completed,
-        })
+        Ok(count)
+    }
+
+    /// Whether a step would correct the time at which a version became noncurrent, but the shard's format version is
+    /// too old for that.
+    pub fn needs_lifecycle_format(&self, write: &ReplicaWrite) -> Result<bool, IndexError> {
+        let ReplicaStep::Older(ReplicaVersion { object, .. }) = &write.step else { return Ok(false) };
+        if self.form()? >= LIFECYCLE_FORMAT {
+            return Ok(false);
+        }
+        let known = versions::by_seq(self.rows(), write.bucket, write.key.as_str().as_bytes(), object.summary.seq)?;
+        Ok(known.is_some_and(|known| known.detail.noncurrent_ms != object.detail.noncurrent_ms))
     }
 
     /// Whether a standby's marks or staged uploads have expired by `now_ms`.

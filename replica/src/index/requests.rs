@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use holdfast_wire::id::RequestId;
 
-use super::IndexError;
+use super::command::CommandOutcome;
+use super::evicted::{self, EvictedOutcomes, EvictedRow};
 use super::key::{self, Table};
 use super::record::{self, AppliedRequest};
 use super::rows::{GroupRows, read};
+use super::{Index, IndexError};
 
 /// The minimum number of requests that are kept.
 pub const KEEP: usize = 4096;
@@ -32,14 +34,24 @@ pub struct Requests {
     /// The number of evicted requests in the first page.
     forgotten: usize,
     len: usize,
+    pub evicted: EvictedOutcomes,
+}
+
+/// What a member knows about a request.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Remembered {
+    Nothing,
+    Outcome(Box<CommandOutcome>),
+    /// The request is being evicted, or a snapshot is being activated: look again.
+    Moving,
 }
 
 #[derive(Clone, Debug, Default)]
 struct RequestPage {
     /// Indexes into `order`.
     by_id: HashMap<RequestId, usize>,
-    /// The log index and time of each request.
-    order: Vec<(u64, u64)>,
+    /// The log index and time of each request, and whether a client may repeat it.
+    order: Vec<(u64, u64, bool)>,
 }
 
 impl Requests {
@@ -71,17 +83,31 @@ impl Requests {
             .skip(self.forgotten)
             .take(EVICT_BATCH_SIZE)
             .enumerate()
-            .take_while(move |(before, (_, entered_ms))| {
+            .take_while(move |(before, (_, entered_ms, _))| {
                 let left = with_new - before;
                 left > MAX || (left > KEEP && at_ms.saturating_sub(*entered_ms) >= KEEP_MS)
             })
-            .map(|(_, (index, _))| *index)
+            .map(|(_, (index, ..))| *index)
     }
 
     /// The time from which a new request evicts a full batch; `None` if too few are kept for that.
     pub fn stale_at(&self) -> Option<u64> {
         let batch = self.pages.iter().flat_map(|page| &page.order).skip(self.forgotten).take(EVICT_BATCH_SIZE);
-        (self.len >= KEEP + EVICT_BATCH_SIZE).then(|| batch.map(|(_, entered_ms)| entered_ms + KEEP_MS).max())?
+        (self.len >= KEEP + EVICT_BATCH_SIZE).then(|| batch.map(|(_, entered_ms, _)| entered_ms + KEEP_MS).max())?
+    }
+
+    /// Reads the rows of those among the oldest `count` requests that are kept in memory after their eviction.
+    pub fn outlasting(&self, rows: GroupRows<'_>, count: usize, now_ms: u64) -> Result<Vec<EvictedRow>, IndexError> {
+        let oldest = self.pages.iter().flat_map(|page| &page.order).skip(self.forgotten).take(count);
+        oldest
+            .filter(|(_, at_ms, is_of_client)| *is_of_client && now_ms.saturating_sub(*at_ms) < evicted::KEEP_MS)
+            .map(|&(index, at_ms, _)| {
+                let suffix = key::request(index);
+                let row = rows.get(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Requests as u8 })?;
+                let seen: AppliedRequest = read(&suffix, record::decode(&row))?;
+                Ok(EvictedRow { request: seen.request, at_ms, row: row[..].into() })
+            })
+            .collect()
     }
 
     /// Evicts the oldest `count` requests.
@@ -99,8 +125,47 @@ impl Requests {
         }
         let page = Arc::make_mut(self.pages.back_mut().expect("the last page has room"));
         page.by_id.insert(request, page.order.len());
-        page.order.push((index, at_ms));
+        page.order.push((index, at_ms, request.is_of_client()));
         self.len += 1;
+    }
+}
+
+impl Index {
+    /// The outcome of an applied request, also of one that was evicted recently.
+    pub fn remembered(&self, request: RequestId) -> Result<Remembered, IndexError> {
+        let first = {
+            let requests = self.0.requests.read();
+            if let Some(row) = requests.evicted.row(request) {
+                let seen: AppliedRequest =
+                    record::decode(row).map_err(|_| IndexError::Corrupt { table: Table::Requests as u8 })?;
+                return Ok(Remembered::Outcome(Box::new(seen.outcome)));
+            }
+            requests.find(request)
+        };
+        let Some(first) = first else { return Ok(Remembered::Nothing) };
+        let seen: Option<AppliedRequest> = self.reader().rows().record(&key::request(first))?;
+        Ok(seen.map_or(Remembered::Moving, |seen| Remembered::Outcome(Box::new(seen.outcome))))
+    }
+
+    /// Whether an applied entry other than the one at `index` first carried this request.
+    pub fn is_repeat(&self, request: RequestId, index: u64) -> bool {
+        self.0.requests.read().find(request).is_some_and(|first| first != index)
+    }
+
+    /// From when a new request would evict a full batch of remembered ones, in Unix milliseconds. Returns `None` if too
+    /// few are remembered.
+    pub fn requests_stale_at(&self) -> Option<u64> {
+        self.0.requests.read().stale_at()
+    }
+
+    /// Whether [`expire_outcomes`](Self::expire_outcomes) would free memory.
+    pub fn has_expired_outcomes(&self, now_ms: u64) -> bool {
+        self.0.requests.read().evicted.has_expired(now_ms)
+    }
+
+    /// Drops the outcomes of evicted requests that are too old for a retry.
+    pub fn expire_outcomes(&self, now_ms: u64) {
+        self.0.requests.write().evicted.expire(now_ms);
     }
 }
 

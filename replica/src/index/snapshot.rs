@@ -177,7 +177,7 @@ impl Index {
         let pointer = Mutation::Put(KeySpace::Records, key::pointer(inner.group), record::encode(&state.generation));
         inner.engine.write(vec![pointer], Durability::Synced)?;
         let old = std::mem::replace(&mut *inner.state.write(), state).generation;
-        writer.requests = requests;
+        *inner.requests.write() = requests;
         let halving = inner.halving.lock().take();
         self.give_up(&mut writer, halving);
         inner.leftovers.add(key::generation(inner.group, old));
@@ -194,7 +194,7 @@ impl IndexState {
     ) -> Result<Self, IndexError> {
         let rows = GroupRows::new(view, key::generation(group, generation));
         let (progress, membership) = progress(rows)?;
-        Ok(Self { generation, progress, membership, resident: Resident::load(rows)? })
+        Ok(Self { generation, progress, membership, resident: Resident::load(rows)?, sharing: Default::default() })
     }
 }
 

@@ -22,6 +22,7 @@ mod model;
 mod moving;
 mod objects;
 mod quotas;
+mod repeats;
 mod replication;
 mod rewrap;
 mod root;

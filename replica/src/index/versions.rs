@@ -5,11 +5,11 @@
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, GroupId, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
-use holdfast_wire::replication::{ListRecords, ListedRecord, RecordPage};
+use holdfast_wire::replication::{DatedRecords, ListRecords, ListedRecord};
 use holdfast_wire::request::{GetObject, ListFrom, ListVersions, ListedVersion, NotRead, VersionPage};
 
 use super::IndexError;
-use super::engine::behind;
+use super::engine::{KeySpace, behind};
 use super::key::{self, BEFORE_KEY, Table};
 use super::page::{RowCursor, common_prefix, just_behind, text};
 use super::record;
@@ -79,6 +79,21 @@ pub fn newest(rows: GroupRows<'_>, bucket: BucketId, key: &[u8]) -> Result<Optio
     marker.map(|(suffix, value)| read(&suffix, record::decode_object(&value))).transpose()
 }
 
+/// The version with this sequence number, whether or not it is current.
+pub fn by_seq(rows: GroupRows<'_>, bucket: BucketId, key: &[u8], seq: Seq) -> Result<Option<Object>, IndexError> {
+    match object(rows, &key::object(bucket, key))?.filter(|current| current.summary.seq == seq) {
+        None => object(rows, &key::version(bucket, key, seq)),
+        current => Ok(current),
+    }
+}
+
+/// The newest noncurrent version or delete marker that is older than `seq`.
+pub fn before(rows: GroupRows<'_>, bucket: BucketId, key: &[u8], seq: Seq) -> Result<Option<Object>, IndexError> {
+    let (from, to) = (just_behind(key::version(bucket, key, seq)), behind(&key::versions_of(bucket, key)));
+    let row = rows.range(KeySpace::Records, &from, &to).next().transpose()?;
+    row.map(|(suffix, value)| read(&suffix, record::decode_object(&value))).transpose()
+}
+
 fn object(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<Object>, IndexError> {
     rows.get(suffix)?.map(|value| read(suffix, record::decode_object(&value))).transpose()
 }
@@ -118,14 +133,15 @@ pub fn page(rows: GroupRows<'_>, list: &ListVersions) -> Result<VersionPage, Ind
 }
 
 /// Lists a page of versions with the digests of their records.
-pub fn records(rows: GroupRows<'_>, list: &ListRecords) -> Result<RecordPage, IndexError> {
+pub fn records(rows: GroupRows<'_>, list: &ListRecords) -> Result<DatedRecords, IndexError> {
     let (after, after_version) = match &list.after {
         Some((key, seq)) => (ListFrom::After(key.clone()), Some(VersionId::Of(*seq))),
         None => (ListFrom::Start, None),
     };
     let (bucket, limit) = (list.bucket, list.limit);
     let versions = ListVersions { bucket, prefix: String::new(), delimiter: None, after, after_version, limit };
-    let (mut walk, mut page) = (MergedVersions::new(rows, &versions)?, RecordPage::default());
+    let (mut walk, mut page) = (MergedVersions::new(rows, &versions)?, DatedRecords::default());
+    let times = page.noncurrent_ms.0.insert(Vec::new());
     while let Some((key, table, value)) = walk.next_row()? {
         let object = read(&[table as u8], record::decode_object(&value))?;
         if walk.after.as_ref().is_some_and(|(text, seq)| key == *text && object.summary.seq >= *seq) {
@@ -137,6 +153,7 @@ pub fn records(rows: GroupRows<'_>, list: &ListRecords) -> Result<RecordPage, In
         }
         let key = key.try_into().map_err(|_| IndexError::Corrupt { table: table as u8 })?;
         let (digest, lock) = (object.digest(), object.detail.lock);
+        times.push(object.detail.noncurrent_ms);
         page.records.push(ListedRecord { key, summary: object.summary, lock, digest });
     }
     Ok(page)

@@ -9,7 +9,7 @@
 //! address that they know twice a second, so the bootstrapping node first waits for [`NodeConfig::bootstrap_wait`]. A
 //! node that an existing cluster has contacted never bootstraps.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, Epoch, GroupId, NodeId, RequestId};
 use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
-use holdfast_wire::request::{Request, Response, RootRequest};
+use holdfast_wire::request::{JoinReport, Request, Response, RootRequest, TrailingField};
 use holdfast_wire::seam::Random;
 use holdfast_wire::service::{Body, Service};
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica, decode, encode};
@@ -28,6 +28,8 @@ use super::NodeConfig;
 use super::identity::{IdentityError, InitialLayout, NodeIdentity};
 use super::stamp::{Hello, IdentityStamp};
 use crate::coordinator::join::without_quorum;
+use crate::file::Files;
+use crate::plan::first;
 
 /// The path of a [`Hello`].
 pub const HELLO: &str = "/hello";
@@ -64,6 +66,7 @@ pub async fn settle(
     client: &Client,
     router: &Router,
     random: &dyn Random,
+    files: &dyn Files,
     holds_nothing: bool,
 ) -> Result<NodeIdentity, IdentityError> {
     if holds_nothing
@@ -86,20 +89,20 @@ pub async fn settle(
                 }
             }
             None => match next_step(stamp, config, client).await {
-                BootstrapStep::Bootstrap if listened || config.bootstrap_wait.is_zero() => {
-                    let identity = draw(config, ClusterId(random.next_u128()));
+                BootstrapStep::Bootstrap { zones } if listened || config.bootstrap_wait.is_zero() => {
+                    let identity = draw(config, ClusterId(random.next_u128()), &zones);
                     let nodes = config.peers.len().max(1);
                     tracing::info!(cluster = %identity.cluster, nodes, "bootstrapping a new cluster");
                     stamp.set(identity)?;
                 }
-                BootstrapStep::Bootstrap => {
+                BootstrapStep::Bootstrap { .. } => {
                     listen(stamp, config.bootstrap_wait).await;
                     listened = true;
                     continue;
                 }
                 BootstrapStep::Join { through } => {
                     listened = false;
-                    join(stamp, config, router, &through, request).await?;
+                    join(stamp, config, router, files, &through, request).await?;
                 }
                 BootstrapStep::Wait => listened = false,
             },
@@ -131,7 +134,10 @@ async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
 /// What a node without an identity does next.
 enum BootstrapStep {
     /// All peers are empty and allowed to bootstrap, and this node is the first of them by name.
-    Bootstrap,
+    Bootstrap {
+        /// The zones of the nodes, by name.
+        zones: BTreeMap<String, String>,
+    },
     /// The nodes at these addresses belong to a running cluster.
     Join {
         through: BTreeSet<String>,
@@ -174,7 +180,11 @@ async fn next_step(stamp: &IdentityStamp, config: &NodeConfig, client: &Client) 
              restart this node with `bootstrap = auto`"
         ),
         None if !obstacles.is_empty() => format!("waiting for {}", obstacles.join(" and ")),
-        None if everybody_fresh && *first == config.name => return BootstrapStep::Bootstrap,
+        None if everybody_fresh && *first == config.name => {
+            let zones = hellos.into_iter().flatten().filter_map(|hello| Some((hello.name, hello.zone.0?)));
+            let zones = zones.chain([(config.name.clone(), config.zone.clone())]).collect();
+            return BootstrapStep::Bootstrap { zones };
+        }
         None => format!("waiting for {first} to bootstrap the cluster"),
     });
     BootstrapStep::Wait
@@ -191,7 +201,7 @@ async fn listen(stamp: &IdentityStamp, wait: Duration) {
 }
 
 /// Builds the bootstrapping node's identity, including the initial layout.
-pub(super) fn draw(config: &NodeConfig, cluster: ClusterId) -> NodeIdentity {
+pub(super) fn draw(config: &NodeConfig, cluster: ClusterId, zones: &BTreeMap<String, String>) -> NodeIdentity {
     let mut peers = config.peers.clone();
     if peers.is_empty() {
         peers.push((config.name.clone(), config.address.clone()));
@@ -206,23 +216,18 @@ pub(super) fn draw(config: &NodeConfig, cluster: ClusterId) -> NodeIdentity {
             version: config.version.clone(),
         })
         .collect();
-    let replicas = usize::from(config.replicas).min(nodes.len());
-    let voters_of = |group: u32| -> Vec<NodeId> {
-        let mut voters: Vec<NodeId> = (0..replicas).map(|i| nodes[(group as usize + i) % nodes.len()].id).collect();
-        voters.sort();
-        voters
-    };
-    let root = GroupPlacement { group: GroupId::ROOT, range: None, epoch: Epoch(1), voters: voters_of(0) };
+    let root = GroupPlacement { group: GroupId::ROOT, range: None, epoch: Epoch(1), voters: Vec::new() };
     let shards = (1..).zip(HashRange::tile(config.shards)).map(|(group, range)| GroupPlacement {
         group: GroupId(group),
         range: Some(range),
         epoch: Epoch(1),
-        voters: voters_of(group),
+        voters: Vec::new(),
     });
     let groups = std::iter::once(root).chain(shards).collect();
     let own = nodes.iter().find(|node| node.name == config.name).map_or(NodeId(1), |node| node.id);
     let map = ShardMap { epoch: Epoch(1), groups };
-    let layout = Layout { version: 0, draining: Vec::new(), nodes, map, copies: config.replicas };
+    let mut layout = Layout { version: 0, draining: Vec::new(), nodes, map, copies: config.replicas };
+    first::place(&mut layout, zones);
     let founding = Some(InitialLayout { layout, replicas: config.replicas, begun: false });
     NodeIdentity { founding, ..NodeIdentity::joined(cluster, own, config.name.clone()) }
 }
@@ -283,6 +288,7 @@ async fn join(
     stamp: &IdentityStamp,
     config: &NodeConfig,
     router: &Router,
+    files: &dyn Files,
     through: &BTreeSet<String>,
     request: RequestId,
 ) -> Result<(), IdentityError> {
@@ -293,7 +299,9 @@ async fn join(
         address: config.address.clone(),
         version: config.version.clone(),
     };
-    let join = Request::Root(RootRequest::Join { request, node });
+    let (disk_total, disk_free) = files.space(&config.data).map_or((0, 0), |space| (space.total, space.free));
+    let report = TrailingField(Some(JoinReport { zone: config.zone.clone(), disk_total, disk_free }));
+    let join = Request::Root(RootRequest::Join { request, node, report });
     match router.ask_leader(GroupId::ROOT, &join, Instant::now() + JOIN_TIMEOUT).await {
         Ok(Response::Joined { cluster, node }) => {
             tracing::info!(%cluster, %node, name = config.name, "joined the cluster as a new node");
@@ -355,6 +363,7 @@ mod tests {
                 cluster: Some(self.offer.cluster),
                 begun: true,
                 refusal: Default::default(),
+                zone: Default::default(),
             };
             futures::future::ready(Ok((encode(&hello), Body::empty()))).boxed()
         }
@@ -372,8 +381,8 @@ mod tests {
         let config = NodeConfig { name: "n2".to_owned(), data: "/data".into(), peers, ..NodeConfig::default() };
         let files = SimulatedFiles::new(1).process();
         files.create_dir_all(&config.data).unwrap();
-        let stamp = Arc::new(IdentityStamp::load(Arc::new(files), &config).unwrap());
-        let offer = draw(&config, ClusterId(7));
+        let stamp = Arc::new(IdentityStamp::load(Arc::new(files.process()), &config).unwrap());
+        let offer = draw(&config, ClusterId(7), &BTreeMap::new());
         assert_eq!(offer.node, NodeId(2));
 
         let (net, secret) = (MemoryNet::default(), ClusterSecret::new("secret"));
@@ -386,7 +395,7 @@ mod tests {
 
         let client = Client::new(seams("n2"), secret);
         let router = deaf(&client);
-        let identity = settle(&stamp, &config, &client, &router, &OsRandom, true).await.unwrap();
+        let identity = settle(&stamp, &config, &client, &router, &OsRandom, &files, true).await.unwrap();
         assert_eq!((identity.node, identity.cluster), (offer.node, offer.cluster));
         assert!(identity.founding.is_some_and(|founding| founding.begun), "it begins its groups");
     }
@@ -397,11 +406,11 @@ mod tests {
         let config = NodeConfig { name: "n1".to_owned(), data: "/data".into(), peers, ..NodeConfig::default() };
         let files = SimulatedFiles::new(1).process();
         files.create_dir_all(&config.data).unwrap();
-        let stamp = IdentityStamp::load(Arc::new(files), &config).unwrap();
+        let stamp = IdentityStamp::load(Arc::new(files.process()), &config).unwrap();
         let seams = Seams { net: MemoryNet::default().host("n1"), ..Seams::real() };
         let client = Client::new(seams, ClusterSecret::new("secret"));
         let router = deaf(&client);
-        let settling = settle(&stamp, &config, &client, &router, &OsRandom, true);
+        let settling = settle(&stamp, &config, &client, &router, &OsRandom, &files, true);
         assert!(timeout(Duration::from_secs(1), settling).await.is_err());
         let why = stamp.waiting().unwrap();
         assert!(
@@ -414,7 +423,7 @@ mod tests {
     fn the_first_layout_spreads_voters_and_leaders() {
         let peers = ["n3", "n1", "n2", "n4"].map(|name| (name.to_owned(), format!("{name}:9003")));
         let config = NodeConfig { name: "n1".to_owned(), peers: peers.to_vec(), shards: 8, ..NodeConfig::default() };
-        let identity = draw(&config, ClusterId(1));
+        let identity = draw(&config, ClusterId(1), &BTreeMap::new());
         assert_eq!(identity.node, NodeId(1));
         let layout = identity.founding.unwrap().layout;
         assert_eq!(layout.nodes.len(), 4);

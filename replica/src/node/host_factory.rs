@@ -85,6 +85,7 @@ impl HostFactory {
             client,
             router,
             &*seams.random,
+            &*self.files,
             log.groups().is_empty(),
         )
         .await

@@ -75,6 +75,7 @@ pub struct Restore {
     blobs: BlobStore,
     cluster: ClusterId,
     node: Option<NodeId>,
+    former_replicas: Option<u8>,
     groups: Vec<GroupId>,
     current: Option<(GroupId, Transplant)>,
 }
@@ -110,6 +111,7 @@ impl Restore {
             blobs,
             cluster,
             node: None,
+            former_replicas: None,
             groups: Vec::new(),
             current: None,
         })
@@ -137,8 +139,10 @@ impl Restore {
     /// Adds a chunk of rows to the current group.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), RestoreError> {
         let Some((group, transplant)) = &mut self.current else { return Err(RestoreError::NoRoot) };
-        let (config, cluster, node) = (&self.config, self.cluster, &mut self.node);
-        let mut change = |root: &mut RootRecord| *node = Some(settle(root, config, cluster));
+        let mut change = |root: &mut RootRecord| {
+            self.former_replicas = Some(root.replicas);
+            self.node = Some(settle(root, &self.config, self.cluster));
+        };
         transplant.push(chunk, &mut change).map_err(|source| RestoreError::Rows { group: *group, source })
     }
 
@@ -161,6 +165,11 @@ impl Restore {
         log.save_ballot(ballot).await.map_err(RestoreError::Write)?;
         self.groups.push(group);
         Ok(())
+    }
+
+    /// The replication factor of the cluster that was backed up. It is known once the root group is restored.
+    pub fn former_replicas(&self) -> Option<u8> {
+        self.former_replicas
     }
 
     /// Starts writing a blob, whose data the caller must have verified. It is stored once the writer finishes.

@@ -127,6 +127,7 @@ impl Salvage {
             cluster: self.before.cluster,
             nodes: root.layout.nodes.iter().map(|node| node.name.clone()).collect(),
             running: cluster_mismatch::kin(&self.before, &others, &self.config, &self.seams).await,
+            replicas: root.replicas,
             groups,
             remotes: remotes.stores.keys().cloned().collect(),
             rebuild,

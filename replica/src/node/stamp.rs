@@ -26,6 +26,8 @@ pub struct Hello {
     pub begun: bool,
     /// Why it takes no part in bootstrapping a cluster, if it refuses. Older releases never refuse.
     pub refusal: TrailingField<String>,
+    /// The node's failure domain. Older releases do not report it.
+    pub zone: TrailingField<String>,
 }
 
 /// The node's current identity. Every change goes through this type and is written to disk first.
@@ -33,6 +35,7 @@ pub struct IdentityStamp {
     files: Arc<dyn Files>,
     data: std::path::PathBuf,
     name: String,
+    zone: String,
     /// Every handshake reads this, so the lock is never held during disk writes.
     current: Mutex<Option<NodeIdentity>>,
     /// Held from reading an identity to having saved its successor.
@@ -56,6 +59,7 @@ impl IdentityStamp {
             files,
             data: config.data.clone(),
             name: config.name.clone(),
+            zone: config.zone.clone(),
             current: Mutex::new(current),
             changing: Mutex::default(),
             waiting: Mutex::default(),
@@ -178,7 +182,8 @@ impl IdentityStamp {
         let identity = self.identity();
         let begun = identity.as_ref().is_some_and(|it| it.founding.as_ref().is_none_or(|founding| founding.begun));
         let cluster = identity.map(|identity| identity.cluster);
-        Hello { name: self.name.clone(), cluster, begun, refusal: TrailingField(self.refusal(None)) }
+        let (refusal, zone) = (TrailingField(self.refusal(None)), TrailingField(Some(self.zone.clone())));
+        Hello { name: self.name.clone(), cluster, begun, refusal, zone }
     }
 
     /// Handles [`BOOTSTRAP_PATH`](super::bootstrap::BOOTSTRAP_PATH) by accepting the identity if the node has none yet.

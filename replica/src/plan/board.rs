@@ -7,10 +7,9 @@ use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 
+use super::targets::{CopyTargets, FULL, PlanInput, SharedZones};
 use super::{Cooldowns, GroupReport, NodeReport, RESOURCES};
 
-/// A node is avoided above this utilization of disk, memory or CPU. No replica move may fill a disk beyond it.
-pub(super) const FULL: f64 = 0.8;
 /// How steeply the score rises above [`FULL`].
 const OVERLOAD_SLOPE: f64 = 100.0;
 /// Moves start when the utilization of two nodes differs by this much.
@@ -91,6 +90,8 @@ struct BoardGroup<'a> {
 pub struct Board<'a> {
     nodes: Vec<BoardNode<'a>>,
     groups: Vec<BoardGroup<'a>>,
+    numbers: NodeIndexes,
+    targets: CopyTargets<'a>,
     /// The number of zones over which a group can be spread.
     zones: usize,
     /// The mean and the maximum utilization of each resource.
@@ -104,12 +105,13 @@ pub struct Board<'a> {
 
 impl<'a> Board<'a> {
     pub fn new(
-        layout: &Layout,
+        layout: &'a Layout,
         reports: &'a [NodeReport],
         groups: &'a [GroupReport],
         now_ms: u64,
         rests: Cooldowns,
     ) -> Self {
+        let targets = CopyTargets::new(PlanInput::new(layout, reports, groups));
         let reports: BTreeMap<NodeId, &NodeReport> = reports.iter().map(|report| (report.node, report)).collect();
         let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
         let mut nodes: Vec<BoardNode<'_>> = Vec::new();
@@ -142,6 +144,8 @@ impl<'a> Board<'a> {
         open.sort_unstable();
         open.dedup();
         let mut board = Self {
+            numbers: NodeIndexes::of(nodes.iter().map(|node| node.id)),
+            targets,
             nodes,
             groups: Vec::with_capacity(layout.map.groups.len()),
             zones: open.len().min(usize::from(layout.copies)),
@@ -157,7 +161,7 @@ impl<'a> Board<'a> {
     }
 
     fn fill(&mut self, layout: &Layout, reports: &'a [GroupReport]) {
-        let numbers = NodeIndexes::of(self.nodes.iter().map(|node| node.id));
+        let numbers = &self.numbers;
         for (at, place) in layout.map.groups.iter().enumerate() {
             let found = reports.binary_search_by_key(&place.group, |report| report.group);
             let report = found.ok().map(|at| &reports[at]);
@@ -330,8 +334,18 @@ impl<'a> Board<'a> {
             && !moved.voters.contains(&to)
             && self.takes_more(MoveKind::Replica, to)
             && self.gives_more(from)
-            && (target.has[DISK] == 0.0 || target.taken[DISK] + report.takes.disk <= FULL * target.has[DISK])
             && self.keeps_spread(group, from, to)
+            && self.targets.has_room(target.id, report.takes.disk)
+    }
+
+    /// The best new home for the replica on `from`, if it `is_ready`. A worse zone is no substitute for a busy node.
+    pub fn home(&self, group: usize, from: usize, is_ready: impl Fn(usize) -> bool) -> Option<usize> {
+        let BoardGroup { voters, report, .. } = &self.groups[group];
+        let (leaving, mut staying) = (self.nodes[from].id, Vec::from_iter(voters.iter().map(|at| self.nodes[*at].id)));
+        let zone_limit = self.targets.zone_limit(&staying, &[leaving], SharedZones::Refused);
+        staying.retain(|voter| *voter != leaving);
+        let ready = |node| self.numbers.get(node).filter(|at| is_ready(*at));
+        ready(self.targets.choose(&staying, (*report)?.takes.disk, zone_limit, |node| ready(node).is_none()).ok()?)
     }
 
     /// The groups that a node could lead, each with its current leader.
@@ -401,6 +415,7 @@ impl<'a> Board<'a> {
         self.carry(to, what, report, 1.0);
         match what {
             MoveKind::Replica => {
+                self.targets.assign(self.nodes[to].id, report.map_or(0.0, |report| report.takes.disk));
                 self.nodes[from].leaving += 1;
                 self.nodes[to].entering += 1;
                 self.nodes[from].held.retain(|held| *held != group);

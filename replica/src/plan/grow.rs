@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 
 use holdfast_wire::balance::{Growth, GrowthStep, PlacementObstacle};
-use holdfast_wire::erasure::{CodeWidth, CodingWait, ShardStorage};
+use holdfast_wire::erasure::{CodeWidth, CodingWait, ShardStorage, VOTERS_MIN};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 
-use super::targets::{CopyTargets, PlanInput, VoterChanges};
+use super::targets::{CopyTargets, PlanInput, SharedZones, VoterChanges};
 
 /// Whether a shard with this many voters is working through blobs of another code, according to its leader's `storage`.
 /// A shard that waits for an operator must not hold up the others, but a change of members ends by itself.
@@ -49,7 +49,8 @@ pub fn grow(input: PlanInput<'_>, recoding: &BTreeSet<GroupId>) -> (VoterChanges
     (none, blocked)
 }
 
-/// All `wanted` voters of a group. It gets them in one step or not at all, so that it is coded only once more.
+/// All `wanted` voters of a group. It gets them in one step or not at all, so that it is coded only once more. A group
+/// that has too few voters to be coded takes as many as have room.
 fn further_voters(
     input: PlanInput<'_>,
     place: &GroupPlacement,
@@ -59,10 +60,15 @@ fn further_voters(
     if input.splitting == Some(place.group) || !place.voters.iter().all(|voter| report.whole.contains(voter)) {
         return Err(PlacementObstacle::Unsettled);
     }
-    let (mut targets, mut voters) = (CopyTargets::new(input), place.voters.clone());
-    while voters.len() < wanted {
-        voters.push(targets.reserve(&voters, report.takes.disk, usize::MAX)?);
+    // The command has asked before zones are shared. But a node that is down may be the one that avoids it.
+    let (layout, live) = (input.layout, input.live());
+    let all_up = layout.nodes.iter().all(|node| live.contains(&node.id) || layout.draining.contains(&node.id));
+    let shared = SharedZones::allowed_if(all_up);
+    let reserve = |count| CopyTargets::new(input).reserve_further(&place.voters, count, report.takes.disk, shared);
+    match reserve(wanted) {
+        Err(obstacle @ PlacementObstacle::NoRoom) if place.voters.len() < VOTERS_MIN => {
+            (place.voters.len() + 1..wanted).rev().find_map(|count| reserve(count).ok()).ok_or(obstacle)
+        }
+        all => all,
     }
-    voters.sort_unstable();
-    Ok(voters)
 }

@@ -5,9 +5,14 @@
 //!
 //! [`replace`] restores the copies of nodes that are down, and comes before all of that. [`silence`] has its timers,
 //! and [`targets`] chooses the nodes. [`grow`] adds voters to the groups that are below the replication factor.
+//! [`first`] places the groups of a new cluster, and [`change`] finds the homes that an operator's command needs.
+//! [`admit`] reviews the copies of a node that joins.
 
+pub mod admit;
 mod board;
+pub mod change;
 pub mod demand;
+pub mod first;
 pub mod grow;
 pub mod replace;
 pub mod silence;
@@ -135,17 +140,21 @@ pub fn is_stranded(layout: &Layout, place: &GroupPlacement, voters: &[NodeId], a
     place.voters.iter().any(silent) && voters.len() >= place.voters.len() && voters.iter().all(known)
 }
 
-/// Moves replicas off draining nodes, and out of zones that have more than their share.
+/// Moves replicas off draining nodes, and out of zones that have more than their share. Drains choose first, because
+/// during a pause the other moves are not made, and would take the same target in every round.
 fn mend(board: &mut Board<'_>) -> Vec<BalanceMove> {
     let mut order = None;
     let mut moves = Vec::new();
-    for group in 0..board.groups() {
-        let Some((from, why)) = board.misplaced(group) else { continue };
+    let mut misplaced: Vec<_> = (0..board.groups()).filter_map(|at| Some((at, board.misplaced(at)?))).collect();
+    misplaced.sort_by_key(|(_, (_, why))| *why != MoveReason::Draining);
+    for (group, (from, why)) in misplaced {
         let order = order.get_or_insert_with(|| board.by_score(MoveKind::Replica));
-        let fit = |to: &&usize| {
-            board.may_move(group, from, **to) && (why == MoveReason::Draining || board.spreads(group, from, **to))
-        };
-        if let Some(to) = order.iter().find(fit).copied() {
+        let fit =
+            |to| board.may_move(group, from, to) && (why == MoveReason::Draining || board.spreads(group, from, to));
+        // The first test is much cheaper, and fails for most groups while many wait.
+        if order.iter().copied().any(fit)
+            && let Some(to) = board.home(group, from, fit)
+        {
             moves.push(board.take(MoveKind::Replica, group, from, to, why));
         }
     }

@@ -11,7 +11,7 @@ use holdfast_wire::id::NodeId;
 use holdfast_wire::placement::GroupPlacement;
 
 use super::silence::SilenceTimers;
-use super::targets::{CopyTargets, PlanInput, VoterChanges};
+use super::targets::{CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
 /// The number of copies that a node receives at once. The others stay in place, in case the node that is down returns.
 const ENTERING_MAX: u32 = 4;
@@ -33,14 +33,20 @@ fn down_limit(nodes: usize) -> usize {
 
 /// Tests whether too many nodes are down. Nodes that no longer vote do not count, or each replaced node would bring
 /// the cluster closer to the limit until somebody removes it.
+///
+/// The nodes of one zone count as one, because they are the disks of one machine, as long as less than a third of all
+/// nodes are down.
 pub fn too_many_down(input: PlanInput<'_>) -> Option<PlacementObstacle> {
     let live = input.live();
     let places = input.layout.map.groups.iter();
     let voters = places.flat_map(|place| input.report(place.group).map_or(&place.voters, |report| &report.voters));
     let silent: BTreeSet<NodeId> = voters.copied().filter(|voter| !live.contains(voter)).collect();
-    let down = input.layout.nodes.iter().filter(|node| silent.contains(&node.id)).count();
-    let limit = down_limit(live.len() + down);
-    (down > limit).then_some(PlacementObstacle::TooManyDown { down: down as u32, limit: limit as u32 })
+    let down: Vec<NodeId> = input.layout.nodes.iter().map(|node| node.id).filter(|id| silent.contains(id)).collect();
+    let (count, nodes) = (down.len(), live.len() + down.len());
+    let limit = down_limit(nodes);
+    let is_one_zone = || 3 * count < nodes && count - CopyTargets::new(input).in_fullest_zone(&down) < limit;
+    (count > limit && !is_one_zone())
+        .then_some(PlacementObstacle::TooManyDown { down: count as u32, limit: limit as u32 })
 }
 
 /// Plans the replacement of the nodes that have been down for `after`, and predicts it for the others that are down.
@@ -61,7 +67,7 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
     let (mut targets, mut predicted) = (CopyTargets::new(input), BTreeMap::new());
     let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
     for (due_in, node) in down {
-        let hold = automatic.filter(|_| !drained(node)).or(input.hold);
+        let hold = if drained(node) { input.hold_on_drains() } else { automatic.or(input.hold) };
         let due_in_ms = due_in.as_millis() as u64;
         let mut state = Replacement { node, copies: 0, moving: 0, blocked: None, due_in_ms };
         for place in &input.layout.map.groups {
@@ -74,7 +80,8 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
             state.copies += 1;
             let voters = predicted.entry(place.group).or_insert_with(|| place.voters.clone());
             let successor = match hold.map_or_else(|| size_if_ready(input, &live, place, node), Err) {
-                Ok(bytes) => reserve_successor(&mut targets, voters, node, bytes, drained(node)),
+                // A drain is no consent to shared zones. Its node and its target may be disks of a machine that restarts.
+                Ok(bytes) => targets.reserve_successor(voters, node, bytes, SharedZones::Refused),
                 Err(obstacle) => Err(obstacle),
             };
             match successor {
@@ -115,22 +122,32 @@ fn size_if_ready(
     Ok(report.takes.disk)
 }
 
-/// The successor's zone may end up with as many voters as that of `node` had, or as many as may fail. A drained node
-/// leaves in any case.
-fn reserve_successor(
-    targets: &mut CopyTargets<'_>,
-    voters: &[NodeId],
-    node: NodeId,
-    bytes: f64,
-    drained: bool,
-) -> Result<NodeId, PlacementObstacle> {
-    let may_fail = (voters.len() - 1) / 2;
-    let zone_limit = if drained { usize::MAX } else { targets.in_zone_of(voters, node).max(may_fail) };
-    let staying: Vec<NodeId> = voters.iter().copied().filter(|voter| *voter != node).collect();
-    targets.reserve(&staying, bytes, zone_limit)
-}
-
-fn exchange(voters: &mut [NodeId], from: NodeId, to: NodeId) {
-    voters.iter_mut().filter(|voter| **voter == from).for_each(|voter| *voter = to);
-    voters.sort_unstable();
+/// Sends copies elsewhere that are on their way to a disk that cannot hold them, for example because a shard has grown
+/// or a node was replaced by one with a smaller disk. A copy for which there is no other place keeps its target.
+///
+/// A group with too few voters takes the first nodes that join, as after a restore. Its further copies are also sent
+/// elsewhere as soon as a node in a better zone has joined.
+pub fn redirect(input: PlanInput<'_>) -> VoterChanges {
+    let (mut targets, mut changes) = (CopyTargets::new(input), VoterChanges::new());
+    for place in input.layout.map.groups.iter().filter(|place| input.splitting != Some(place.group)) {
+        let Some(report) = input.report(place.group).filter(|report| report.takes.disk > 0.0) else { continue };
+        let is_drained = |voter: &NodeId| input.layout.draining.contains(voter) && !place.voters.contains(voter);
+        let hold = if report.voters.iter().any(is_drained) { input.hold_on_drains() } else { input.hold };
+        if hold.is_some() {
+            continue;
+        }
+        let mut arriving = place.voters.iter().copied().filter(|voter| !report.voters.contains(voter));
+        let is_growing = place.voters.len() > report.voters.len();
+        let has_better_zone = |voter: NodeId| {
+            let others: Vec<NodeId> = place.voters.iter().copied().filter(|other| *other != voter).collect();
+            targets.choose(&others, report.takes.disk, targets.in_zone_of(&others, voter), |_| ()).is_ok()
+        };
+        let misplaced = arriving.find(|voter| targets.is_overfull(*voter) || is_growing && has_better_zone(*voter));
+        let Some(from) = misplaced else { continue };
+        if let Ok(to) = targets.reserve_successor(&place.voters, from, report.takes.disk, SharedZones::Refused) {
+            targets.release(from, report.takes.disk);
+            exchange(changes.entry(place.group).or_insert_with(|| place.voters.clone()), from, to);
+        }
+    }
+    changes
 }

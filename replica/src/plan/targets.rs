@@ -1,14 +1,22 @@
-//! Chooses the nodes for copies that a group needs regardless of load.
+//! Chooses the new home of a copy. The bootstrap, joins, drains, removals, replacements, growth and the repair of
+//! zones all call [`CopyTargets::choose`]. A move for load has to pass the same test for room, and never concentrates a
+//! group.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::balance::PlacementObstacle;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::planted::PlantedBug;
+use serde::{Deserialize, Serialize};
 
-use super::board::FULL;
 use super::{GroupReport, NodeReport};
 
+/// A node is avoided above this utilization of disk, memory or CPU. No new copy may fill a disk beyond it.
+pub const FULL: f64 = 0.8;
+/// A copy that is on its way is sent elsewhere if it would fill the disk beyond this. The gap to [`FULL`] lets a shard
+/// grow while it moves.
+const OVERFULL: f64 = 0.9;
 /// Disks whose utilization lies within one such step count as equally full.
 const DISK_STEP: f64 = 0.1;
 /// A disk that other data fills beyond [`FULL`] still receives copies that take less than this share of its free space.
@@ -31,9 +39,25 @@ pub struct PlanInput<'a> {
 }
 
 impl<'a> PlanInput<'a> {
+    /// A cluster in which nothing is on hold, and nothing is known about the nodes that are down.
+    pub fn new(layout: &'a Layout, nodes: &'a [NodeReport], groups: &'a [GroupReport]) -> Self {
+        static NO_ZONES: BTreeMap<NodeId, String> = BTreeMap::new();
+        Self { layout, nodes, groups, zones: &NO_ZONES, hold: None, splitting: None }
+    }
+
     /// `None` while the group has no live leader.
     pub fn report(&self, group: GroupId) -> Option<&'a GroupReport> {
         self.groups.binary_search_by_key(&group, |report| report.group).ok().map(|at| &self.groups[at])
+    }
+
+    /// The bytes of one copy or set of fragments; 0 while the group has no live leader.
+    pub fn size(&self, group: GroupId) -> f64 {
+        self.report(group).map_or(0.0, |report| report.takes.disk)
+    }
+
+    /// The reason why no drain may order a new copy. A pause stops only what the cluster decides by itself.
+    pub fn hold_on_drains(&self) -> Option<PlacementObstacle> {
+        self.hold.filter(|hold| *hold != PlacementObstacle::Paused)
     }
 
     pub fn live(&self) -> BTreeSet<NodeId> {
@@ -44,8 +68,36 @@ impl<'a> PlanInput<'a> {
 /// New voters for the shard map, by group.
 pub type VoterChanges = BTreeMap<GroupId, Vec<NodeId>>;
 
+/// How many of a group's voters may fail without costing it its quorum or its coded objects.
+pub fn may_fail(voters: usize) -> usize {
+    voters.saturating_sub(1) / 2
+}
+
+/// Puts `to` in the place of `from`, and keeps the voters sorted.
+pub(super) fn exchange(voters: &mut [NodeId], from: NodeId, to: NodeId) {
+    voters.iter_mut().filter(|voter| **voter == from).for_each(|voter| *voter = to);
+    voters.sort_unstable();
+}
+
+/// Whether a change may make the loss of one zone worse for a group, if no node avoids that.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SharedZones {
+    #[default]
+    Refused,
+    Allowed,
+}
+
+impl SharedZones {
+    pub fn allowed_if(allowed: bool) -> Self {
+        if allowed { Self::Allowed } else { Self::Refused }
+    }
+}
+
+#[derive(Clone)]
 struct CopyTarget<'a> {
     report: &'a NodeReport,
+    /// The size of the disk in bytes; 0 if it is unknown.
+    disk: f64,
     /// The bytes that the map assigns to the node, and the part of them that has yet to arrive.
     assigned: f64,
     incoming: f64,
@@ -56,15 +108,14 @@ struct CopyTarget<'a> {
 
 impl CopyTarget<'_> {
     fn has_room(&self, bytes: f64) -> bool {
-        let NodeReport { has, free, .. } = self.report;
-        let (limit, arriving) = (FULL * has.disk, self.incoming + bytes);
-        let fits_disk = has.disk - free + arriving <= limit || arriving < NEGLIGIBLE * free;
-        has.disk == 0.0 || self.assigned + bytes <= limit && fits_disk
+        let (free, limit, arriving) = (self.report.free, FULL * self.disk, self.incoming + bytes);
+        let fits_disk = self.disk - free + arriving <= limit || arriving < NEGLIGIBLE * free;
+        self.disk == 0.0 || self.assigned + bytes <= limit && fits_disk
     }
 
-    fn load(&self) -> (u64, u64) {
-        let disk = self.report.has.disk;
-        let step = if disk > 0.0 { self.assigned / disk / DISK_STEP } else { 0.0 };
+    /// How full the disk would be with `bytes` more, and then the number of copies for the node's weight.
+    fn load(&self, bytes: f64) -> (u64, u64) {
+        let step = if self.disk > 0.0 { (self.assigned + bytes) / self.disk / DISK_STEP } else { 0.0 };
         (step as u64, self.copies * 1000 / u64::from(self.report.weight.max(1)))
     }
 
@@ -79,6 +130,7 @@ impl CopyTarget<'_> {
 }
 
 /// The live nodes that are not draining, with the copies that they have and that are reserved on them.
+#[derive(Clone)]
 pub(super) struct CopyTargets<'a> {
     nodes: BTreeMap<NodeId, CopyTarget<'a>>,
     /// A node without an entry, or with an empty one, is a zone of its own.
@@ -88,8 +140,10 @@ pub(super) struct CopyTargets<'a> {
 impl<'a> CopyTargets<'a> {
     pub fn new(input: PlanInput<'a>) -> Self {
         let open = input.nodes.iter().filter(|report| !input.layout.draining.contains(&report.node));
+        let ignores_space = PlantedBug::SpaceIgnored.is_planted();
         let empty = |report: &'a NodeReport| {
-            (report.node, CopyTarget { report, assigned: 0.0, incoming: 0.0, copies: 0, entering: 0 })
+            let disk = if ignores_space { 0.0 } else { report.has.disk };
+            (report.node, CopyTarget { report, disk, assigned: 0.0, incoming: 0.0, copies: 0, entering: 0 })
         };
         let mut nodes: BTreeMap<_, _> = open.map(empty).collect();
         for place in &input.layout.map.groups {
@@ -110,6 +164,9 @@ impl<'a> CopyTargets<'a> {
         }
         zones.extend(input.zones.iter().map(|(node, zone)| (*node, &zone[..])));
         zones.extend(input.nodes.iter().map(|report| (report.node, &report.zone[..])));
+        if PlantedBug::ZonesIgnored.is_planted() {
+            zones.clear();
+        }
         Self { nodes, zones }
     }
 
@@ -124,9 +181,32 @@ impl<'a> CopyTargets<'a> {
         self.nodes.get(&node).map_or(0, |target| target.entering)
     }
 
-    /// Reserves `bytes` on the best node to join `voters`: the least loaded one in the zone that has the fewest of
-    /// them. That zone may have at most `zone_limit` voters afterwards.
-    pub fn reserve(&mut self, voters: &[NodeId], bytes: f64, zone_limit: usize) -> Result<NodeId, PlacementObstacle> {
+    /// The most of `voters` that one zone has.
+    pub fn in_fullest_zone(&self, voters: &[NodeId]) -> usize {
+        voters.iter().map(|voter| self.in_zone_of(voters, *voter)).max().unwrap_or(0)
+    }
+
+    /// Whether a node can take another copy of `bytes`.
+    pub fn has_room(&self, node: NodeId, bytes: f64) -> bool {
+        self.nodes.get(&node).is_some_and(|target| target.has_room(bytes))
+    }
+
+    /// Whether a node cannot be expected to store the copies that it is receiving.
+    pub fn is_overfull(&self, node: NodeId) -> bool {
+        let is_overfull =
+            |target: &CopyTarget<'_>| target.report.free == 0.0 || target.assigned > OVERFULL * target.disk;
+        self.nodes.get(&node).is_some_and(|target| target.disk > 0.0 && is_overfull(target))
+    }
+
+    /// The best node with room for `bytes` to join `voters`. It is in the zone that has the fewest of them, which may
+    /// have at most `zone_limit` afterwards. Among such nodes the lowest `rank` wins, and then the lowest load.
+    pub fn choose<R: Ord>(
+        &self,
+        voters: &[NodeId],
+        bytes: f64,
+        zone_limit: usize,
+        rank: impl Fn(NodeId) -> R,
+    ) -> Result<NodeId, PlacementObstacle> {
         let spare = self.nodes.iter().filter(|(node, _)| !voters.contains(node));
         let mut spare: Vec<_> = spare.map(|(node, target)| (self.in_zone_of(voters, *node), *node, target)).collect();
         if spare.is_empty() {
@@ -137,9 +217,80 @@ impl<'a> CopyTargets<'a> {
             return Err(PlacementObstacle::Zones);
         }
         let roomy = spare.into_iter().filter(|(.., target)| target.has_room(bytes));
-        let best = roomy.map(|(neighbours, node, target)| (neighbours, target.load(), node)).min();
-        let (.., node) = best.ok_or(PlacementObstacle::NoRoom)?;
+        let best = roomy.map(|(neighbours, node, target)| (neighbours, rank(node), target.load(bytes), node)).min();
+        best.map(|(.., node)| node).ok_or(PlacementObstacle::NoRoom)
+    }
+
+    /// Counts a copy of `bytes` that is to arrive on a node.
+    pub fn assign(&mut self, node: NodeId, bytes: f64) {
         self.nodes.entry(node).and_modify(|target| target.add(bytes, false));
+    }
+
+    /// Counts `bytes` that will be freed on a node before any later copy arrives.
+    pub fn release(&mut self, node: NodeId, bytes: f64) {
+        self.nodes.entry(node).and_modify(|target| {
+            target.assigned -= bytes;
+            target.incoming -= bytes;
+        });
+    }
+
+    /// Chooses the node that joins `voters`, and assigns the copy to it.
+    pub fn reserve(&mut self, voters: &[NodeId], bytes: f64, zone_limit: usize) -> Result<NodeId, PlacementObstacle> {
+        let node = self.choose(voters, bytes, zone_limit, |_| ())?;
+        self.assign(node, bytes);
         Ok(node)
+    }
+
+    /// How many of `voters` a zone may have once `leaving` have successors: as many as a zone of those had, or as many
+    /// as may fail.
+    pub fn zone_limit(&self, voters: &[NodeId], leaving: &[NodeId], shared: SharedZones) -> usize {
+        let had = leaving.iter().filter(|node| voters.contains(node)).map(|node| self.in_zone_of(voters, *node));
+        match shared {
+            SharedZones::Refused => had.fold(may_fail(voters.len()), usize::max),
+            SharedZones::Allowed => usize::MAX,
+        }
+    }
+
+    /// Reserves the successor of the voter `leaving`.
+    pub fn reserve_successor(
+        &mut self,
+        voters: &[NodeId],
+        leaving: NodeId,
+        bytes: f64,
+        shared: SharedZones,
+    ) -> Result<NodeId, PlacementObstacle> {
+        let zone_limit = self.zone_limit(voters, &[leaving], shared);
+        let staying: Vec<NodeId> = voters.iter().copied().filter(|voter| *voter != leaving).collect();
+        let own = self.nodes.remove(&leaving);
+        let successor = self.reserve(&staying, bytes, zone_limit);
+        self.nodes.extend(own.map(|target| (leaving, target)));
+        successor
+    }
+
+    /// Reserves further voters, and returns all `wanted` ones. A group that survives the loss of any zone still does.
+    ///
+    /// Zones are shared only for lack of nodes, never for lack of room. A shard may grow days after the command, when
+    /// the disks are fuller than the operator has seen them.
+    pub fn reserve_further(
+        &mut self,
+        voters: &[NodeId],
+        wanted: usize,
+        bytes: f64,
+        shared: SharedZones,
+    ) -> Result<Vec<NodeId>, PlacementObstacle> {
+        let survives = self.in_fullest_zone(voters) <= may_fail(voters.len());
+        let zone_limit = if survives { may_fail(wanted) } else { usize::MAX };
+        let mut voters = voters.to_vec();
+        while voters.len() < wanted {
+            let node = match self.reserve(&voters, bytes, zone_limit) {
+                Err(PlacementObstacle::Zones) if shared == SharedZones::Allowed => {
+                    self.reserve(&voters, bytes, usize::MAX)
+                }
+                within_limit => within_limit,
+            };
+            voters.push(node?);
+        }
+        voters.sort_unstable();
+        Ok(voters)
     }
 }

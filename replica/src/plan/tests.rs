@@ -4,7 +4,9 @@ use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
 use super::*;
 
+mod changing;
 mod growing;
+mod joining;
 mod replacing;
 mod thousand;
 
@@ -196,7 +198,7 @@ fn who_drains_or_shares_a_zone_gives_first_and_gets_nothing() {
 
 #[test]
 fn copies_that_share_a_zone_move_without_a_cooldown() {
-    // Five nodes just after the bootstrap, which places copies without regard to zones.
+    // Five nodes that were given their zones after the bootstrap.
     let mut world = World::new(5, &[[1, 2, 3], [2, 3, 4], [3, 4, 5], [1, 4, 5], [1, 2, 5]]);
     world.nodes.iter_mut().zip("abcab".chars()).for_each(|(node, zone)| node.zone = zone.to_string());
     world.groups.iter_mut().for_each(|group| group.moved_ms = world.now_ms);
@@ -228,6 +230,13 @@ fn a_full_disk_drains_and_half_the_weight_gets_half() {
     world.nodes[4].weight = 50;
     world.run();
     assert_eq!(world.replicas()[4], 12, "{:?}", world.replicas());
+}
+
+#[test]
+fn no_move_goes_to_a_disk_that_other_data_has_filled() {
+    let mut world = small(4);
+    world.nodes[3].free = 20.5 * GIB;
+    assert!(world.plan().iter().all(|step| step.what == MoveKind::Leader), "{:?}", world.plan());
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, UnreadableBlobs};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::Clock;
 use holdfast_wire::usage::Usage;
@@ -104,13 +104,14 @@ impl Reporter {
     pub fn heartbeat(&self) -> Heartbeat {
         let layout = self.member.layout();
         let groups = self.member.groups();
+        let (statuses, unreadable): (Vec<_>, Vec<_>) = groups.iter().map(|group| self.group_status(group)).unzip();
         Heartbeat {
             cluster: self.member.cluster(),
             node: self.member.info().clone(),
             clock_ms: self.clock.unix_millis(),
             not_ready: self.not_ready(),
             load: self.load.load(&*self.files, &self.settings.data, self.sync_us()),
-            groups: groups.iter().map(|group| self.group_status(group)).collect(),
+            groups: statuses,
             full: self.health.is_disk_full(),
             custody: true,
             hashes: groups.iter().flat_map(|group| group.index().hashes()).collect(),
@@ -118,6 +119,7 @@ impl Reporter {
             may_bootstrap: self.may_bootstrap(&layout),
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
+            unreadable: unreadable.into_iter().flatten().collect(),
             layout,
         }
     }
@@ -143,7 +145,7 @@ impl Reporter {
 
     /// The status of every group on this node.
     pub fn statuses(&self) -> Vec<GroupStatus> {
-        self.member.groups().iter().map(|group| self.group_status(group)).collect()
+        self.member.groups().iter().map(|group| self.group_status(group).0).collect()
     }
 
     /// This node's capacity, and the size of its groups.
@@ -160,6 +162,7 @@ impl Reporter {
                 reads: group.reads(),
             }
         });
+        let shared = groups.iter().filter_map(|group| Some((group.id(), group.index().shared()?)));
         NodeFigures {
             pause,
             zone: self.settings.zone.clone(),
@@ -169,14 +172,16 @@ impl Reporter {
             groups: held.collect(),
             index_bytes: TrailingField(Some(self.engine.stats().disk_bytes)),
             storage: TrailingField(Some(groups.iter().filter_map(|group| self.coding.storage(group)).collect())),
+            shared: TrailingField(Some(shared.collect())),
         }
     }
 
     /// The applied index is read first, so that every missing blob up to that index is counted.
-    fn group_status(&self, group: &RaftGroup) -> GroupStatus {
+    fn group_status(&self, group: &RaftGroup) -> (GroupStatus, Option<UnreadableBlobs>) {
         let status = group.status();
         let report = self.repair.report(group.id(), status.applied);
-        GroupStatus { missing_blobs: report.missing, whole_to: report.whole_to, ..status }
+        let unreadable = report.unreadable.0.map(|unreadable| unreadable.blobs);
+        (GroupStatus { missing_blobs: report.missing, whole_to: report.whole_to, ..status }, unreadable)
     }
 
     /// A stream of heartbeats: at regular intervals, and at once when something changes.

@@ -5,6 +5,7 @@ mod census;
 mod feed;
 mod peer;
 mod read;
+mod repeat;
 mod snapshot;
 mod upload;
 mod write;
@@ -21,7 +22,7 @@ use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::coordinator::{self, Coordinator};
+use crate::coordinator::Coordinator;
 use crate::custody::{Custody, handover};
 use crate::feed::Feeds;
 use crate::log::Log;
@@ -102,10 +103,9 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             handler.divergence.check(read.group)?;
             read::read(&handler, read, deadline).await
         }
-        Request::Root(request) => done(
-            Box::pin(coordinator::request::handle(&handler.coordinator, request, Instant::now() + DEFAULT_TIMEOUT))
-                .await?,
-        ),
+        Request::Root(request) => {
+            done(Box::pin(crate::task::place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
+        }
         Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,
         Request::Handover(request) => {
             let handover =

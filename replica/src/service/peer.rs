@@ -11,8 +11,8 @@ use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
 use holdfast_wire::error::CallError;
-use holdfast_wire::key_report::{KEYS_FIND, KEYS_PUBLISH};
-use holdfast_wire::scrub::{SCRUB, SCRUB_LOST};
+use holdfast_wire::key_report::{KEYS_FIND, KEYS_PUBLISH, KeyReport};
+use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, SCRUB_UNREADABLE};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::upload::{self, RECLAIM};
 use super::{Handler, snapshot};
-use crate::blob::{assemble, peer as blob_peer};
+use crate::blob::{assemble, peer as blob_peer, verbatim};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::confirm::{self, CONFIRM_COPIES};
@@ -31,11 +31,14 @@ use crate::custody::missing;
 use crate::custody::report::{self, REPORT};
 use crate::custody::restore::{self, RESTORE};
 use crate::custody::share::{self, HOLDS_SHARE};
+use crate::custody::survey::{self, EXAMINE};
 use crate::member::marks::MARKS;
+use crate::plan::change::PLACE;
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery, VoteReply,
 };
+use crate::task::place;
 
 /// The maximum size of a batch of entries, in bytes.
 const ENTRIES_MAX: usize = 64 << 20;
@@ -80,13 +83,13 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         }
         .boxed(),
         KEYS_PUBLISH => async move {
-            handler.key_reports.lock().add(decode(&head)?, Instant::now());
+            handler.key_reports.lock().add(KeyReport::decode(&head)?, Instant::now());
             Ok((encode(&()), Body::empty()))
         }
         .boxed(),
         KEYS_FIND => async move {
             let reports = handler.key_reports.lock().current(Instant::now());
-            Ok((encode(&reports), Body::empty()))
+            Ok((reports.encode(), Body::empty()))
         }
         .boxed(),
         SCRUB => async move {
@@ -97,6 +100,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         SCRUB_LOST => {
             async move { Ok((encode(&missing::lost_objects(&handler.custody).await), Body::empty())) }.boxed()
         }
+        SCRUB_UNREADABLE => {
+            async move { Ok((encode(&missing::unreadable_objects(&handler.custody).await), Body::empty())) }.boxed()
+        }
         WORKERS => futures::future::ready(Ok((encode(&handler.workers.statuses()), Body::empty()))).boxed(),
         FIGURES => async move {
             let pause = handler.balancing.adopt_pause(decode(&head)?).map_err(CallError::unavailable)?;
@@ -106,6 +112,11 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         BALANCE => async move {
             let balance = handler.balancing.handle(decode(&head)?).await?;
             Ok((encode(&balance), Body::empty()))
+        }
+        .boxed(),
+        PLACE => async move {
+            let placed = place::handle(&handler, decode(&head)?, Instant::now() + super::DEFAULT_TIMEOUT).await?;
+            Ok((encode(&placed), Body::empty()))
         }
         .boxed(),
         SPLIT => async move { Ok((encode(&handler.splitting.start(decode(&head)?).await?), Body::empty())) }.boxed(),
@@ -135,6 +146,10 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             async move { Ok((encode(&fetch::intact_form(&handler.custody, decode(&head)?).await?), Body::empty())) }
                 .boxed()
         }
+        EXAMINE => {
+            async move { Ok((encode(&survey::examine(&handler.custody, decode(&head)?).await?), Body::empty())) }
+                .boxed()
+        }
         HOLDS_SHARE => {
             async move { Ok((encode(&share::holds(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
         }
@@ -155,6 +170,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             async move { blob_peer::serve_write_fragment(&handler.custody.blobs, head, payload).await }.boxed()
         }
         blob_peer::READ => async move { blob_peer::serve_read(&handler.custody.blobs, head).await }.boxed(),
+        verbatim::READ_VERBATIM => async move { verbatim::serve(&handler.custody.blobs, head).await }.boxed(),
         assemble::FRAGMENT => async move { assemble::serve_fragment(&handler.custody.blobs, head).await }.boxed(),
         other => {
             let reason = format!("no such path: {other}");

@@ -231,7 +231,7 @@ async fn get_object(
                 false => applied,
             };
             let delivery = match home.and_then(SiteRole::of) {
-                Some(_) => reader.delivery(get.bucket, &get.key, seen).map_err(CallError::unavailable)?,
+                Some(_) => reader.delivery(get.bucket, &get.key, &object).map_err(CallError::unavailable)?,
                 None => None,
             };
             let (object, delivery) = (Box::new(object), TrailingField(delivery));

@@ -93,10 +93,12 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
     let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
     let next = holders::next_voters(&handler.custody, group.id(), sets).unwrap_or_default();
     let view = handler.member.view();
-    let status = |node: &NodeId| view.alive(*node, Instant::now()).and(view.node(*node)?.status(group.id()));
+    let status = |node: &NodeId| {
+        Some(view.alive(*node, Instant::now())?.without_unreadable(view.node(*node)?.status(group.id())?))
+    };
     // Waiting is pointless while a newcomer is still copying old data: the voters cannot change yet.
     let mut newcomers = next.iter().filter(|node| !voters.contains(node));
-    let near = newcomers.all(|node| status(node).is_some_and(|status| keeps_up(status, group.applied())));
+    let near = newcomers.all(|node| status(node).is_some_and(|status| keeps_up(&status, group.applied())));
     let learners = next.iter().filter(|node| !voters.contains(node) && status(node).is_some());
     let part = |node: &NodeId| FollowerRole { votes: voters.contains(node), awaited: near && next.contains(node) };
     let living = voters.iter().chain(learners).filter(|node| handler.member.peer(**node).is_some());

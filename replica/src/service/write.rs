@@ -8,11 +8,12 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{LIFECYCLE_FORMAT, SiteRole};
 use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
 use super::Handler;
+use super::repeat::{self, Attempt};
 use crate::coordinator::{format, quota};
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
 use crate::custody::direct::DirectPlan;
@@ -31,7 +32,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         let leader = group.leader().filter(|leader| *leader != handler.member.id());
         return Err(CallError::NotLeader { leader });
     }
-    let write = request.write;
+    let (mut id, write) = (request.request, request.write);
     let Some(bucket) = group.index().bucket(write.bucket()) else {
         // The shard's copy of the bucket may not be applied yet. The state at the read index decides.
         return refuse_unknown_bucket(&group, &write, deadline).await;
@@ -40,10 +41,26 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
     if PlantedBug::OneReplica.is_planted() {
         ack = AckMode::Leader;
     }
+    if id.is_of_client() {
+        match repeat::recognize(&group, id)? {
+            Attempt::New(next) => id = next,
+            Attempt::Repeat(outcome) => {
+                return Box::pin(answer_repeat(handler, &group, &bucket, (&write, outcome), ack, deadline)).await;
+            }
+        }
+    }
     if write.needs_kms_format()
         && let Some(reason) = Box::pin(format::raise_for_kms(&handler.coordinator, deadline)).await?
     {
         return Ok(Response::Written { outcome: WriteOutcome::Refused(Refusal::TooEarly(reason)), ack });
+    }
+    if let Write::Replicate(step) = &write
+        && group.index().reader().needs_lifecycle_format(step).map_err(CallError::unavailable)?
+        && let Some(reason) =
+            Box::pin(format::raise_shard(&handler.coordinator, &group, LIFECYCLE_FORMAT, deadline)).await?
+    {
+        // Refusing the step would hold up the key's later versions. The next pass finds the difference.
+        tracing::debug!(bucket = %bucket.name, reason, "the standby keeps its own noncurrent time for a version");
     }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
     if let Some(NewBody::Inline(bytes)) = write.new_body()
@@ -62,18 +79,55 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
             full = !quota::ask(&handler.member, &bucket, group.id(), need, deadline).await?;
         }
     }
-    let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(request.request);
-    let answer = propose(handler, &group, &bucket, request, (write, actor), ack, deadline).await?;
+    let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
+    let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor), ack, deadline).await?;
     if feed.is_some() {
         handler.feeds.written(&group, bucket.id);
     }
-    match answer {
-        Response::Written { outcome: WriteOutcome::Refused(Refusal::ShareUsedUp { need }), ack } => {
-            let full = full || !quota::ask(&handler.member, &bucket, group.id(), need, deadline).await?;
-            let refusal = if full { Refusal::QuotaExceeded } else { Refusal::ShareUsedUp { need } };
-            Ok(Response::Written { outcome: WriteOutcome::Refused(refusal), ack })
+    if let WriteOutcome::Refused(Refusal::ShareUsedUp { need }) = outcome
+        && (full || !quota::ask(&handler.member, &bucket, group.id(), need, deadline).await?)
+    {
+        outcome = WriteOutcome::Refused(Refusal::QuotaExceeded);
+    }
+    name_split(&group, &mut outcome);
+    Ok(match id.is_of_client() {
+        true => Response::WrittenOnce { outcome, ack, unused_blob: false },
+        false => Response::Written { outcome, ack },
+    })
+}
+
+/// Responds to a client's retry with the committed outcome of an earlier attempt, without a log entry.
+async fn answer_repeat(
+    handler: &Handler,
+    group: &RaftGroup,
+    bucket: &Bucket,
+    (write, mut outcome): (&Write, WriteOutcome),
+    ack: AckMode,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let ack = if ack == AckMode::All { ack } else { AckMode::Majority };
+    if ack == AckMode::All {
+        let index = group.index().applied().position.map_or(0, |position| position.index);
+        group.wait_for_everybody(index, deadline).await?;
+        if let (Some(destination), &WriteOutcome::Stored { seq, .. }) = (Destination::of(write), &outcome) {
+            let destination = destination.of_earlier_attempt();
+            let stored = CommittedWrite { bucket, destination, seq, index, holders: Vec::new() };
+            ack_all::wait(&handler.custody, group, stored, deadline).await?;
         }
-        answer => Ok(answer),
+    }
+    // A gateway's own retry brings the same blob, which has a row until it has left the trash.
+    let unused_blob = match write.new_body() {
+        Some(NewBody::Blob { id, .. }) => !group.index().reader().knows(*id).map_err(CallError::unavailable)?,
+        Some(NewBody::Inline(_)) | None => false,
+    };
+    name_split(group, &mut outcome);
+    Ok(Response::WrittenOnce { outcome, ack, unused_blob })
+}
+
+/// Tells a gateway with a stale map where the keys have gone.
+fn name_split(group: &RaftGroup, outcome: &mut WriteOutcome) {
+    for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
+        *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
     }
 }
 
@@ -85,29 +139,33 @@ async fn propose(
     (write, actor): (Write, Option<Arc<Actor>>),
     ack: AckMode,
     deadline: Instant,
-) -> Result<Response, CallError> {
-    let awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
-    let (proposed, holders) = match new_blob(group, bucket, &write)? {
+) -> Result<(WriteOutcome, AckMode), CallError> {
+    let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
+    let (proposed, mut holders) = match new_blob(group, bucket, &write)? {
         Some(blob) => {
             let custody = &handler.custody;
             Box::pin(propose_blob(custody, group, request, (write, actor), blob, ack, deadline)).await?
         }
         None => (group.propose_with(None, request, command(write, actor), ack, deadline).await?, Vec::new()),
     };
-    let CommandOutcome::Written(mut outcome) = proposed.outcome else {
+    let CommandOutcome::Written(outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);
         return Err(CallError::Malformed { reason });
     };
+    // An earlier attempt of the client was still ahead in the log.
+    if request.is_some_and(|request| request.is_of_client() && group.index().is_repeat(request, proposed.index)) {
+        if outcome.is_temporary() {
+            return Err(CallError::unavailable("an earlier attempt of the request has only just been refused"));
+        }
+        (awaited, holders) = (awaited.map(Destination::of_earlier_attempt), Vec::new());
+    }
     if let (Some(destination), WriteOutcome::Stored { seq, .. }) = (awaited, &outcome)
         && !PlantedBug::AllIsMajority.is_planted()
     {
         let stored = CommittedWrite { bucket, destination, seq: *seq, index: proposed.index, holders };
         Box::pin(ack_all::wait(&handler.custody, group, stored, deadline)).await?;
     }
-    for refusal in outcome.refusals_mut().filter(|refusal| **refusal == Refusal::WrongShard) {
-        *refusal = group.index().last_split().map_or(Refusal::WrongShard, Refusal::Moved);
-    }
-    Ok(Response::Written { outcome, ack: proposed.ack })
+    Ok((outcome, proposed.ack))
 }
 
 /// Proposes a write that brings a new blob. Also returns the nodes that are known to have their share of it.

@@ -35,6 +35,8 @@ pub struct Balancing {
     pub(super) last: Mutex<Option<Balance>>,
     /// The last known zone of each node. A node that is down can no longer report it.
     pub(super) zones: Mutex<BTreeMap<NodeId, String>>,
+    /// Held from reading the shard map to changing it, so that the planner and commands never count on the same room.
+    pub(super) placing: tokio::sync::Mutex<()>,
 }
 
 impl Balancing {
@@ -43,8 +45,8 @@ impl Balancing {
         let (member, path) = (reporter.member.clone(), data.join(PAUSE_FILE));
         let stored = file::read(&*files, &path).ok().flatten();
         let pause = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
-        let (last, zones) = Default::default();
-        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last, zones }
+        let (last, zones, placing) = Default::default();
+        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last, zones, placing }
     }
 
     pub(super) fn is_paused(&self) -> bool {

@@ -23,7 +23,6 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use self::lead::GroupLead;
-use self::seats::VoteCondition;
 use crate::custody::Custody;
 use crate::custody::report::{self, CustodyReport, CustodyReports};
 use crate::group::{MemberFacts, RaftGroup};
@@ -177,7 +176,7 @@ async fn step(custody: &Custody, group: &RaftGroup, lead: &mut GroupLead) -> Res
         }
         MembershipStep::RemoveLearners(nodes) => group.remove_learners(&nodes).await,
         MembershipStep::ChangeVoters { successor } => {
-            change_voters(custody, group, lead, (&facts.voters, &wanted), place.epoch, successor).await
+            change_voters(custody, group, lead, &wanted, place.epoch, successor).await
         }
     }
 }
@@ -186,7 +185,7 @@ async fn change_voters(
     custody: &Custody,
     group: &RaftGroup,
     lead: &GroupLead,
-    (voters, wanted): (&BTreeSet<NodeId>, &BTreeSet<NodeId>),
+    wanted: &BTreeSet<NodeId>,
     epoch: Epoch,
     successor: Option<NodeId>,
 ) -> Result<(), String> {
@@ -197,15 +196,14 @@ async fn change_voters(
     if group.leadership().ok() != Some(lead.leadership) {
         return Ok(());
     }
-    let (coding, layout) = (group.index().coding(), custody.member.layout());
-    let listed = |node: NodeId| layout.nodes.iter().any(|listed| listed.id == node);
-    let condition = VoteCondition::new(&coding, (voters, wanted), barrier.index, listed);
+    let coding = group.index().coding();
     let planted = |report: &CustodyReport| {
         PlantedBug::VoteEarly.is_planted() || PlantedBug::OldHeartbeat.is_planted() && report.whole_to > 0
     };
     let passed = |reports: &CustodyReports| {
-        let ready = reports.0.iter().filter(|(node, report)| condition.is_met_by(**node, report) || planted(report));
-        barrier.is_met_by(&ready.map(|(node, _)| *node).collect::<Vec<_>>())
+        barrier.is_met_by(
+            &reports.nodes_with(|report| seats::allows_change(&coding, barrier.index, report) || planted(report)),
+        )
     };
     if !passed(&report::gather(custody, group.id(), wanted, Instant::now() + REPORT_WAIT, passed).await) {
         return Ok(());

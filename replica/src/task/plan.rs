@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, NodeFigures, PlacementObstacle};
+use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, MoveReason, NodeFigures, PlacementObstacle};
 use holdfast_wire::erasure::ShardStorage;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, RaftRole};
@@ -29,7 +29,7 @@ use crate::index::command::{CommandOutcome, RootCommand};
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
 use crate::plan::grow::{grow, is_recoding};
-use crate::plan::replace::{replace, too_many_down};
+use crate::plan::replace::{redirect, replace, too_many_down};
 use crate::plan::silence::SilenceTimers;
 use crate::plan::split::{self, ShardSize};
 use crate::plan::targets::{PlanInput, VoterChanges};
@@ -44,6 +44,9 @@ const SPLIT_COOLDOWN: Duration = Duration::from_secs(600);
 const SPLIT_RETRY_DELAY: Duration = Duration::from_secs(6 * 3600);
 /// A move is cancelled if its target node has been down for this long.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The heartbeat and the figures of each live node.
+pub(super) type NodeSamples = [(Arc<Heartbeat>, NodeFigures)];
 
 /// Rebalances the cluster while this node leads the root group.
 pub struct Planner {
@@ -124,7 +127,7 @@ struct ObservedGroup<'a> {
 }
 
 impl PlannerHistory {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let now = Instant::now();
         Self {
             began: now,
@@ -141,6 +144,7 @@ impl PlannerHistory {
 
     async fn round(&mut self, planner: &Planner) -> Result<Balance, String> {
         let member = &*planner.member;
+        let placing = planner.balancing.placing.lock().await;
         let deadline = Instant::now() + TIMEOUT;
         let root = member.group(GroupId::ROOT).map_err(|error| error.to_string())?;
         root.confirm(deadline).await.map_err(|error| error.to_string())?;
@@ -150,17 +154,22 @@ impl PlannerHistory {
         let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
         let upgrade = living_nodes_upgraded(member).err();
         let paused = planner.balancing.is_paused().then_some(PlacementObstacle::Paused);
-        let hold = paused.or(upgrade.as_ref().map(|_| PlacementObstacle::OlderRelease));
+        let hold = upgrade.as_ref().map(|_| PlacementObstacle::OlderRelease).or(paused);
         let zones = planner.balancing.zones.lock().clone();
         let input = PlanInput { layout: &layout, nodes: &reports, groups: &groups, zones: &zones, hold, splitting };
         self.watch_silences(member, root.status().term, input);
         self.cancel_stranded(member, input).await;
         let replacing = replace(input, &self.silences, planner.replace_after);
-        set_voters(planner, &layout, &replacing.changes, "replacing a node that is down").await;
+        set_voters(planner, input, &replacing.changes, "replacing a node that is down").await;
+        let layout = root.index().layout();
+        let input = PlanInput { layout: &layout, ..input };
+        set_voters(planner, input, &redirect(input), "redirecting a copy to a disk with room or to a better zone")
+            .await;
         let recoding = if root.index().erasure().enabled { recoding_shards(&groups, &nodes) } else { BTreeSet::new() };
         let layout = root.index().layout();
-        let (grown, growth) = grow(PlanInput { layout: &layout, ..input }, &recoding);
-        set_voters(planner, &layout, &grown, "adding voters to a group").await;
+        let input = PlanInput { layout: &layout, ..input };
+        let (grown, growth) = grow(input, &recoding);
+        set_voters(planner, input, &grown, "adding voters to a group").await;
 
         // From here on, the copies that have just been ordered count as moves in progress.
         let layout = root.index().layout();
@@ -172,12 +181,19 @@ impl PlannerHistory {
         self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
         let hot = split::hot(&reports, &groups);
         let next_split = split::due(&layout, &self.sizes, &hot, planner.split_rows);
-        if !planner.balancing.is_paused() {
-            join_all(moves.iter().map(|step| carry_out(member, &layout, step))).await;
-            let cooling_down = self.split.is_some_and(|at| at.elapsed() < SPLIT_COOLDOWN);
-            if let Some(due) = next_split.filter(|_| !cooling_down && splitting.is_none()) {
-                self.split(&planner.splitting, due).await;
-            }
+        // A pause does not stop a drain, so it must not stop the moves that replace a drain's cancelled ones.
+        let is_paused = planner.balancing.is_paused();
+        let allowed = || moves.iter().filter(move |step| !is_paused || step.why == MoveReason::Draining);
+        let of_kind = |kind| allowed().filter(move |step| step.what == kind);
+        let carry_out_all = |kind| join_all(of_kind(kind).map(|step| carry_out(member, &layout, step)));
+        let replicas = async {
+            carry_out_all(MoveKind::Replica).await;
+            drop(placing);
+        };
+        futures::future::join(replicas, carry_out_all(MoveKind::Leader)).await;
+        let cooling_down = self.split.is_some_and(|at| at.elapsed() < SPLIT_COOLDOWN);
+        if let Some(due) = next_split.filter(|_| !is_paused && !cooling_down && splitting.is_none()) {
+            self.split(&planner.splitting, due).await;
         }
         let waits = upgrade.map(|pending| pending.to_string());
         let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));
@@ -228,11 +244,11 @@ impl PlannerHistory {
         }
     }
 
-    fn reports(
+    pub(super) fn reports(
         &mut self,
         blobs: &BlobStore,
         layout: &Layout,
-        nodes: &[(Arc<Heartbeat>, NodeFigures)],
+        nodes: &NodeSamples,
     ) -> (Vec<NodeReport>, Vec<GroupReport>) {
         let (now_ms, time) = (self.began.elapsed().as_millis() as u64, self.last.elapsed());
         self.last = Instant::now();
@@ -311,18 +327,26 @@ impl PlannerHistory {
     }
 }
 
-fn storage_of(figures: &NodeFigures, group: GroupId) -> Option<&ShardStorage> {
+pub(super) fn storage_of(figures: &NodeFigures, group: GroupId) -> Option<&ShardStorage> {
     figures.storage.0.iter().flatten().find(|storage| storage.group == group)
+}
+
+/// The rows of a group on one node, and its bytes before erasure coding. Data that objects share counts once, as soon as
+/// the node has counted it.
+pub(super) fn distinct_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
+    let held = figures.groups.iter().find(|held| held.group == group)?;
+    let shared = figures.shared.0.iter().flatten().find(|(of, _)| *of == group);
+    Some((held.rows, held.bytes.saturating_sub(shared.map_or(0, |(_, shared)| shared.coded + shared.copied))))
 }
 
 /// The rows of a group on one node, and the bytes that it takes there after erasure coding.
 fn stored_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
-    let held = figures.groups.iter().find(|held| held.group == group)?;
-    Some((held.rows, storage_of(figures, group).map_or(held.bytes, |storage| storage.stored_bytes(held.bytes))))
+    let (rows, bytes) = distinct_size(figures, group)?;
+    Some((rows, storage_of(figures, group).map_or(bytes, |storage| storage.stored_bytes(bytes))))
 }
 
 /// The shards whose leaders are changing the code of their blobs.
-fn recoding_shards(groups: &[GroupReport], nodes: &[(Arc<Heartbeat>, NodeFigures)]) -> BTreeSet<GroupId> {
+fn recoding_shards(groups: &[GroupReport], nodes: &NodeSamples) -> BTreeSet<GroupId> {
     let recodes = |report: &&GroupReport| {
         let leader = nodes.iter().find(|(heartbeat, _)| Some(heartbeat.node.id) == report.leader);
         let storage = leader.and_then(|(_, figures)| storage_of(figures, report.group));
@@ -332,17 +356,19 @@ fn recoding_shards(groups: &[GroupReport], nodes: &[(Arc<Heartbeat>, NodeFigures
 }
 
 /// A group as its leader reports it; `None` while it has no leader.
-fn observe(group: GroupId, nodes: &[(Arc<Heartbeat>, NodeFigures)]) -> Option<ObservedGroup<'_>> {
+fn observe(group: GroupId, nodes: &NodeSamples) -> Option<ObservedGroup<'_>> {
     let statuses = || {
         let of = |heartbeat: &'_ Arc<Heartbeat>| heartbeat.groups.iter().position(|status| status.group == group);
-        nodes.iter().filter_map(move |(heartbeat, _)| Some((heartbeat.node.id, &heartbeat.groups[of(heartbeat)?])))
+        nodes.iter().filter_map(move |(heartbeat, _)| Some((heartbeat, &heartbeat.groups[of(heartbeat)?])))
     };
     let leaders = statuses().filter(|(_, status)| status.role == RaftRole::Leader);
     let (leader, led) = leaders.max_by_key(|(_, status)| status.term)?;
-    let whole = statuses().filter(|(node, status)| led.voters.contains(node) && is_whole(status, led.last_log));
-    let mut whole: Vec<NodeId> = whole.map(|(node, _)| node).collect();
+    let whole = statuses().filter(|(by, status)| {
+        led.voters.contains(&by.node.id) && is_whole(&by.without_unreadable(status), led.last_log)
+    });
+    let mut whole: Vec<NodeId> = whole.map(|(by, _)| by.node.id).collect();
     whole.sort_unstable();
-    Some(ObservedGroup { group, led, leader, whole })
+    Some(ObservedGroup { group, led, leader: leader.node.id, whole })
 }
 
 /// Whether the map still places a group as in `planned`. A join, removal or drain since then takes precedence.
@@ -350,11 +376,12 @@ fn is_unchanged(member: &Member, planned: &Layout, group: GroupId) -> bool {
     member.group(GroupId::ROOT).is_ok_and(|root| root.index().layout().map.group(group) == planned.map.group(group))
 }
 
-/// Writes the voters into the shard map, and logs `what` for each group.
-async fn set_voters(planner: &Planner, planned: &Layout, changes: &VoterChanges, what: &str) {
+/// Writes the voters into the shard map, and logs `what` for each group. A pause that has begun since they were
+/// `planned` discards them.
+async fn set_voters(planner: &Planner, planned: PlanInput<'_>, changes: &VoterChanges, what: &str) {
     let member = &*planner.member;
     let proposals = changes.iter().map(|(&group, voters)| async move {
-        if planner.balancing.is_paused() || !is_unchanged(member, planned, group) {
+        if planned.hold.is_none() && planner.balancing.is_paused() || !is_unchanged(member, planned.layout, group) {
             return;
         }
         let command = RootCommand::SetVoters { group, voters: voters.clone() };
@@ -389,4 +416,21 @@ async fn transfer(member: &Member, group: GroupId, from: NodeId, to: NodeId) -> 
     let leader = member.view().link(from).cloned().ok_or(CallError::NotHosted)?;
     let (answer, _open) = leader.call(Request::TransferLeader { group, to }, Body::empty());
     answer.await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::balance::{GroupFigures, SharedBytes};
+
+    use super::*;
+
+    #[test]
+    fn data_that_objects_share_takes_room_once() {
+        let group = GroupId(1);
+        let groups = vec![GroupFigures { group, rows: 10, bytes: 40, reads: 0 }];
+        let mut figures = NodeFigures { groups, ..NodeFigures::default() };
+        assert_eq!(stored_size(&figures, group), Some((10, 40)), "it has not been counted yet");
+        figures.shared = TrailingField(Some(vec![(group, SharedBytes { coded: 0, copied: 36 })]));
+        assert_eq!(stored_size(&figures, group), Some((10, 4)));
+    }
 }

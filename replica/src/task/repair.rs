@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use holdfast_wire::id::{GroupId, NodeId};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::custody::share::{self, ShareState};
@@ -71,7 +72,9 @@ impl Worker for RepairWorker {
         match fetch_all(custody, batch, activity).await {
             RepairOutcome::Settled => {}
             RepairOutcome::Expected => sleep(POLL_INTERVAL).await,
-            RepairOutcome::Failed | RepairOutcome::Lost => drop(timeout(RETRY_DELAY, repair.work.notified()).await),
+            RepairOutcome::Failed | RepairOutcome::Unreachable | RepairOutcome::Lost => {
+                drop(timeout(RETRY_DELAY, repair.work.notified()).await)
+            }
         }
         Next::Now
     }
@@ -85,8 +88,12 @@ impl Worker for RepairWorker {
     }
 }
 
-/// Queues every blob that the group's index references and of which the disk lacks this node's share.
+/// Queues every blob that the group's index references and of which the disk lacks this node's share. A state that
+/// needs this has not had its shared bytes counted either.
 async fn compare(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
+    while !group.index().count_shared().map_err(|error| error.to_string())? {
+        yield_now().await;
+    }
     if !group.index().coding().seats.is_empty() {
         custody.blobs.sync_earlier_names().await.map_err(|error| error.to_string())?;
     }
@@ -122,6 +129,9 @@ async fn fetch_all(custody: &Custody, mut batch: VecDeque<RepairItem>, activity:
                 match outcome {
                     RepairOutcome::Failed => {
                         activity.failed_in(want.group, format_args!("failed to fetch blob {}", want.blob))
+                    }
+                    RepairOutcome::Unreachable => {
+                        activity.failed_in(want.group, format_args!("no responding node has blob {}", want.blob))
                     }
                     RepairOutcome::Lost => {
                         activity.failed_in(want.group, format_args!("no node has blob {}", want.blob))

@@ -22,6 +22,7 @@ impl ClusterStatus {
         if self.groups.is_empty() {
             self.problem(Health::Unavailable, "the cluster has no shard map yet: it is still bootstrapping".to_owned());
         }
+        self.diagnose_unreadable();
         for node in self.nodes.clone() {
             self.diagnose_node(&node);
         }
@@ -57,8 +58,9 @@ impl ClusterStatus {
                 "check the process, machine and network of {short}. It catches up automatically when it \
                  returns."
             );
-            // Without a quorum, its disk may have the only copy of some data.
+            // Without a quorum, or with unreachable objects, its disk may have the only copy of some data.
             if self.groups.iter().filter(|group| group.voters.contains(&node.id)).all(|group| self.has_majority(group))
+                && self.groups.iter().all(|group| self.unreachable_blobs(group) == 0)
             {
                 advice += &format!(
                     " If its disk is lost, start it on an empty one to replace it. If it is permanently \
@@ -209,7 +211,7 @@ impl ClusterStatus {
             let name = self.short(*arriving);
             let left = match group.members.iter().find(|member| member.node == *arriving) {
                 Some(member) => {
-                    let (entries, blobs) = (front.saturating_sub(member.applied), member.missing_blobs);
+                    let (entries, blobs) = (front.saturating_sub(member.applied), member.fetching_blobs());
                     format!("{entries} log entries and {blobs} blobs remaining")
                 }
                 None => "about to start".to_owned(),
@@ -229,8 +231,7 @@ impl ClusterStatus {
                         self.doing(format!("{name} is catching up in {what}"));
                         self.problem(Health::Degraded, format!("node {name} is {lag} entries behind in {what}"));
                     }
-                    if member.missing_blobs > 0 {
-                        let count = member.missing_blobs;
+                    if let count @ 1.. = member.fetching_blobs() {
                         self.problem(Health::Degraded, format!("node {name} is missing {count} blobs of {what}"));
                         self.doing(format!("{name} is fetching the missing blobs of {what} from other replicas"));
                     }

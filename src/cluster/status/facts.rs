@@ -4,6 +4,7 @@ use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, RaftRole};
 use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
+use holdfast_wire::planted::PlantedBug;
 
 use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive};
 
@@ -85,7 +86,7 @@ fn copies_wanted(view: &ClusterView, place: &GroupPlacement) -> usize {
 pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
     let live = || reports(view, place.group).filter(|(_, _, age)| is_alive(*age));
     let newest = live().max_by_key(|(_, status, _)| (status.role == RaftRole::Leader, status.term, status.last_log));
-    let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by.node.id, status)).collect();
+    let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by, status)).collect();
     members.sort_by_key(|member| member.node);
     // A member with an empty log knows no voters. Only during the bootstrap does that mean that there are none.
     let reported = newest.map(|(_, status, _)| &status.voters);
@@ -106,7 +107,8 @@ pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
     }
 }
 
-fn member(node: NodeId, status: &GroupStatus) -> MemberView {
+fn member(by: &Heartbeat, status: &GroupStatus) -> MemberView {
+    let unreadable = by.unreadable_in(status.group).filter(|_| !PlantedBug::LostAsFetching.is_planted());
     let role = match status.role {
         RaftRole::Leader => "leader",
         RaftRole::Follower => "follower",
@@ -114,13 +116,16 @@ fn member(node: NodeId, status: &GroupStatus) -> MemberView {
         RaftRole::Learner => "learner",
     };
     MemberView {
-        node: node.0,
+        node: by.node.id.0,
         role: role.to_owned(),
         term: status.term,
         last_log: status.last_log,
         committed: status.committed,
         applied: status.applied,
         missing_blobs: status.missing_blobs,
+        lost_blobs: unreadable.map_or(0, |blobs| blobs.lost),
+        unreachable_blobs: unreadable.map_or(0, |blobs| blobs.unreachable),
         whole_to: status.whole_to,
+        obtainable_to: unreadable.map_or(status.whole_to, |blobs| blobs.obtainable_to),
     }
 }

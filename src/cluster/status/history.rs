@@ -42,17 +42,17 @@ impl StatusHistory {
         self.growth = balance.growth.0;
     }
 
-    /// Counts each group's copies: the voters that serve it and are missing only recent blobs.
+    /// Counts each group's copies: the voters that serve it and are missing only recent or lost blobs.
     fn count_copies(&mut self, status: &mut ClusterStatus, now_ms: u64) {
         let (mut lacking, mut counts) = (BTreeMap::new(), Vec::new());
         for group in &status.groups {
             let mut copies = status.living(group);
-            for member in group.members.iter().filter(|member| member.missing_blobs > 0) {
+            for member in group.members.iter().filter(|member| member.obtainable_blobs() > 0) {
                 let key = (group.id, member.node);
-                let earlier = self.lacking.get(&key).copied().filter(|(index, _)| member.whole_to < *index);
+                let earlier = self.lacking.get(&key).copied().filter(|(index, _)| member.obtainable_to < *index);
                 let (index, since_ms) = earlier.unwrap_or((member.applied, now_ms));
                 lacking.insert(key, (index, since_ms));
-                let old = member.whole_to == 0 || now_ms.saturating_sub(since_ms) >= OLD_BLOB_MS;
+                let old = member.obtainable_to == 0 || now_ms.saturating_sub(since_ms) >= OLD_BLOB_MS;
                 copies -= usize::from(old && group.voters.contains(&member.node) && status.serves(group, member.node));
             }
             counts.push(copies);

@@ -36,6 +36,11 @@ impl ClusterStatus {
                 self.todo(format!("give every gateway the same encryption settings: {setting} is {values}"));
             }
         }
+        let ttls = reports.iter().filter_map(|report| report.cache_ttl).filter(|ttl| !ttl.is_zero());
+        if let Some((shortest, longest)) = ttls.clone().min().zip(ttls.max()).filter(|(min, max)| min != max) {
+            let range = format!("kms-cache-ttl is between {} s and {} s", shortest.as_secs(), longest.as_secs());
+            self.todo(format!("give every gateway the same encryption settings: {range}"));
+        }
     }
 }
 
@@ -65,7 +70,7 @@ mod tests {
             listen: "[::]:9000".to_owned(),
             setup: KeySetup { newest_ring_key: Some(ring_key.to_owned()), has_kms: true, ..KeySetup::default() },
             kms_error: kms_error.map(str::to_owned),
-            serves_websites: false,
+            ..KeyReport::default()
         }
     }
 

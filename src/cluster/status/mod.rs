@@ -12,6 +12,7 @@ pub mod load;
 pub mod placement;
 pub mod replication;
 pub mod storage;
+pub mod unreadable;
 mod websites;
 mod zones;
 
@@ -26,6 +27,7 @@ use history::StatusHistory;
 use load::ClusterLoad;
 use replication::ReplicationStatus;
 use storage::StorageStatus;
+use unreadable::UnreadableObjectView;
 
 /// Whether a node with a heartbeat of this age counts as alive.
 pub fn is_alive(age_ms: u64) -> bool {
@@ -38,7 +40,7 @@ pub fn is_alive(age_ms: u64) -> bool {
 pub enum Health {
     /// There are no problems.
     Ok,
-    /// All requests are served, but something needs attention.
+    /// Every group serves requests, but something needs attention. Single objects may be unreadable.
     Degraded,
     /// Writes or strong reads fail for some keys.
     Unavailable,
@@ -75,6 +77,9 @@ pub struct ClusterStatus {
     /// Erasure coding and disk usage. Absent until the root group has reported whether erasure coding is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageStatus>,
+    /// The objects whose data the responding nodes can neither supply nor rebuild: about 100 at most for each shard.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<UnreadableObjectView>,
     /// The load of this cluster and its remotes, if requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clusters: Vec<ClusterLoad>,
@@ -151,7 +156,7 @@ pub struct RaftGroupView {
     /// The nodes that are receiving a copy to replace departing voters.
     #[serde(default)]
     pub arriving: Vec<u64>,
-    /// The number of healthy copies: live voters that serve the group and are missing only recent blobs.
+    /// The number of healthy copies: live voters that serve the group and are missing only recent or lost blobs.
     #[serde(default)]
     pub copies: usize,
     /// The target number of copies: the replication factor, or the number of nodes at bootstrap if that was lower.
@@ -173,11 +178,32 @@ pub struct MemberView {
     pub last_log: u64,
     pub committed: u64,
     pub applied: u64,
-    /// The number of blobs that it still has to fetch.
+    /// The number of blobs that it lacks, including the lost and unreachable ones.
     pub missing_blobs: u64,
+    /// The missing blobs that no node of the cluster can supply or rebuild.
+    #[serde(default)]
+    pub lost_blobs: u64,
+    /// The missing blobs that only a node that is down may still save.
+    #[serde(default)]
+    pub unreachable_blobs: u64,
     /// The log index up to which it has all blobs.
     #[serde(default)]
     pub whole_to: u64,
+    /// The log index up to which it has all blobs but the lost ones.
+    #[serde(default)]
+    pub obtainable_to: u64,
+}
+
+impl MemberView {
+    /// The missing blobs that are not known to be lost.
+    pub fn obtainable_blobs(&self) -> u64 {
+        self.missing_blobs.saturating_sub(self.lost_blobs)
+    }
+
+    /// The missing blobs that it is fetching from other nodes.
+    pub fn fetching_blobs(&self) -> u64 {
+        self.obtainable_blobs().saturating_sub(self.unreachable_blobs)
+    }
 }
 
 impl RaftGroupView {
@@ -206,6 +232,7 @@ impl ClusterStatus {
             nodes: facts::nodes(view),
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
             storage: None,
+            unreadable: Vec::new(),
             clusters: Vec::new(),
             feeds: Vec::new(),
             replication: Vec::new(),

@@ -60,6 +60,7 @@ pub fn healthy() -> ClusterView {
         may_bootstrap: false,
         quiescent: Vec::new(),
         takes_fragments: false,
+        unreadable: Vec::new(),
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();
     ClusterView { cluster: ClusterId(7), layout: layout.clone(), heartbeats }

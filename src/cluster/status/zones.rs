@@ -40,7 +40,7 @@ impl ClusterStatus {
             let groups = self.listed(&groups);
             self.todo(format!(
                 "add or restart a node in another zone: zone {zone} holds {part} of the copies of {groups}, which \
-                 would lose quorum with that zone"
+                 would lose quorum and any erasure-coded objects with that zone"
             ));
         }
     }

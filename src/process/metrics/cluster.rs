@@ -53,7 +53,9 @@ const MEMBERS: &[Gauge<OfMember>] = &[
         let newest = group.members.iter().map(|member| member.committed).max().unwrap_or_default();
         newest.saturating_sub(member.applied)
     }),
-    ("holdfast_group_missing_blobs", "Blobs that the node has yet to fetch.", |_, member| member.missing_blobs),
+    ("holdfast_group_missing_blobs", "Blobs that the node lacks, including unreadable ones.", |_, member| {
+        member.missing_blobs
+    }),
 ];
 
 pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Result {
@@ -77,6 +79,17 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
     for (name, help, read) in GROUPS {
         page.gauge(name, help, status.groups.iter().map(|group| (vec![("group", group.id.to_string())], read(group))))?;
     }
+    let label = |group: &RaftGroupView| vec![("group", group.id.to_string())];
+    page.gauge(
+        "holdfast_group_lost_blobs",
+        "Blobs that no node can supply or rebuild.",
+        status.groups.iter().map(|group| (label(group), status.lost_blobs(group))),
+    )?;
+    page.gauge(
+        "holdfast_group_unreachable_blobs",
+        "Unreadable blobs that a node that is down may still save.",
+        status.groups.iter().map(|group| (label(group), status.unreachable_blobs(group))),
+    )?;
     let node =
         |id: u64| status.nodes.iter().find(|node| node.id == id).map_or(id.to_string(), |node| node.name.clone());
     for (name, help, read) in MEMBERS {
@@ -148,6 +161,7 @@ mod tests {
             "holdfast_cluster_health 0",
             r#"holdfast_node_alive{node="n3"} 1"#,
             r#"holdfast_group_term{group="0"} 2"#,
+            r#"holdfast_group_lost_blobs{group="1"} 0"#,
             r#"holdfast_group_applied_index{group="1",node="n2"} 10"#,
             r#"holdfast_group_leader{group="1",node="n1"} 0"#,
             r#"holdfast_group_leader{group="1",node="n2"} 1"#,

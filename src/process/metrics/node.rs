@@ -50,7 +50,7 @@ const COUNTERS: &[Metric<NodeMetrics>] = &[
 
 const GAUGES: &[Metric<NodeMetrics>] = &[
     ("holdfast_log_retained_bytes", "Size of the retained log segments.", |m| m.log.retained_bytes),
-    ("holdfast_blob_missing", "Blobs waiting to be fetched.", |m| m.missing_blobs),
+    ("holdfast_blob_missing", "Blobs that the node lacks, including unreadable ones.", |m| m.missing_blobs),
     ("holdfast_lifecycle_last_seconds", "Last time a lifecycle action was due, Unix time; 0 if never.", |m| {
         m.lifecycle.last_ms / 1000
     }),

@@ -158,6 +158,7 @@ impl StartupGate {
         if !voters.contains(&node) {
             return Some(Obstacle::NotVoter);
         }
+        let own = group.own.without_unreadable(own);
         let progress = (own.whole_to, Reverse(own.missing_blobs));
         if self.blobs.get(&id).is_none_or(|(_, best)| progress > *best) {
             self.blobs.insert(id, (now, progress));

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::BucketSpec;
 use super::changes::{ChangesSpec, OFF};
 use super::grant::{GrantRequest, PublishRequest};
+use super::owner::OwnerSpec;
 use super::quota::QuotaSpec;
 use crate::command::api::{ApiArgs, encode};
 use crate::command::{CommandResult, Program, Run, examples, output};
@@ -19,7 +20,8 @@ use crate::resource::policy::{self, document};
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast bucket create reports --owner ann",
-    "holdfast bucket create photos-dr --standby-of east/photos --key AKIA…",
+    "holdfast bucket create photos --standby-of east/photos --key AKIA… --owner ann",
+    "holdfast bucket owner reports bob",
     "holdfast bucket allow reports --key AKIA… --read --write",
     "holdfast bucket publish reports --prefix public/",
     "holdfast bucket usage reports",
@@ -61,6 +63,13 @@ enum BucketAction {
         /// Access key ID in this cluster with which the primary sends; it needs s3:ReplicateObject
         #[arg(long, value_name = "ACCESS-KEY", requires = "standby_of")]
         key: Option<String>,
+    },
+    /// Give a bucket to another owner
+    Owner {
+        /// Bucket name
+        name: String,
+        /// An existing user, or the root user's access key ID
+        user: String,
     },
     /// Delete an empty bucket
     Remove {
@@ -149,6 +158,9 @@ impl Run for BucketCommand {
             BucketAction::Create { name, owner, on, existing, standby_of, key } => {
                 let request = BucketSpec { owner, on, existing, standby_of, standby_key: key };
                 api.submit(Method::PUT, &path(&name, ""), &request).await
+            }
+            BucketAction::Owner { name, user } => {
+                api.submit(Method::PUT, &path(&name, "/owner"), &OwnerSpec { owner: user }).await
             }
             BucketAction::Remove { name } => api.show(Method::DELETE, &path(&name, "")).await,
             BucketAction::Release { name } => api.show(Method::POST, &path(&name, "/release")).await,

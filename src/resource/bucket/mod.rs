@@ -3,6 +3,7 @@
 pub mod changes;
 pub mod command;
 mod grant;
+pub mod owner;
 pub mod policy;
 pub mod quota;
 pub mod routes;
@@ -44,7 +45,8 @@ enum BucketError {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketSpec {
-    /// The owner. The default is the root key, if the responding process knows it.
+    /// The owner. The default is the root key, if the responding process knows it. It is an error if the bucket exists
+    /// with another.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// The remote that stores the objects, or `least-busy`.

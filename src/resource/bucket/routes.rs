@@ -7,6 +7,7 @@ use http::Method;
 
 use super::changes::ChangesSpec;
 use super::grant::{GrantRequest, PublishRequest};
+use super::owner::{self, OwnerSpec};
 use super::quota::QuotaSpec;
 use super::{BucketCreation, BucketSpec, changes, grant, policy, quota, standby};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
@@ -36,6 +37,9 @@ pub fn routes() -> Vec<Route> {
             "Detach a remote bucket, keeping its data",
         )
         .empty(|admin, request| async move { super::release(&admin, request.parameter(0)).await }),
+        RouteSpec::new(Method::PUT, "/v1/buckets/{name}/owner", "bucket owner", "Give a bucket to another owner")
+            .body::<OwnerSpec>()
+            .json(|admin, request| async move { owner::set(&admin, request.parameter(0), &request.body()?).await }),
         RouteSpec::new(Method::GET, "/v1/buckets/{name}/policy", "bucket policy", "Get a bucket policy")
             .json(show_policy),
         RouteSpec::new(Method::PUT, "/v1/buckets/{name}/policy", "bucket policy", "Set a bucket policy")
@@ -71,19 +75,23 @@ pub fn routes() -> Vec<Route> {
 }
 
 async fn create(admin: Arc<Admin>, request: RouteRequest) -> Result<BucketCreation, AdminError> {
-    let (name, BucketSpec { owner, on, existing, standby_of, standby_key }) = (request.parameter(0), request.body()?);
-    let owner = owner.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
+    let (name, BucketSpec { owner: asked, on, existing, standby_of, standby_key }) =
+        (request.parameter(0), request.body()?);
+    let owner = asked.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
     if on.is_none() && existing.is_some() {
         return Err(InvalidInput::Body("`existing` needs `on`".to_owned()).into());
     }
     match (standby_of, standby_key) {
         (None, None) => {
-            super::create(&admin, name, owner, on.as_deref(), existing.as_deref()).await?;
+            let bucket = super::create(&admin, name, owner, on.as_deref(), existing.as_deref()).await?;
+            owner::require(&admin, &bucket, asked.as_deref()).await?;
             Ok(BucketCreation::default())
         }
         (Some(primary), Some(key)) if on.is_none() => {
-            standby::create(&admin, name, owner, &standby::link(&primary, &key)?).await?;
-            Ok(BucketCreation { warning: standby::missing_permission(&admin, name, &key).await? })
+            let link = standby::link(&primary, &key)?;
+            let bucket = standby::create(&admin, name, owner, &link).await?;
+            owner::require(&admin, &bucket, asked.as_deref()).await?;
+            Ok(BucketCreation { warning: standby::warning(&admin, name, owner, &link).await? })
         }
         _ => Err(InvalidInput::Body("a standby needs `standby_of` and `standby_key`, and no `on`".to_owned()).into()),
     }

@@ -1,5 +1,6 @@
 //! Creates standby buckets, which take the versions of a primary in another cluster.
 
+use holdfast_gateway::replicate::control::SiteMismatch;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::RemoteBucket;
@@ -46,6 +47,21 @@ pub async fn create(admin: &Admin, name: &str, owner: &str, link: &ReplicationLi
     }
 }
 
+/// What would keep the primary or applications from using a new standby. The primary is not contacted.
+pub async fn warning(
+    admin: &Admin,
+    name: &str,
+    owner: &str,
+    link: &ReplicationLink,
+) -> Result<Option<String>, AdminError> {
+    let mut texts = Vec::from_iter(missing_permission(admin, name, &link.key).await?);
+    texts.extend(SiteMismatch::of_names(name, &link.other.bucket).map(|names| names.to_string()));
+    if !super::owner::exists(admin, owner).await? {
+        texts.push(format!("the owner {owner} is not a user of this site, and users and keys are not replicated"));
+    }
+    Ok((!texts.is_empty()).then(|| texts.join("; ")))
+}
+
 /// Fails unless this cluster has the access key.
 pub async fn require_key(admin: &Admin, key: &str) -> Result<(), AdminError> {
     match admin.root() == Some(key) || admin.identities().await?.keys.contains_key(key) {
@@ -62,7 +78,7 @@ pub async fn missing_permission(admin: &Admin, name: &str, key: &str) -> Result<
     let explanation = explain::explain(admin, &request).await?;
     Ok((explanation.decision != "allowed").then(|| {
         let (resource, why) = (&request.resource, &explanation.why);
-        format!("the primary will be refused until key {key} has {ACTION} on {resource}: {why}")
+        format!("replication is refused until key {key} has {ACTION} on {resource}: {why}")
     }))
 }
 

@@ -53,6 +53,9 @@ enum ClusterAction {
         /// Print JSON, like `-o json`
         #[arg(long)]
         json: bool,
+        /// Go ahead even if one zone then holds more voters of a group than may fail
+        #[arg(long)]
+        allow_shared_zones: bool,
     },
     /// Raise the replication factor; it cannot be lowered
     Replicas {
@@ -61,6 +64,9 @@ enum ClusterAction {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
+        /// Go ahead even if one zone then holds more voters of a group than may fail
+        #[arg(long)]
+        allow_shared_zones: bool,
     },
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,
@@ -107,10 +113,12 @@ impl Run for ClusterCommand {
                 api.output.or_json(json).print(&status, report::text)?;
                 Ok(report::exit_code(status.health))
             }
-            ClusterAction::Erasure { state, yes, json } => {
-                erasure::run_erasure(api, api.output.or_json(json), state, yes).await
+            ClusterAction::Erasure { state, yes, json, allow_shared_zones } => {
+                erasure::run_erasure(api, api.output.or_json(json), state, yes, allow_shared_zones).await
             }
-            ClusterAction::Replicas { count, yes } => erasure::run_replicas(api, count, yes).await,
+            ClusterAction::Replicas { count, yes, allow_shared_zones } => {
+                erasure::run_replicas(api, count, yes, allow_shared_zones).await
+            }
             ClusterAction::Plan => api.output.print(&api.client.get("/v1/cluster/plan").await?, ClusterPlan::to_string),
             ClusterAction::Workers => api.output.print(&api.client.get("/v1/cluster/workers").await?, workers::text),
             ClusterAction::Rebalance(action) => {

@@ -1,10 +1,11 @@
 //! The switch of erasure coding and the replication factor: `holdfast cluster erasure` and `cluster replicas`.
 
 use clap::ValueEnum;
-use holdfast_wire::erasure::VOTERS_MAX;
+use holdfast_replica::plan::change::PlacementChange;
+use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::RequestId;
-use holdfast_wire::request::{Response, RootRequest};
+use holdfast_wire::request::RootRequest;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,9 @@ Turning it off again needs room for whole copies.";
 #[serde(deny_unknown_fields)]
 pub struct SwitchErasure {
     pub enabled: bool,
+    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_shared_zones: bool,
 }
 
 /// The number of voters of each group.
@@ -42,6 +46,9 @@ pub struct SwitchErasure {
 #[serde(deny_unknown_fields)]
 pub struct ReplicationFactor {
     pub replicas: u8,
+    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_shared_zones: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -57,7 +64,12 @@ pub async fn show(cluster: &Cluster) -> Result<StorageStatus, AdminError> {
 }
 
 /// Turns erasure coding on or off, and returns whether that is a change. A dry run checks only the room for copies.
-pub async fn switch(cluster: &Cluster, enabled: bool, dry_run: bool) -> Result<bool, AdminError> {
+pub async fn switch(
+    cluster: &Cluster,
+    enabled: bool,
+    shared_zones: SharedZones,
+    dry_run: bool,
+) -> Result<bool, AdminError> {
     let (status, sample) = observe(cluster).await?;
     if sample.setting.is_some_and(|setting| setting.enabled == enabled) {
         return Ok(false);
@@ -66,23 +78,21 @@ pub async fn switch(cluster: &Cluster, enabled: bool, dry_run: bool) -> Result<b
         let refused = |no_room| AdminError::conflict(format!("erasure coding stays on: {no_room}"));
         room::for_copies(&status, &sample).map_err(refused)?;
     }
-    if !dry_run {
-        change(cluster, |request| RootRequest::SetErasure { request, enabled }).await?;
+    match (dry_run, enabled) {
+        (true, _) => {}
+        (false, true) => cluster.place(PlacementChange::ErasureOn, shared_zones).await.map_err(refusal)?,
+        (false, false) => {
+            let request = RequestId(cluster.random.next_u128());
+            cluster.change_root(RootRequest::SetErasure { request, enabled }).await.map_err(refusal)?;
+        }
     }
     Ok(true)
 }
 
 /// Raises the replication factor.
-pub async fn raise_replicas(cluster: &Cluster, replicas: u8) -> Result<(), AdminError> {
-    let (status, sample) = observe(cluster).await?;
-    // The root group has a better reason for refusing any other number.
-    let nodes = status.nodes.iter().filter(|node| !node.draining).count();
-    if replicas > status.copies && usize::from(replicas) <= nodes.min(VOTERS_MAX) {
-        let refused =
-            |no_room| AdminError::conflict(format!("the replication factor stays {}: {no_room}", status.copies));
-        room::for_replicas(&status, &sample, replicas).map_err(refused)?;
-    }
-    change(cluster, |request| RootRequest::SetReplicas { request, replicas }).await
+pub async fn raise_replicas(cluster: &Cluster, wanted: &ReplicationFactor) -> Result<(), AdminError> {
+    let shared_zones = SharedZones::allowed_if(wanted.allow_shared_zones);
+    cluster.place(PlacementChange::Replicas(wanted.replicas), shared_zones).await.map_err(refusal)
 }
 
 async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), OperationError> {
@@ -92,16 +102,16 @@ async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), Op
     Ok((status, sample))
 }
 
-async fn change(cluster: &Cluster, request: impl FnOnce(RequestId) -> RootRequest) -> Result<(), AdminError> {
-    let response = cluster.root(request(RequestId(cluster.random.next_u128()))).await;
-    if matches!(response, Err(OperationError::Call { error: CallError::Malformed { .. }, .. })) {
-        return Err(AdminError::conflict("the root group's leader runs an older release: upgrade all nodes first"));
-    }
-    match response? {
-        Response::Done => Ok(()),
-        // Not an `OperationError`, which provisioning at startup would retry forever.
-        Response::RootRefused(refusal) => Err(AdminError::conflict(refusal)),
-        _ => Err(OperationError::UnexpectedResponse.into()),
+/// A refusal must not be an `OperationError`, which provisioning at startup would retry forever.
+fn refusal(error: OperationError) -> AdminError {
+    match error {
+        OperationError::Call { error: CallError::Malformed { .. }, .. } => {
+            AdminError::conflict("the root group's leader runs an older release: upgrade all nodes first")
+        }
+        OperationError::Refused(_) | OperationError::NoHome(_) | OperationError::OlderLeader => {
+            AdminError::conflict(error.to_string())
+        }
+        error => error.into(),
     }
 }
 
@@ -111,6 +121,7 @@ pub async fn run_erasure(
     output: OutputArgs,
     wanted: Option<ErasureState>,
     yes: bool,
+    allow_shared_zones: bool,
 ) -> CommandResult {
     let mut storage: StorageStatus = api.client.get(ERASURE_PATH).await?;
     if let Some(enabled) = wanted.map(|state| state == ErasureState::On) {
@@ -120,21 +131,22 @@ pub async fn run_erasure(
                 return Err(failed("nothing was changed; use --yes to turn erasure coding on without confirmation"));
             }
         }
-        storage = api.client.request(ERASURE_PATH, &SwitchErasure { enabled }).await?;
+        storage = api.client.request(ERASURE_PATH, &SwitchErasure { enabled, allow_shared_zones }).await?;
     }
     output.print(&storage, text)
 }
 
 /// `holdfast cluster replicas`.
-pub async fn run_replicas(api: &ApiConnection, replicas: u8, yes: bool) -> CommandResult {
+pub async fn run_replicas(api: &ApiConnection, replicas: u8, yes: bool, allow_shared_zones: bool) -> CommandResult {
     let now = api.client.status().await?.copies;
     let effect = "Every shard gets more voters, which makes small writes more expensive, and you cannot lower it again";
     if replicas > now && !yes && !confirm(&format!("{effect}.\nRaise the replication factor from {now} to {replicas}?"))
     {
         return Err(failed(format!("nothing was changed. {effect}; confirm it with --yes")));
     }
-    let raised: ReplicationFactor = api.client.request(REPLICAS_PATH, &ReplicationFactor { replicas }).await?;
-    api.output.print(&raised, |ReplicationFactor { replicas }| {
+    let raised: ReplicationFactor =
+        api.client.request(REPLICAS_PATH, &ReplicationFactor { replicas, allow_shared_zones }).await?;
+    api.output.print(&raised, |ReplicationFactor { replicas, .. }| {
         format!("the replication factor is {replicas}; shards grow one by one, as `holdfast cluster status` shows\n")
     })
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::cluster::status::placement::{PlacementNote, growth_note, replacement_notes};
+use crate::cluster::status::storage::room::FULL_PERCENT;
 use crate::cluster::{Cluster, OperationError, WRITE_TIMEOUT};
 use crate::command::table::table;
 
@@ -103,6 +104,9 @@ pub struct ClusterPlan {
     /// The progress towards a raised replication factor, as a sentence, while groups wait for further voters.
     #[serde(default)]
     pub growth: Option<String>,
+    /// Disks that are assigned more than they may hold, and drains that have no target, one sentence each.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl ClusterPlan {
@@ -133,8 +137,37 @@ impl ClusterPlan {
             next_split: balance.next_split.map(PlannedSplit::of),
             replacements: replacements.map(PlacementNote::into_text).collect(),
             growth: balance.growth.0.map(|growth| growth_note(view.layout.copies, growth).into_text()),
+            warnings: overfull_disks(balance, view).chain(waiting_drains(balance, view)).collect(),
         }
     }
+}
+
+fn overfull_disks<'a>(balance: &'a Balance, view: &'a ClusterView) -> impl Iterator<Item = String> + 'a {
+    let weights: u64 = balance.nodes.iter().map(|usage| u64::from(usage.weight)).sum();
+    balance.nodes.iter().filter_map(move |usage| {
+        // The plan's percentages are relative to the node's share of the weights.
+        let [_, _, of_share, ..] = usage.used;
+        let percent = u64::from(of_share) * u64::from(usage.weight) * balance.nodes.len() as u64 / weights.max(1);
+        (percent > FULL_PERCENT).then(|| {
+            format!(
+                "the shards of {} need {percent} % of its disk, and {FULL_PERCENT} % is the limit: unless a move \
+                 relieves it, expand the disk, add a node, or delete objects",
+                name(view, usage.node)
+            )
+        })
+    })
+}
+
+/// The draining nodes that have got a vote back because its move was cancelled, and that no move takes it from.
+fn waiting_drains<'a>(balance: &'a Balance, view: &'a ClusterView) -> impl Iterator<Item = String> + 'a {
+    let votes = |node: &&NodeId| view.layout.map.groups.iter().any(|place| place.voters.contains(node));
+    let waits = |node: &&NodeId| balance.moves.iter().all(|step| step.from != **node);
+    view.layout.draining.iter().filter(votes).filter(waits).map(|node| {
+        let node = name(view, *node);
+        format!(
+            "the drain of {node} has no target for some groups: run `holdfast cluster drain {node}` again to see why"
+        )
+    })
 }
 
 impl fmt::Display for ClusterPlan {
@@ -148,7 +181,7 @@ impl fmt::Display for ClusterPlan {
         if let Some(PlannedSplit { shard, why }) = &self.next_split {
             writeln!(f, "shard {shard} will be split next  ({why})")?;
         }
-        let notes = || self.replacements.iter().chain(&self.growth);
+        let notes = || self.replacements.iter().chain(&self.growth).chain(&self.warnings);
         notes().try_for_each(|line| writeln!(f, "{line}"))?;
         match (&self.waits_for, &self.moves[..]) {
             (Some(reason), _) => writeln!(f, "nothing is planned: {reason}")?,
@@ -287,6 +320,29 @@ mod tests {
 
     use super::*;
     use crate::cluster::status::tests::healthy;
+
+    #[test]
+    fn an_overfull_disk_and_a_drain_without_a_target_are_not_called_fine() {
+        let text = |weight, disk, draining: &[u64]| {
+            let usage = |node, weight, disk| holdfast_wire::balance::NodeUsage {
+                node: NodeId(node),
+                zone: String::new(),
+                weight,
+                used: [0, 0, disk, 0, 0],
+            };
+            let balance = Balance { nodes: vec![usage(1, 100, 10), usage(2, weight, disk)], ..Balance::default() };
+            let mut view = healthy();
+            view.layout.draining = draining.iter().copied().map(NodeId).collect();
+            ClusterPlan::of(&balance, &view).to_string()
+        };
+        for fine in [text(100, 80, &[]), text(25, 117, &[])] {
+            assert!(fine.starts_with("no moves are needed"), "{fine}");
+        }
+        for (said, warning) in [(text(100, 117, &[]), "n2 need 117 % of its disk"), (text(100, 0, &[3]), "drain of n3")]
+        {
+            assert!(said.contains(warning) && !said.contains("no moves are needed"), "{said}");
+        }
+    }
 
     #[test]
     fn a_plan_says_what_moves_and_why() {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::split::SplitRequest;
@@ -87,12 +88,12 @@ pub fn routes() -> Vec<Route> {
             Method::POST,
             ERASURE_PATH,
             "cluster erasure",
-            "Turn erasure coding on or off; 409 with too few voters, or without room for copies",
+            "Turn erasure coding on or off; 409 with too few voters or zones, or without room for copies",
         )
         .body::<SwitchErasure>()
         .json(|admin, request| async move {
-            let SwitchErasure { enabled } = request.body()?;
-            erasure::switch(&admin.cluster, enabled, false).await?;
+            let SwitchErasure { enabled, allow_shared_zones } = request.body()?;
+            erasure::switch(&admin.cluster, enabled, SharedZones::allowed_if(allow_shared_zones), false).await?;
             let done = vec![format!("erasure coding is {}", if enabled { "on" } else { "off" })];
             erasure::show(&admin.cluster).await.map_err(|error| AdminError::Partial { done, error: Box::new(error) })
         }),
@@ -100,12 +101,12 @@ pub fn routes() -> Vec<Route> {
             Method::POST,
             REPLICAS_PATH,
             "cluster replicas",
-            "Raise the replication factor; 409 with too few nodes, or without room on their disks",
+            "Raise the replication factor; 409 with too few nodes or zones, or without room on their disks",
         )
         .body::<ReplicationFactor>()
         .json(|admin, request| async move {
             let wanted: ReplicationFactor = request.body()?;
-            erasure::raise_replicas(&admin.cluster, wanted.replicas).await.map(|()| wanted)
+            erasure::raise_replicas(&admin.cluster, &wanted).await.map(|()| wanted)
         }),
         RouteSpec::new(
             Method::POST,
@@ -138,8 +139,9 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
     if with_clusters || admin.cluster.has_used_erasure() {
         admin.cluster.refresh_storage().await;
     }
-    let key_reports = admin.cluster.key_reports().await.unwrap_or_default();
+    let key_reports = admin.cluster.gateway_keys().await.reports;
     let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
+    admin.cluster.name_unreadable(&mut status).await;
     status.diagnose_keys(&key_reports);
     if !with_clusters && !with_feeds {
         return Ok(status);

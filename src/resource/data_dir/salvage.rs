@@ -13,6 +13,7 @@ use holdfast_wire::seam::Seams;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
+use super::factor::FactorChange;
 use crate::command::confirm::confirm;
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
@@ -34,7 +35,7 @@ pub struct SalvageCommand {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
-    /// Read missing blobs and erasure-coded fragments from another node's data directory (repeatable)
+    /// Read missing or damaged blobs and erasure-coded fragments from another node's data directory (repeatable)
     #[arg(long = "with", value_name = "DIR")]
     others: Vec<PathBuf>,
     /// Continue although erasure-coded objects cannot be rebuilt, and remove those objects
@@ -60,6 +61,8 @@ struct SalvageReport {
     nodes: Vec<String>,
     /// The old nodes that are still running. They prevent the salvage.
     running: Vec<String>,
+    #[serde(flatten)]
+    factor: FactorChange,
     groups: Vec<SalvagedGroup>,
     /// The remotes, which lose their secrets and must be added again.
     remotes: Vec<String>,
@@ -79,9 +82,9 @@ struct SalvageReport {
     lost: Vec<LostObjectView>,
 }
 
-impl From<SurvivingData> for SalvageReport {
-    fn from(remains: SurvivingData) -> Self {
-        let SurvivingData { cluster, nodes, running, groups, remotes, rebuild } = remains;
+impl SalvageReport {
+    fn new(remains: SurvivingData, config: &Config) -> Self {
+        let SurvivingData { cluster, nodes, running, replicas, groups, remotes, rebuild } = remains;
         let RebuildPreview { blobs, room, lost_blobs, lost, .. } = rebuild;
         let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
@@ -95,6 +98,7 @@ impl From<SurvivingData> for SalvageReport {
             cluster: cluster.to_string(),
             nodes,
             running,
+            factor: FactorChange { former_replicas: replicas, replicas: config.replicas },
             groups,
             remotes,
             rebuilt_blobs: blobs,
@@ -106,9 +110,7 @@ impl From<SurvivingData> for SalvageReport {
             lost: Vec::new(),
         }
     }
-}
 
-impl SalvageReport {
     /// Describes what the directory contains and what may be missing.
     fn remains(&self) -> String {
         let mut text = format!("cluster {} of {}\n", self.cluster, self.nodes.join(", "));
@@ -151,6 +153,7 @@ impl SalvageReport {
                 text += &format!("  and {} more, which --json lists\n", self.lost_coded.len() - LISTED_MAX);
             }
         }
+        text += &self.factor.warning();
         text + "Writes that other nodes acknowledged after these times without this node are lost, and cannot be \
          listed.\n"
     }
@@ -247,7 +250,7 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
             salvage.add_directory(files.clone(), other)?;
         }
         let preview = salvage.look().await?;
-        let mut report = SalvageReport::from(preview.clone());
+        let mut report = SalvageReport::new(preview.clone(), &config);
         let show = |report: &SalvageReport| {
             if json {
                 println!("{}", serde_json::to_string_pretty(report).expect("a report is always serializable"));

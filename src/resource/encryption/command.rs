@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use futures::StreamExt;
+use holdfast_gateway::seal::key_name;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::MasterKey;
 use super::report::{PassCounts, RewrapReport, status_failure, status_text};
 use super::rewrap::{RewrapRequest, RewrapStep};
 use super::routes::KEEP_ALIVE;
@@ -45,7 +47,7 @@ enum EncryptionAction {
     Status {
         /// Count only this bucket
         name: Option<String>,
-        /// Also decide on the versions of KMS keys, which waits for kms-cache-ttl
+        /// Also decide on the versions of KMS keys, which waits for the longest kms-cache-ttl of all gateways
         #[arg(long, conflicts_with = "name")]
         wait: bool,
         /// With --wait, also decide on this KMS key if no object uses it
@@ -113,10 +115,12 @@ async fn rewrap(client: &AdminClient, arguments: RewrapArgs, quiet: bool) -> Res
     let mut noted = started;
     for pass in 1..=PASSES_MAX {
         report.last = PassCounts::default();
+        let mut from_refused = None;
         loop {
             let mut step: RewrapStep = client.request("/v1/encryption/rewrap", &request).await?;
             request.cursor = step.cursor.take();
             cache = Duration::from_millis(if no_wait { 0 } else { step.cache_ms });
+            from_refused = from_refused.or(step.from_refused.take());
             report.add(step);
             if request.cursor.is_none() {
                 break;
@@ -125,6 +129,12 @@ async fn rewrap(client: &AdminClient, arguments: RewrapArgs, quiet: bool) -> Res
                 note(format!("pass {pass}: {} objects so far, {} current", report.rewrapped, report.last.current));
                 noted = Instant::now();
             }
+        }
+        let is_from = |key: &MasterKey| request.from.as_deref().is_some_and(|id| key_name(id) == Ok(&key.name));
+        if let Some(error) =
+            from_refused.filter(|_| report.last.failed == 0 && !report.previous_keys.iter().any(is_from))
+        {
+            return Err(failed(format!("no object names the key of --from, and {error}")));
         }
         if dry_run {
             return Ok(report);
@@ -139,7 +149,7 @@ async fn rewrap(client: &AdminClient, arguments: RewrapArgs, quiet: bool) -> Res
     }
     let kms_keys = report.previous_keys.iter().filter(|key| key.version.is_some()).map(|key| key.name.clone());
     if !cache.is_zero() {
-        note(format!("checking which keys are still needed, which takes more than {} s", cache.as_secs()));
+        note(format!("checking which keys are still needed, which can take another {} s", cache.as_secs() + 10));
     }
     report.status = Some(status(client, None, !no_wait, kms_keys.collect()).await?);
     Ok(report)

@@ -7,6 +7,7 @@ mod rewrap;
 pub mod routes;
 mod status;
 mod verdict;
+mod writers;
 
 use std::fmt;
 

@@ -4,12 +4,14 @@
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway::rewrap::{KeyChange, RewrapError, RewrapTally, Rewrapper};
+use holdfast_gateway::rewrap::{KeyChange, RewrapError, RewrapTally, Rewrapper, newest_key};
+use holdfast_gateway::seal::{KeyProviderError, key_name};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::rewrap::{SealHolder, SealedRecord};
+use holdfast_wire::sealed::KmsChoice;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
@@ -52,6 +54,9 @@ pub struct RewrapStep {
     pub failures: Vec<RewrapFailure>,
     /// How long gateways may go on using the previous version of a KMS key.
     pub cache_ms: u64,
+    /// In the first step of a pass: why the KMS refuses to write with the key `from`. It may be disabled or mistyped.
+    #[serde(default)]
+    pub from_refused: Option<String>,
     /// Where to continue; null at the end of the pass.
     pub cursor: Option<String>,
 }
@@ -103,7 +108,12 @@ async fn run_step(admin: &Admin, request: &RewrapRequest) -> Result<RewrapStep, 
         Some(text) => Cursor::parse(text).ok_or_else(|| AdminError::invalid("the cursor is not from this route"))?,
         None => Cursor::default(),
     };
-    let mut step = RewrapStep { cache_ms: keys.staleness().as_millis() as u64, ..RewrapStep::default() };
+    let ttls = admin.cluster.gateway_keys().await.reports.into_iter().filter_map(|report| report.cache_ttl);
+    let cache_ms = ttls.fold(keys.staleness(), Duration::max).as_millis() as u64;
+    let mut step = RewrapStep { cache_ms, ..RewrapStep::default() };
+    if let (Some(from), Some(to), None) = (&request.from, &request.to, &request.cursor) {
+        step.from_refused = check_keys(admin, from, to).await?;
+    }
     for bucket in buckets(admin, request).await? {
         if bucket.id < cursor.bucket {
             continue;
@@ -134,6 +144,27 @@ async fn run_step(admin: &Admin, request: &RewrapRequest) -> Result<RewrapStep, 
         }
     }
     Ok(step)
+}
+
+/// Fails unless both keys exist and `to` can be used. Returns the error if the KMS refuses `from`: that does not show
+/// whether the key exists, and it may still decrypt.
+async fn check_keys(admin: &Admin, from: &str, to: &str) -> Result<Option<String>, AdminError> {
+    let (keys, random) = (provider(admin)?, &*admin.seams.random);
+    let [old, new] = [from, to].map(|id| KmsChoice { key_id: Some(id.to_owned()), ..KmsChoice::default() });
+    let unusable = |field: &str, error: KeyProviderError| match error {
+        KeyProviderError::Unavailable(_) => unavailable(error),
+        error => AdminError::invalid(format!("`{field}` is not a usable key: {error}")),
+    };
+    newest_key(keys, Some(&new), random).await.map_err(|error| unusable("to", error))?;
+    // Objects from before the KMS was set up name keys of the ring.
+    if key_name(from).is_ok_and(|name| admin.ring_keys.iter().any(|key| key == name)) {
+        return Ok(None);
+    }
+    match newest_key(keys, Some(&old), random).await {
+        Ok(_) => Ok(None),
+        Err(error @ KeyProviderError::Disabled { .. }) => Ok(Some(error.to_string())),
+        Err(error) => Err(unusable("from", error)),
+    }
 }
 
 /// Rewraps the page at the cursor and advances it. Returns whether the bucket has more pages.

@@ -4,17 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_gateway::rewrap::newest_key;
-use holdfast_gateway::seal::key_name;
+use holdfast_gateway::seal::{KeyProviderError, key_name};
+use holdfast_gateway::store::KmsKeyMap;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketId;
+use holdfast_wire::key_report::UNLISTED_TTL;
+use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::rewrap::{Census, SealCounts};
 use holdfast_wire::sealed::KmsChoice;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
 
 use super::verdict::{KeyFacts, KeyVerdict};
-use super::{MasterKey, provider};
+use super::{MasterKey, provider, writers};
 use crate::admin::{Admin, AdminError};
 
 /// How long a write that has its wrapped key and its data may take to commit.
@@ -78,23 +82,46 @@ impl StatusQuery {
             let census = count(admin, self.bucket, &mut unknown).await;
             return EncryptionStatus { unknown, ..self.describe(census) };
         }
-        let gateways = admin.cluster.key_reports().await.unwrap_or_default();
+        let mut gateways = writers::collect(admin, self.kms_keys.is_some()).await;
         let mut census = count(admin, None, &mut unknown).await;
         let mut undecided = Vec::new();
-        let newest = self.newest_versions(admin, &census, &mut undecided).await;
+        let mut newest = self.newest_versions(admin, &census, &mut undecided).await;
         if let Some(keys) = admin.keys.as_ref().filter(|_| !newest.is_empty() && unknown.is_empty()) {
-            tokio::time::sleep(keys.staleness() + COMMIT_TIME).await;
-            census = count(admin, None, &mut unknown).await;
+            // From then on, a gateway that still writes with an earlier version is listed.
+            sleep(UNLISTED_TTL).await;
+            gateways = writers::collect(admin, true).await;
+            match writers::longest_cache(&gateways) {
+                Ok(longest) => {
+                    let known_for = |(name, version): (&String, &u32)| match version {
+                        0 => Duration::ZERO,
+                        _ => keys.known_for(name, *version),
+                    };
+                    let passed = newest.iter().map(known_for).min().unwrap_or_default();
+                    sleep(longest.saturating_sub(passed) + COMMIT_TIME).await;
+                    census = count(admin, None, &mut unknown).await;
+                }
+                Err(reason) => {
+                    undecided.extend(std::mem::take(&mut newest).into_keys().map(|name| needed(name, reason.clone())));
+                }
+            }
         }
+        // A default key or a migration may have been added during the wait.
+        let buckets =
+            admin.buckets().await.map_err(|error| unknown.push(format!("failed to list the buckets: {error}")));
+        let buckets = buckets.unwrap_or_default();
+        let buckets = || self.buckets.iter().chain(&buckets);
+        let migrating = buckets().filter(|it| matches!(ShardBucketState::of(it), ShardBucketState::Moving(_)));
         let facts = KeyFacts {
             ring: &admin.ring_keys,
             newest,
             used: census.values().flat_map(|counts| counts.keys.keys().cloned()).collect(),
-            defaults: self.buckets.iter().filter_map(|it| Some((default_key(it)?, it.name.to_string()))).collect(),
-            gateways: &gateways,
+            defaults: buckets().filter_map(|it| Some((default_key(it)?, it.name.to_string()))).collect(),
+            gateways: &gateways.reports,
+            gap: writers::gap(admin, &gateways),
+            migrations: migrating.map(|it| (it.name.to_string(), KmsKeyMap::of(it))).collect(),
         };
         let verdicts = if unknown.is_empty() { [facts.verdicts(), undecided].concat() } else { Vec::new() };
-        let gateways = gateways.iter().map(|report| report.gateway.clone()).collect();
+        let gateways = gateways.reports.iter().map(|report| report.gateway.clone()).collect();
         EncryptionStatus { unknown, verdicts, gateways, ..self.describe(census) }
     }
 
@@ -114,10 +141,8 @@ impl StatusQuery {
             let choice = KmsChoice { key_id: Some(name.clone()), ..KmsChoice::default() };
             match newest_key(keys, Some(&choice), &*admin.seams.random).await {
                 Ok(key) => newest.extend(key.version.map(|version| (name, version))),
-                Err(error) => {
-                    let needed_because = Some(format!("its newest version is unknown: {error}"));
-                    undecided.push(KeyVerdict { name, kms: true, needed_because, oldest_needed_version: None });
-                }
+                Err(KeyProviderError::Disabled { .. }) => drop(newest.insert(name, 0)),
+                Err(error) => undecided.push(needed(name, format!("its newest version is unknown: {error}"))),
             }
         }
         newest
@@ -141,6 +166,11 @@ impl StatusQuery {
         status.keys.sort_by(|a, b| (&a.key, &a.bucket).cmp(&(&b.key, &b.bucket)));
         status
     }
+}
+
+/// The verdict on a KMS key of which every version must be kept.
+fn needed(name: String, reason: String) -> KeyVerdict {
+    KeyVerdict { name, kms: true, needed_because: Some(reason), oldest_needed_version: None }
 }
 
 /// Counts the shards in the order of their ranges, each in one snapshot. A seal moves only within a shard.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_gateway::store::KmsKeyMap;
 use holdfast_wire::key_report::{KeyReport, KeySetup};
 use holdfast_wire::sealed::MasterKeyVersion;
 use schemars::JsonSchema;
@@ -23,7 +24,7 @@ pub struct KeyVerdict {
 pub struct KeyFacts<'a> {
     /// The names in this process's key ring.
     pub ring: &'a [String],
-    /// For KMS keys, a version that every gateway had reached before the count began.
+    /// For KMS keys, a version that every gateway had reached before the count began; 0 if the KMS refuses the key.
     pub newest: BTreeMap<String, u32>,
     /// The keys of all records in all shards.
     pub used: BTreeSet<MasterKeyVersion>,
@@ -31,6 +32,10 @@ pub struct KeyFacts<'a> {
     pub defaults: BTreeMap<String, String>,
     /// The gateways' reports from before the count.
     pub gateways: &'a [KeyReport],
+    /// Why the reports may not describe every gateway.
+    pub gap: Option<String>,
+    /// The buckets that are being migrated, with their key maps.
+    pub migrations: Vec<(String, KmsKeyMap)>,
 }
 
 impl KeyFacts<'_> {
@@ -45,20 +50,27 @@ impl KeyFacts<'_> {
         let oldest = self.used.iter().find(|key| key.name == name && key.version.is_some() == kms);
         let needed_because = oldest.map(|_| "stored objects use it".to_owned()).or_else(|| self.writer(name, kms));
         let oldest_version = newest.map(|newest| oldest.and_then(|key| key.version).unwrap_or(newest).min(newest));
-        let oldest_needed_version = oldest_version.filter(|_| needed_because.is_some());
+        let oldest_needed_version = oldest_version.filter(|version| *version > 0 && needed_because.is_some());
         KeyVerdict { name: name.to_owned(), kms, needed_because, oldest_needed_version }
     }
 
     /// Why new objects may get the key although no client names it.
     fn writer(&self, name: &str, kms: bool) -> Option<String> {
-        if self.gateways.is_empty() {
-            return Some("no gateway has reported its key settings yet".to_owned());
-        }
         if let Some(report) = self.gateways.iter().find(|report| wraps_with(&report.setup, name, kms)) {
             return Some(format!("gateway {} encrypts new objects with it", report.gateway));
         }
-        let is_meant = self.gateways.iter().any(|report| report.setup.has_kms == kms);
-        self.defaults.get(name).filter(|_| is_meant).map(|bucket| format!("it is the default key of bucket {bucket}"))
+        if self.gateways.iter().any(|report| report.setup.has_kms == kms) {
+            if let Some(bucket) = self.defaults.get(name) {
+                return Some(format!("it is the default key of bucket {bucket}"));
+            }
+            // A source's key IDs are those of a KMS, which it may share with this cluster.
+            let selects = |keys: &KmsKeyMap| keys.maps_to(name) || (kms && keys.keeps(name));
+            if let Some((bucket, _)) = self.migrations.iter().find(|(_, keys)| selects(keys)) {
+                return Some(format!("the migration of bucket {bucket} may copy objects that name it"));
+            }
+        }
+        let none = || self.gateways.is_empty().then(|| "no gateway has reported its key settings yet".to_owned());
+        self.gap.clone().or_else(none)
     }
 }
 
@@ -80,7 +92,15 @@ mod tests {
 
     fn facts<'a>(used: &[(&str, Option<u32>)], gateways: &'a [KeyReport]) -> KeyFacts<'a> {
         let used = used.iter().map(|&(name, version)| MasterKeyVersion { name: name.to_owned(), version }).collect();
-        KeyFacts { ring: &[], newest: BTreeMap::new(), used, defaults: BTreeMap::new(), gateways }
+        KeyFacts {
+            ring: &[],
+            newest: BTreeMap::new(),
+            used,
+            defaults: BTreeMap::new(),
+            gateways,
+            gap: None,
+            migrations: Vec::new(),
+        }
     }
 
     #[test]
@@ -94,6 +114,13 @@ mod tests {
         assert!(why(facts(&[], &[])).is_some());
         let defaults = BTreeMap::from([("old".to_owned(), "photos".to_owned())]);
         assert!(why(KeyFacts { defaults, ..facts(&[], &restarted) }).unwrap().ends_with("bucket photos"));
+        let gap = Some("node b is down".to_owned());
+        assert_eq!(why(KeyFacts { gap: gap.clone(), ..facts(&[], &restarted) }), gap);
+        let migrating = |map: &str| {
+            why(KeyFacts { migrations: vec![("logs".to_owned(), map.parse().unwrap())], ..facts(&[], &restarted) })
+        };
+        assert!(migrating("*=old").unwrap().starts_with("the migration of bucket logs"));
+        assert_eq!((migrating("*=new"), migrating("a=b")), (None, None));
     }
 
     #[test]
@@ -103,5 +130,24 @@ mod tests {
         assert_eq!(oldest(&[("k", Some(3)), ("k", Some(2)), ("k", None)]), Some(2));
         assert_eq!(oldest(&[("k", Some(4))]), Some(3));
         assert_eq!(oldest(&[("k", None)]), None);
+    }
+
+    #[test]
+    fn a_kms_key_is_needed_while_a_migration_may_keep_its_id() {
+        let gateways = [gateway("a", "k", true)];
+        let is_needed = |map: &str| {
+            let migrations = vec![("logs".to_owned(), map.parse().unwrap())];
+            KeyFacts { migrations, ..facts(&[], &gateways) }.verdict("k", Some(2)).needed_because.is_some()
+        };
+        assert_eq!(["a=b", "*=arn:aws:kms:k", "k=new,a=k"].map(is_needed), [true; 3]);
+        assert_eq!(["k=new", "*=AES256"].map(is_needed), [false; 2]);
+    }
+
+    #[test]
+    fn a_disabled_kms_key_is_needed_in_all_versions_or_not_at_all() {
+        let gateways = [gateway("a", "k", true)];
+        assert_eq!(facts(&[], &gateways).verdict("k", Some(0)).needed_because, None);
+        let used = facts(&[("k", Some(2))], &gateways).verdict("k", Some(0));
+        assert_eq!((used.needed_because.is_some(), used.oldest_needed_version), (true, None));
     }
 }

@@ -11,11 +11,12 @@ use holdfast_gateway::audit::place;
 use holdfast_gateway::auth::authorize::Authorizer;
 use holdfast_gateway::auth::directory::PolicyCompiler;
 use holdfast_gateway::auth::facts::CallerContext;
-use holdfast_gateway::auth::required::{RequiredAction, ResourceRef};
+use holdfast_gateway::auth::required::{RequiredAction, ResourceRef, TAG_RESOURCE};
 use holdfast_gateway::auth::rights::{decide_without_bucket, plain_params};
 use holdfast_gateway::auth::{BucketSource, RecordUnavailable, key_use, records};
 use holdfast_gateway::call::{CallerIdentity, Provenance};
 use holdfast_gateway::policy::condition::fold;
+use holdfast_gateway::policy::evaluate::EXISTING_TAGS;
 use holdfast_gateway::policy::keys::ConditionKey;
 use holdfast_gateway::policy::kms::is_key_action;
 use holdfast_gateway::policy::principal::canonical_arn;
@@ -57,7 +58,8 @@ pub struct ExplainRequest {
 }
 
 impl ExplainRequest {
-    fn place(&self) -> ResourceRef<'_> {
+    /// The bucket or object that it names.
+    pub fn place(&self) -> ResourceRef<'_> {
         let path = self.resource.strip_prefix("arn:aws:s3:::").unwrap_or(&self.resource);
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
         let version = self.facts.iter().find(|(key, _)| fold(key) == "s3:versionid").map(|(_, id)| id.as_str());
@@ -87,12 +89,23 @@ pub struct Explanation {
     /// Whether that statement is in the bucket policy.
     #[serde(skip)]
     pub in_bucket_policy: bool,
+    /// Whether the policy of the key or session tests the object's tags, so that its author can probe them.
+    #[serde(skip)]
+    pub probes_tags: bool,
 }
 
 impl Explanation {
     fn without_statement(allowed: bool, why: &str, who: String) -> Self {
         let decision = if allowed { "allowed" } else { "denied" }.to_owned();
-        Self { decision, why: why.to_owned(), who, policies: Vec::new(), statement: None, in_bucket_policy: false }
+        Self {
+            decision,
+            why: why.to_owned(),
+            who,
+            policies: Vec::new(),
+            statement: None,
+            in_bucket_policy: false,
+            probes_tags: false,
+        }
     }
 }
 
@@ -137,7 +150,7 @@ impl Explainer<'_> {
             CallerContext { who: &who, origin: None, headers: &headers, call: None, now_ms, region, given: &given };
         let (mut resource_policy, mut caveat) = (None, "");
         let decision = if action.starts_with("s3:") {
-            let bucket = self.bucket.filter(|_| action != "s3:CreateBucket");
+            let bucket = self.bucket.filter(|_| !["s3:CreateBucket", TAG_RESOURCE].contains(&action.as_str()));
             resource_policy =
                 bucket.and_then(|bucket| bucket.document(Document::Policy)).map(|text| ("bucket's", text));
             let place = if request.resource == "*" { ResourceRef::default() } else { request.place() };
@@ -256,7 +269,8 @@ impl Explainer<'_> {
         policies.extend(of_key.map(|_| "the key's policy".to_owned()).into_iter().chain(whose));
         let in_bucket_policy = matches!(source, Some(StatementSource::Bucket { .. }));
         let explained = Explanation::without_statement(decision.is_allowed(), &why, who.arn());
-        Explanation { policies, statement, in_bucket_policy, ..explained }
+        let probes_tags = who.policies().1.iter().any(|(_, policy)| policy.asks_for(EXISTING_TAGS));
+        Explanation { policies, statement, in_bucket_policy, probes_tags, ..explained }
     }
 }
 

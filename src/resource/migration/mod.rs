@@ -156,6 +156,7 @@ pub async fn start(admin: &Admin, name: &str, spec: &StartMigrationRequest) -> R
         check_unshared(&admin.buckets().await?, name, &at).map_err(|why| conflict(name, why))?;
         let settings = if spec.settings { Some(settings::read(admin, &at, name).await?) } else { None };
         let bucket = remote::bucket::create(admin, name, owner, remote, Some(&at.bucket)).await?;
+        crate::resource::bucket::owner::require(admin, &bucket, spec.owner.as_deref()).await?;
         // A repeated request must not restore settings that were removed after the migration began.
         if let Some(settings) = settings
             && last(admin, &bucket).await?.is_none_or(|last| last.origin.stage == MigrationStage::Aborted)

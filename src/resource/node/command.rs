@@ -7,7 +7,7 @@ use clap::{Subcommand, value_parser};
 use tokio::time::{Instant, sleep};
 
 use super::{DrainNode, RemoveNode, ordinal, safety};
-use crate::admin::client::AdminClient;
+use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::RemovalRisk;
 use crate::cluster::status::drain::DrainProgress;
 use crate::cluster::status::{ClusterStatus, NodeView, drain};
@@ -16,6 +16,7 @@ use crate::command::confirm::confirm;
 use crate::command::progress::ReportThrottle;
 use crate::command::{CommandError, CommandResult, failed, progress};
 
+const DRAIN_PATH: &str = "/v1/cluster/drain-node";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the responding process may take to see a drain that has just been started.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,12 +35,16 @@ pub enum NodeAction {
         /// Cancel the drain, so that the node receives replicas again
         #[arg(long)]
         cancel: bool,
+        /// Go ahead even if one zone then holds more voters of a group than may fail
+        #[arg(long)]
+        allow_shared_zones: bool,
     },
-    /// Check whether the drain of a node is complete
+    /// Check whether the drain of a node is complete; fails if the node is not being drained
     Drained {
         /// Node name or id [default: the `name` setting]
         node: Option<String>,
-        /// Wait for the drain to complete; returns immediately if the node is not being drained
+        /// Wait for the drain to complete, as a pod's stop hook; succeeds at once if the node is not being drained, so
+        /// its success does not allow giving up the disk
         #[arg(long)]
         wait: bool,
         /// Then wait this long, so that load balancers can notice that the process is stopping
@@ -56,6 +61,9 @@ pub enum NodeAction {
         /// After the drain: remove each of these nodes from the cluster as soon as it has stopped
         #[arg(long)]
         remove: bool,
+        /// Go ahead even if one zone then holds more voters of a group than may fail
+        #[arg(long)]
+        allow_shared_zones: bool,
     },
     /// Decommission a node: drain it, and remove it from the cluster once other nodes have all its data
     #[command(visible_alias = "decommission")]
@@ -68,15 +76,19 @@ pub enum NodeAction {
         /// Remove the node immediately; objects whose only copy is on it are lost
         #[arg(long, visible_alias = "allow-data-loss")]
         lose_data: bool,
+        /// Go ahead even if one zone then holds more voters of a group than may fail
+        #[arg(long)]
+        allow_shared_zones: bool,
     },
 }
 
 impl NodeAction {
     pub async fn run(self, client: &AdminClient) -> CommandResult {
         match self {
-            Self::Drain { node, no_wait, cancel } => {
-                set_draining(client, &node, !cancel).await?;
-                if !no_wait && !cancel {
+            Self::Drain { node, cancel: true, .. } => client.post(DRAIN_PATH, &drain_request(&node, false)).await?,
+            Self::Drain { node, no_wait, allow_shared_zones, .. } => {
+                start_drains(client, &node, &[], allow_shared_zones).await?;
+                if !no_wait {
                     watch(client, &node, WaitMode::JustStarted).await?;
                 }
             }
@@ -86,9 +98,14 @@ impl NodeAction {
                 watch(client, node, if wait { WaitMode::Wait } else { WaitMode::Once }).await?;
                 sleep(Duration::from_secs(linger)).await;
             }
-            Self::Fit { count, remove: false } => drain_from(client, count).await?,
-            Self::Fit { count, remove: true } => remove_from(client, count).await?,
-            Self::Remove { node, yes, lose_data } => remove(client, &node, yes, lose_data).await?,
+            Self::Fit { count, remove: false, allow_shared_zones } => {
+                drain_from(client, count, allow_shared_zones).await?
+            }
+            Self::Fit { count, remove: true, .. } => remove_from(client, count).await?,
+            Self::Remove { node, yes, lose_data, allow_shared_zones } => {
+                remove(client, RemoveNode { node, last_spare: yes, lose_data, no_wait: true, allow_shared_zones })
+                    .await?;
+            }
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -97,11 +114,11 @@ impl NodeAction {
 /// How long [`watch`] waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WaitMode {
-    /// Until the node is drained. The status may not show the drain yet.
+    /// Until the node is drained. The status may not show the drain yet. A cancelled drain is an error.
     JustStarted,
     /// Until the node is drained, or not at all if it is not being drained.
     Wait,
-    /// Not at all: an incomplete drain is an error.
+    /// Not at all: anything but a complete drain is an error.
     Once,
 }
 
@@ -117,17 +134,35 @@ fn leaving<'a>(status: &'a ClusterStatus, node: &str) -> Result<&'a NodeView, Co
     Ok(found)
 }
 
-/// Starts draining `node`, or cancels that.
-async fn set_draining(client: &AdminClient, node: &str, drain: bool) -> Result<(), CommandError> {
-    if drain {
-        leaving(&client.status().await?, node)?;
+fn drain_request(node: &str, drain: bool) -> DrainNode {
+    DrainNode { node: node.to_owned(), drain, together_with: Vec::new(), allow_shared_zones: false }
+}
+
+/// Starts draining `node` together with `others`.
+async fn start_drains(
+    client: &AdminClient,
+    node: &str,
+    others: &[String],
+    allow_shared_zones: bool,
+) -> Result<(), CommandError> {
+    let (status, nodes) = (client.status().await?, || std::iter::once(node).chain(others.iter().map(String::as_str)));
+    nodes().try_for_each(|node| leaving(&status, node).map(drop))?;
+    let request = DrainNode { together_with: others.to_vec(), allow_shared_zones, ..drain_request(node, true) };
+    match client.post(DRAIN_PATH, &request).await {
+        // The previous release knows neither field.
+        Err(ClientError::Invalid(_)) if allow_shared_zones || !others.is_empty() => {
+            for node in nodes() {
+                client.post(DRAIN_PATH, &drain_request(node, true)).await?;
+            }
+            Ok(())
+        }
+        started => Ok(started?),
     }
-    Ok(client.post("/v1/cluster/drain-node", &DrainNode { node: node.to_owned(), drain }).await?)
 }
 
 /// Reports the progress of the drain of `node`.
 async fn watch(client: &AdminClient, node: &str, mode: WaitMode) -> Result<(), CommandError> {
-    let (mut reporter, since) = (ReportThrottle::default(), Instant::now());
+    let (mut reporter, since, mut has_begun) = (ReportThrottle::default(), Instant::now(), false);
     let bar = progress::steps("drain", 0);
     loop {
         let status: ClusterStatus = client.status().await?;
@@ -141,11 +176,15 @@ async fn watch(client: &AdminClient, node: &str, mode: WaitMode) -> Result<(), C
             progress = client.get(&format!("/v1/cluster/drained?node={node}")).await?;
         }
         let heard = is_draining(&progress);
-        if mode == WaitMode::JustStarted && !heard && since.elapsed() < PROPAGATION_TIMEOUT {
+        has_begun |= heard;
+        if mode == WaitMode::JustStarted && !has_begun && since.elapsed() < PROPAGATION_TIMEOUT {
             sleep(POLL_INTERVAL).await;
             continue;
         }
         let text = progress.to_string();
+        if !heard && mode != WaitMode::Wait {
+            return Err(failed(format!("{text}: keep its disk, and run `holdfast cluster drain {node}` to drain it")));
+        }
         let left = match progress {
             DrainProgress::Holds { leads, votes, hosts, .. } => (leads + votes + hosts) as u64,
             DrainProgress::Unconfirmed { .. } | DrainProgress::Leaving { .. } => 1,
@@ -169,15 +208,16 @@ async fn watch(client: &AdminClient, node: &str, mode: WaitMode) -> Result<(), C
 }
 
 /// Drains all nodes numbered `count` and above, and waits for completion.
-async fn drain_from(client: &AdminClient, count: u64) -> Result<(), CommandError> {
+async fn drain_from(client: &AdminClient, count: u64, allow_shared_zones: bool) -> Result<(), CommandError> {
     let status = client.status().await?;
     let beyond = ordinal::beyond(&status, count).map_err(failed)?;
     // Start all drains before waiting, so that no replicas move to a node that is also leaving.
-    let mut starting: Vec<_> = beyond.iter().filter(|node| !node.draining).collect();
+    // A drain that has lost its target may be waiting for the consent to shared zones.
+    let mut starting: Vec<_> = beyond.iter().filter(|node| !node.draining || allow_shared_zones).collect();
     // Nodes that are down come first, because they can block the drain of a live node until they are draining.
     starting.sort_by_key(|node| node.alive);
-    for node in starting {
-        set_draining(client, &node.name, true).await?;
+    if let [first, others @ ..] = &starting.iter().map(|node| node.name.clone()).collect::<Vec<_>>()[..] {
+        start_drains(client, first, others, allow_shared_zones).await?;
     }
     for node in &beyond {
         watch(client, &node.name, WaitMode::JustStarted).await?;
@@ -205,7 +245,7 @@ async fn remove_from(client: &AdminClient, count: u64) -> Result<(), CommandErro
             }
             // The status may list a node for a moment after its removal.
             if !node.alive && !removed.contains(&node.id) {
-                remove(client, &node.name, false, false).await?;
+                remove(client, RemoveNode { node: node.name.clone(), no_wait: true, ..RemoveNode::default() }).await?;
                 removed.push(node.id);
             }
         }
@@ -213,19 +253,17 @@ async fn remove_from(client: &AdminClient, count: u64) -> Result<(), CommandErro
     }
 }
 
-/// Removes `node`, a name or an id. `yes` confirms a loss of fault tolerance, and `lose_data` skips the drain.
-async fn remove(client: &AdminClient, node: &str, yes: bool, lose_data: bool) -> Result<(), CommandError> {
+/// Repeats `request` until the node is removed. Asks for confirmation if that costs a group its fault tolerance.
+async fn remove(client: &AdminClient, mut request: RemoveNode) -> Result<(), CommandError> {
     let status = client.status().await?;
-    let leaving = leaving(&status, node)?;
-    let mut last_spare = yes;
+    let leaving = leaving(&status, &request.node)?;
     if let Err(costs @ RemovalRisk::LastSpare { .. }) = safety::check(&status, leaving)
-        && !yes
+        && !request.last_spare
         // The server refuses that removal in any case.
-        && safety::fragments(&status, leaving, lose_data).is_ok()
+        && safety::fragments(&status, leaving, request.lose_data).is_ok()
     {
-        last_spare = confirm(&format!("{costs}.\nRemove {} anyway?", leaving.name));
+        request.last_spare = confirm(&format!("{costs}.\nRemove {} anyway?", leaving.name));
     }
-    let request = RemoveNode { node: node.to_owned(), last_spare, lose_data, no_wait: true };
     let mut progress = client.request("/v1/cluster/remove-node", &request).await?;
     let mut reporter = ReportThrottle::default();
     while !matches!(progress, DrainProgress::Removed { .. }) {

@@ -6,21 +6,18 @@ mod ordinal;
 pub mod routes;
 mod safety;
 
-use std::time::Duration;
-
+use holdfast_replica::plan::change::PlacementChange;
+use holdfast_replica::plan::targets::SharedZones;
+use holdfast_wire::balance::PlacementObstacle;
 use holdfast_wire::id::{NodeId, RequestId};
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use holdfast_wire::request::{RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
 
 use crate::cluster::status::drain::DrainProgress;
 use crate::cluster::status::{ClusterStatus, NodeView, drain};
-use crate::cluster::{Cluster, OperationError, READ_TIMEOUT, RemovalRisk};
-
-/// How often the view is read while a heartbeat is awaited.
-const VIEW_INTERVAL: Duration = Duration::from_millis(100);
+use crate::cluster::{Cluster, OperationError, RemovalRisk};
 
 /// A request to start or cancel a drain.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +27,12 @@ pub struct DrainNode {
     pub node: String,
     /// `false` cancels the drain, so that the node receives replicas again.
     pub drain: bool,
+    /// Further nodes, by name or id. Either all drains start or none does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub together_with: Vec<String>,
+    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_shared_zones: bool,
 }
 
 /// A request to decommission a node.
@@ -47,6 +50,9 @@ pub struct RemoveNode {
     /// Take one step and respond with the progress. The node is removed only when `state` is `removed`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_wait: bool,
+    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_shared_zones: bool,
 }
 
 /// The risks that an operator accepts when removing a node.
@@ -56,20 +62,33 @@ pub struct RemovalOptions {
     pub last_spare: bool,
     /// Remove the node immediately, even if it has the only copy of some objects.
     pub lose_data: bool,
+    pub shared_zones: SharedZones,
 }
 
-/// Starts or cancels the drain of a node, given by name or id.
-pub async fn set_draining(cluster: &Cluster, node: &str, drain: bool) -> Result<(), OperationError> {
-    let (mut status, node) = find(cluster, node)?;
-    if drain {
+/// Starts the drains of all `nodes`, given by name or id, or of none.
+pub async fn drain(cluster: &Cluster, nodes: &[String], shared_zones: SharedZones) -> Result<(), OperationError> {
+    let (mut ids, mut sample) = (Vec::new(), None);
+    for node in nodes {
+        let (mut status, node) = find(cluster, node)?;
         safety::upgraded(&status, &node)?;
+        if !node.draining {
+            if sample.is_none() {
+                sample = Some(cluster.sample_erasure().await);
+            }
+            sample.iter().for_each(|sample| status.add_storage(sample));
+            safety::fragments(&status, &node, false)?;
+        }
+        if !ids.contains(&NodeId(node.id)) {
+            ids.push(NodeId(node.id));
+        }
     }
-    if drain && !node.draining {
-        status.add_storage(&cluster.sample_erasure().await);
-        safety::fragments(&status, &node, false)?;
-        require_live_successors(cluster, &node).await?;
-    }
-    request_drain(cluster, &node, drain).await
+    cluster.place(PlacementChange::Drain(ids), shared_zones).await
+}
+
+/// Cancels the drain of a node, given by name or id.
+pub async fn cancel_drain(cluster: &Cluster, node: &str) -> Result<(), OperationError> {
+    let (node, request) = (NodeId(find(cluster, node)?.1.id), RequestId(cluster.random.next_u128()));
+    cluster.change_root(RootRequest::DrainNode { request, node, drain: false }).await
 }
 
 /// The progress of the drain of a node, given by name or id.
@@ -98,16 +117,23 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
             checked => checked?,
         }
     }
-    let (id, request) = (node.id, RequestId(cluster.random.next_u128()));
-    let remove = || request_root(cluster, RootRequest::RemoveNode { request, node: NodeId(id) });
+    let id = node.id;
+    let remove = || cluster.place(PlacementChange::Remove(NodeId(id)), accepted.shared_zones);
     if accepted.lose_data {
         return remove().await.map(|()| DrainProgress::Removed { id });
     }
-    if !node.draining {
-        require_live_successors(cluster, &node).await?;
+    let start_drain = || cluster.place(PlacementChange::Drain(vec![NodeId(id)]), accepted.shared_zones);
+    // A drain gets its votes back if its target stays down. The planner waits out every obstacle, but only the operator
+    // can accept shared zones.
+    if node.draining
+        && is_placed(cluster, NodeId(id))
+        && let Err(OperationError::NoHome(refusal)) = Box::pin(start_drain()).await
+        && refusal.obstacle == PlacementObstacle::Zones
+    {
+        return Err(OperationError::NoHome(refusal));
     }
     let draining = node.draining
-        || match request_drain(cluster, &node, true).await {
+        || match start_drain().await {
             Err(OperationError::Refused(RootRefusal::TooFewNodes)) => false,
             ordered => ordered.map(|()| true)?,
         };
@@ -140,35 +166,15 @@ async fn handover(cluster: &Cluster, status: &ClusterStatus, node: u64, while_me
     drain::describe(status, cluster.router.pending_handovers(NodeId(node), while_member).await)
 }
 
+/// Whether the shard map gives `node` a vote.
+fn is_placed(cluster: &Cluster, node: NodeId) -> bool {
+    cluster.view().is_some_and(|view| view.layout.map.groups.iter().any(|place| place.voters.contains(&node)))
+}
+
 fn find(cluster: &Cluster, node: &str) -> Result<(ClusterStatus, NodeView), OperationError> {
     let status = ClusterStatus::of(&*cluster.view().ok_or(OperationError::NoView)?);
     let node = status.node(node).ok_or_else(|| OperationError::NoSuchNode(node.to_owned()))?.clone();
     Ok((status, node))
-}
-
-/// Waits briefly before it refuses, because a node that has just joined looks down until its first heartbeat arrives.
-async fn require_live_successors(cluster: &Cluster, node: &NodeView) -> Result<(), OperationError> {
-    let deadline = Instant::now() + READ_TIMEOUT;
-    loop {
-        let verdict = safety::successors_are_up(&*cluster.view().ok_or(OperationError::NoView)?, node);
-        if verdict.is_ok() || Instant::now() >= deadline {
-            return verdict.map_err(OperationError::RemovalRisk);
-        }
-        sleep(VIEW_INTERVAL).await;
-    }
-}
-
-async fn request_drain(cluster: &Cluster, node: &NodeView, drain: bool) -> Result<(), OperationError> {
-    let request = RequestId(cluster.random.next_u128());
-    request_root(cluster, RootRequest::DrainNode { request, node: NodeId(node.id), drain }).await
-}
-
-async fn request_root(cluster: &Cluster, request: RootRequest) -> Result<(), OperationError> {
-    match cluster.root(request).await? {
-        Response::Done => Ok(()),
-        Response::RootRefused(refusal) => Err(OperationError::Refused(refusal)),
-        _ => Err(OperationError::UnexpectedResponse),
-    }
 }
 
 #[cfg(test)]
@@ -198,7 +204,8 @@ mod tests {
     async fn drains_and_removals_are_checked_against_the_view_first() {
         let mut view = healthy();
         view.heartbeats.drain(..2);
-        assert_eq!(set_draining(&cluster(Some(view)), "n3", true).await, Err(OperationError::NoLeader(GroupId::ROOT)));
+        let started = drain(&cluster(Some(view)), &["n3".to_owned()], SharedZones::Refused).await;
+        assert_eq!(started, Err(OperationError::NoLeader(GroupId::ROOT)));
         let result = remove(&cluster(Some(healthy())), "n3", RemovalOptions::default()).await;
         assert!(matches!(result, Err(OperationError::RemovalRisk(RemovalRisk::LastSpare { .. }))), "{result:?}");
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_replica::plan::targets::SharedZones;
 use http::Method;
 use tokio::time::{sleep, timeout};
 
@@ -19,12 +20,14 @@ const REMOVAL_INTERVAL: Duration = Duration::from_millis(200);
 
 pub fn routes() -> Vec<Route> {
     vec![
-        RouteSpec::new(Method::POST, "/v1/cluster/drain-node", "cluster drain", "Start or cancel the drain of a node")
-            .body::<DrainNode>()
-            .empty(|admin, request| async move {
-                let DrainNode { node, drain } = request.body()?;
-                Ok(super::set_draining(&admin.cluster, &node, drain).await?)
-            }),
+        RouteSpec::new(
+            Method::POST,
+            "/v1/cluster/drain-node",
+            "cluster drain",
+            "Start or cancel the drain of a node; 409 if a group has no safe place on the other nodes",
+        )
+        .body::<DrainNode>()
+        .empty(drain),
         RouteSpec::new(
             Method::GET,
             "/v1/cluster/drained",
@@ -48,6 +51,16 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
+async fn drain(admin: Arc<Admin>, request: RouteRequest) -> Result<(), AdminError> {
+    let DrainNode { node, drain, together_with, allow_shared_zones } = request.body()?;
+    let nodes = [vec![node], together_with].concat();
+    match (drain, &nodes[..]) {
+        (true, _) => Ok(super::drain(&admin.cluster, &nodes, SharedZones::allowed_if(allow_shared_zones)).await?),
+        (false, [node]) => Ok(super::cancel_drain(&admin.cluster, node).await?),
+        (false, _) => Err(AdminError::invalid("`together_with` only starts drains: cancel them one by one")),
+    }
+}
+
 async fn drained(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgress, AdminError> {
     match (request.query("node"), request.query("removed").map(|id| id.parse())) {
         (Some(node), None) => Ok(super::drained(&admin.cluster, &node).await?),
@@ -58,14 +71,15 @@ async fn drained(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgre
 
 /// Without `no_wait`, success means that the node's disk may be destroyed.
 async fn remove(admin: Arc<Admin>, request: RouteRequest) -> Result<DrainProgress, AdminError> {
-    let RemoveNode { node, last_spare, lose_data, no_wait } = request.body()?;
+    let RemoveNode { node, last_spare, lose_data, no_wait, allow_shared_zones } = request.body()?;
+    let accepted = RemovalOptions { last_spare, lose_data, shared_zones: SharedZones::allowed_if(allow_shared_zones) };
     let waits = vec!["the cluster is slow to respond".to_owned()];
     let mut last = DrainProgress::Unconfirmed { name: node.clone(), waits };
     let steps = async {
         loop {
             last = match last {
                 DrainProgress::Leaving { id, .. } => super::removed(&admin.cluster, id).await?,
-                _ => super::remove(&admin.cluster, &node, RemovalOptions { last_spare, lose_data }).await?,
+                _ => super::remove(&admin.cluster, &node, accepted).await?,
             };
             if no_wait || matches!(last, DrainProgress::Removed { .. }) {
                 return Ok::<_, OperationError>(());

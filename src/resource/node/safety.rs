@@ -1,8 +1,6 @@
 //! Decides whether a node can be removed now without losing quorum, fault tolerance or fragments.
 
 use holdfast_replica::custody::UpgradePending;
-use holdfast_wire::heartbeat::ClusterView;
-use holdfast_wire::id::NodeId;
 
 use crate::cluster::RemovalRisk;
 use crate::cluster::status::{ClusterStatus, NodeView};
@@ -19,17 +17,6 @@ pub fn has_successors(status: &ClusterStatus, node: &NodeView) -> bool {
     let others = status.nodes.iter().filter(|other| other.id != node.id && other.alive && !other.draining);
     let mut groups = status.groups.iter().filter(|group| group.voters.contains(&node.id));
     others.count() >= usize::from(status.copies) && groups.all(|group| status.has_majority(group))
-}
-
-/// Checks that the replicas of a live node would not go to a node that is down. The root group does not know which
-/// nodes are up, and prefers one without votes in the shard map, such as a dead node that has been replaced.
-pub fn successors_are_up(view: &ClusterView, leaving: &NodeView) -> Result<(), RemovalRisk> {
-    let votes = |id: u64| view.layout.map.groups.iter().any(|place| place.voters.contains(&NodeId(id)));
-    let mut others = ClusterStatus::of(view).nodes.into_iter().filter(|other| other.id != leaving.id);
-    match others.find(|other| !other.alive && !other.draining && !votes(other.id)) {
-        Some(down) if leaving.alive => Err(RemovalRisk::SuccessorDown { node: leaving.name.clone(), down: down.name }),
-        _ => Ok(()),
-    }
 }
 
 /// Checks that every shard with erasure coding can replace `node`, and can rebuild its fragments if it is down or is
@@ -110,6 +97,9 @@ pub fn check(status: &ClusterStatus, node: &NodeView) -> Result<(), RemovalRisk>
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::heartbeat::ClusterView;
+    use holdfast_wire::id::NodeId;
+
     use super::*;
     use crate::cluster::status::storage::tests::CodedCluster;
     use crate::cluster::status::tests::healthy;
@@ -139,25 +129,6 @@ mod tests {
         fourth(&mut view);
         let refused = check_removable(&view, 1).unwrap_err().to_string();
         assert!(refused.contains("cluster drain n2"), "another node can take its copies: {refused}");
-    }
-
-    #[test]
-    fn a_live_node_is_not_drained_while_a_node_without_votes_is_down() {
-        for (down, draining, refused) in [
-            (vec![], vec![], false),
-            (vec![3], vec![], true),
-            (vec![3], vec![NodeId(4)], false),
-            (vec![2], vec![], false),
-            (vec![1, 3], vec![], false),
-        ] {
-            let mut view = healthy();
-            fourth(&mut view);
-            down.iter().for_each(|at: &usize| view.heartbeats[*at].1 = 9000);
-            view.layout.draining = draining;
-            let refusal = successors_are_up(&view, &ClusterStatus::of(&view).nodes[1]).err();
-            let names_remedy = refusal.map(|risk| risk.to_string().contains("`holdfast cluster remove n4`"));
-            assert_eq!(names_remedy, refused.then_some(true), "{down:?}");
-        }
     }
 
     fn check_fragments(cluster: &CodedCluster, node: &str, lose_data: bool) -> Result<(), RemovalRisk> {

@@ -1,6 +1,7 @@
 //! Finds statements of stored policies that have no effect, or whose meaning was corrected in a later release.
 
 use holdfast_gateway::auth::records;
+use holdfast_gateway::policy::evaluate::OWNER_ACCESS;
 use holdfast_gateway::policy::review::review;
 use holdfast_gateway::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::Bucket;
@@ -13,6 +14,7 @@ use sha2::{Digest, Sha256};
 
 use super::document;
 use crate::admin::{Admin, AdminError};
+use crate::resource::provision::minio::translate;
 
 /// One issue in one statement of a stored policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -43,9 +45,11 @@ pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
     let mut found = Vec::new();
     for (name, text) in now.policies.iter().filter(|(name, _)| !records::is_record(name)) {
         found.extend(of_policy(format!("policy {name}"), text, PolicyKind::Identity, ""));
+        found.extend(dropped_denial(format!("policy {name}"), text, records::original(now, name)));
     }
     for (id, text) in now.keys.keys().filter_map(|id| Some((id, records::key_policy(now, id)?))) {
         found.extend(of_policy(format!("key {id}"), text, PolicyKind::Identity, ""));
+        found.extend(dropped_denial(format!("key {id}"), text, records::original(now, &records::key_policy_name(id))));
     }
     for (name, role) in &now.roles {
         found.extend(of_policy(format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
@@ -72,6 +76,27 @@ fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<
         PolicyFinding { policy: policy.clone(), index, statement, issue, remedy, accepted: false }
     };
     issues.into_iter().map(finding).collect()
+}
+
+/// Finds a policy from `mc admin` whose stored translation lacks a denial of its `original`. A policy that was edited
+/// by other means since is not such a translation.
+fn dropped_denial(policy: String, text: &str, original: Option<String>) -> Option<PolicyFinding> {
+    let current = document::from_text(&translate(&document::from_text(&original?)).ok()?.text?);
+    let stored = document::from_text(text);
+    let (current, stored) = (document::list(&current["Statement"]), document::list(&stored["Statement"]));
+    // A policy of which nothing was translated is stored as this denial.
+    if !stored.iter().all(|statement| current.contains(statement) || statement["Action"] == OWNER_ACCESS) {
+        return None;
+    }
+    let index = current.iter().position(|statement| statement["Effect"] == "Deny" && !stored.contains(statement))?;
+    Some(PolicyFinding {
+        policy,
+        index,
+        statement: current[index].clone(),
+        issue: "an earlier release dropped this denial when it translated the policy, so it has no effect".to_owned(),
+        remedy: "Set the policy again with `mc admin`.".to_owned(),
+        accepted: false,
+    })
 }
 
 /// The findings in all stored policies.
@@ -102,4 +127,23 @@ pub async fn reminder(admin: &Admin, buckets: &[Bucket]) -> Option<String> {
         count => format!("{count} stored policies have"),
     };
     Some(format!("run `holdfast policy check`: {count} statements that have no effect or whose meaning has changed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_denial_that_an_earlier_translation_dropped_is_reported() {
+        let read = json!({ "Effect": "Allow", "Action": ["s3:GetObject"], "Resource": ["arn:aws:s3:::b/*"] });
+        let original = json!({ "Statement": [read, { "Effect": "Deny", "Action": ["kms:Decrypt"] }] });
+        let translated = |policy: &Value| translate(policy).unwrap().text.unwrap();
+        let found = |stored: &str| dropped_denial(String::new(), stored, Some(original.to_string()));
+        let earlier = translated(&json!({ "Statement": [read] }));
+        assert_eq!(found(&earlier).unwrap().statement["Action"], json!(["kms:Decrypt"]));
+        assert_eq!(found(&translated(&original)), None);
+        assert_eq!(found(&earlier.replace(":::b/", ":::edited/")), None);
+    }
 }

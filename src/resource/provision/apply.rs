@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_gateway::auth::records;
+use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::identity::{Identities, IdentityChange};
@@ -108,8 +109,10 @@ impl Provisioning<'_> {
                 self.set_target(&remote.name, &target).await?;
             }
         }
+        // A file has no way to confirm, and a refusal would keep the node from starting. The status reports shared zones.
         if let Some(enabled) = spec.erasure
-            && erasure::switch(&self.admin.cluster, enabled, self.mode == ApplyMode::DryRun).await?
+            && erasure::switch(&self.admin.cluster, enabled, SharedZones::Allowed, self.mode == ApplyMode::DryRun)
+                .await?
         {
             self.result.changed.push(format!("erasure coding {}", if enabled { "on" } else { "off" }));
         }
@@ -212,7 +215,15 @@ impl Provisioning<'_> {
                 self.result.changed.push(format!("bucket {name}"));
                 made
             }
-            found => found?,
+            found => {
+                let found = found?;
+                if let Some(owner) = &spec.owner
+                    && let Some(mismatch) = bucket::owner::mismatch(admin, &found, owner).await?
+                {
+                    self.note(mismatch);
+                }
+                found
+            }
         };
         for (setting, change) in buckets::differences(admin, spec, &bucket)? {
             if replication::is_up_to_the_primary(&bucket, &change) {

@@ -22,7 +22,7 @@ enum StartOutcome {
     Started,
     /// The remote has lost its secret in a restore.
     NoSecret,
-    /// Both the bucket and its ordinary destination have objects.
+    /// Both the bucket and its ordinary destination have objects, or a former standby may have more than the bucket.
     MayOverwrite,
 }
 
@@ -80,7 +80,7 @@ impl Provisioning<'_> {
                 }
                 Ok(StartOutcome::MayOverwrite) => self.note(format!(
                     "bucket {name} is not replicated, because that could overwrite newer objects at remote {to}; \
-                     `holdfast replicate start {name} --to {to}` starts it anyway"
+                     `holdfast replicate start {name} --to {to}` names them, and starts it with --yes"
                 )),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
@@ -152,6 +152,7 @@ async fn start(admin: &Admin, mode: ApplyMode, bucket: &Bucket, to: &str) -> Res
     };
     match started {
         Ok(_) => Ok(StartOutcome::Started),
+        Err(ControlError::StandbyMayLose) => Ok(StartOutcome::MayOverwrite),
         // The other site may still be installed, and a process repeats its provisioning after this kind of error.
         Err(ControlError::OtherSide(cause)) => Err(AdminError::Remote {
             name: to.to_owned(),

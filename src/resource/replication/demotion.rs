@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
+use super::comparison::SiteWarnings;
 use super::{bucket_name, failure, replicator};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::http::{HttpBody, streamed};
@@ -28,7 +29,8 @@ const CHUNK_LINES: usize = 1000;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DemoteRequest {
-    /// Copy the versions that only this site has to this bucket first. It is created if it does not exist.
+    /// Copy the versions that only this site has to this bucket first, and move those with a compliance retention. It
+    /// is created if it does not exist.
     pub keep_in: Option<String>,
     /// Give up the versions that only this site has.
     pub accept: bool,
@@ -93,8 +95,14 @@ pub struct DemotionView {
     pub named: u64,
     pub kept: u64,
     pub locked: u64,
-    /// The number of versions whose compliance retention the primary cannot lift.
+    /// The number of versions in the bucket whose compliance retention the primary cannot lift.
     pub retained: u64,
+    /// The number of such versions that were moved to the bucket `keep_in`.
+    #[serde(default)]
+    pub moved: u64,
+    /// The differences between the sites that applications may notice.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 impl From<DivergentVersion> for NamedVersion {
@@ -118,7 +126,7 @@ impl From<DivergentVersion> for NamedVersion {
 }
 
 impl From<Demotion> for DemotionView {
-    fn from(Demotion { outcome, totals, kept, complete_ms, .. }: Demotion) -> Self {
+    fn from(Demotion { outcome, totals, kept, moved, complete_ms, .. }: Demotion) -> Self {
         let (outcome, paused_ms) = match outcome {
             DemotionOutcome::AlreadyStandby => (DemotionKind::AlreadyStandby, None),
             DemotionOutcome::Switched { paused_ms } => (DemotionKind::Switched, Some(paused_ms)),
@@ -126,15 +134,9 @@ impl From<Demotion> for DemotionView {
             DemotionOutcome::Diverged => (DemotionKind::Diverged, None),
         };
         let (complete_until, named, locked) = (complete_ms.map(timestamp::format), totals.named, totals.locked);
-        Self { outcome, paused_ms, complete_until, named, kept, locked, retained: totals.retained }
+        let retained = totals.retained - moved;
+        Self { outcome, paused_ms, complete_until, named, kept, locked, retained, moved, warnings: Vec::new() }
     }
-}
-
-pub fn retention_warning(count: u64) -> String {
-    format!(
-        "Versions with a compliance retention that the primary cannot lift: {count}. Each stays in this bucket, and \
-         its key stays parked at the primary, until its retention expires."
-    )
 }
 
 pub async fn demote(admin: &Admin, name: &str, request: DemoteRequest) -> Result<Response<HttpBody>, AdminError> {
@@ -145,10 +147,13 @@ pub async fn demote(admin: &Admin, name: &str, request: DemoteRequest) -> Result
         (Some(_), true) => return Err(InvalidInput::Body("give `keep_in` or `accept`, not both".to_owned()).into()),
     };
     let (replicator, name) = (replicator(admin)?.clone(), bucket_name(name)?);
+    let warnings = SiteWarnings::before_demotion(admin, name.as_str()).await?.texts;
     let (sender, named) = mpsc::channel(CHUNK_LINES);
     let work = async move {
         let demotion = replicator.demote_streaming(&name, divergence, sender).await;
-        demotion.map(DemotionView::from).map_err(|error| failure(name.as_str(), error))
+        demotion
+            .map(|demotion| DemotionView { warnings, ..demotion.into() })
+            .map_err(|error| failure(name.as_str(), error))
     };
     RunningDemotion { work: work.boxed(), named }.respond().await
 }

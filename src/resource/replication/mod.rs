@@ -1,6 +1,7 @@
 //! Replication of buckets to other S3 stores and to a second site. The gateway's `replicate::control` does the work.
 
 pub mod command;
+mod comparison;
 mod demotion;
 mod promotion;
 pub mod routes;
@@ -106,9 +107,6 @@ pub(super) fn failure(name: &str, error: ControlError) -> AdminError {
         ControlError::Rules(_) | ControlError::FilteredStandby => AdminError::invalid(error),
         ControlError::NeedsForce(ref facts) => {
             AdminError::conflict(format!("{error}. {}", promotion::StandbyFacts::of(facts).sentences().join(" ")))
-        }
-        ControlError::Locked { retained: retained @ 1.., .. } => {
-            AdminError::conflict(format!("{error}. {}", demotion::retention_warning(retained)))
         }
         error => AdminError::conflict(error),
     }

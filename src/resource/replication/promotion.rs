@@ -1,10 +1,11 @@
 //! Promotes a bucket, and says what a forced promotion may lose.
 
 use holdfast_gateway::replicate::control::{Promotion, PromotionFacts, PromotionOutcome};
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::comparison::SiteWarnings;
 use super::{bucket_name, failure, replicator};
 use crate::admin::{Admin, AdminError};
 use crate::resource::timestamp;
@@ -35,6 +36,9 @@ pub struct PromotionView {
     pub before: StandbyFacts,
     /// Why the bucket does not replicate to the other site yet.
     pub warning: Option<String>,
+    /// The differences between the sites that applications may notice.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// The state of both sites before a promotion.
@@ -87,7 +91,8 @@ impl StandbyFacts {
 }
 
 pub async fn promote(admin: &Admin, name: &str, request: &PromoteRequest) -> Result<PromotionView, AdminError> {
-    let promoted = replicator(admin)?.promote(&bucket_name(name)?, request.force).await;
+    let (parsed, bucket) = (bucket_name(name)?, admin.bucket(name).await?);
+    let promoted = replicator(admin)?.promote(&parsed, request.force).await;
     let Promotion { outcome, era, facts, warning } = promoted.map_err(|error| failure(name, error))?;
     let outcome = match outcome {
         PromotionOutcome::AlreadyPrimary => PromotionKind::AlreadyPrimary,
@@ -95,7 +100,12 @@ pub async fn promote(admin: &Admin, name: &str, request: &PromoteRequest) -> Res
         PromotionOutcome::Forced => PromotionKind::Forced,
     };
     let warning = warning.map(|warning| warning.to_string());
-    Ok(PromotionView { outcome, era: era.0, before: StandbyFacts::of(&facts), warning })
+    // The operator must not wait for a site that is gone once more.
+    let warnings = match ReplicationLink::of(&bucket).filter(|_| facts.partner.is_err()) {
+        Some(link) => SiteWarnings::of_names(&bucket, &link),
+        None => SiteWarnings::of(admin, &bucket).await,
+    };
+    Ok(PromotionView { outcome, era: era.0, before: StandbyFacts::of(&facts), warning, warnings: warnings.texts })
 }
 
 #[cfg(test)]

@@ -29,11 +29,11 @@ pub fn routes() -> Vec<Route> {
             Method::GET,
             "/v1/buckets/{name}/replication/overwrites",
             "replicate start",
-            "List one page of the objects at the destination that resuming a suspended bucket would overwrite",
+            "List one page of what starting or resuming would overwrite, delete or bring back at the destination",
         )
-        .query(&[("after", "Continue after this key, which the previous page has returned as `next`")])
+        .query(&[("after", "Continue after this position, which the previous page has returned as `next`"), ("to", "The remote, if the bucket is not replicated yet and several offer it a destination")])
         .json(|admin, request| async move {
-            start::overwrites(&admin, request.parameter(0), request.query("after")).await
+            start::overwrites(&admin, request.parameter(0), request.query("to").as_deref(), request.query("after")).await
         }),
         post("/v1/buckets/{name}/replication/start", "replicate start", "Start or resume replicating a bucket")
             .body::<StartReplicationRequest>()

@@ -1,5 +1,6 @@
 //! Starts or resumes the replication of a whole bucket.
 
+use holdfast_gateway::replicate::control::{EffectKind, ForeseenEffect};
 use holdfast_gateway::replicate::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
@@ -35,8 +36,13 @@ enum DestinationChoiceError {
 pub struct StartReplicationRequest {
     /// The remote. It is only needed if several offer the bucket a destination.
     pub to: Option<String>,
-    /// Allow a bucket that was suspended by a restore or salvage to overwrite objects at its destination.
+    /// Allow the bucket to overwrite and delete what `overwrites` has listed. A bucket that was suspended by a restore
+    /// or salvage needs it.
     pub resume: bool,
+    /// With `resume`, the highest `newest_ms` of the listed pages. Objects that the destination got later are spared.
+    /// The default is the present time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub named_until_ms: Option<u64>,
 }
 
 /// A bucket's replication after a start.
@@ -48,14 +54,27 @@ pub struct StartedReplication {
     pub standby: bool,
     /// Whether the bucket already replicated in this way.
     pub already: bool,
+    /// The differences between a primary and its standby that applications may notice after a failover.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
-/// One page of the objects at a destination that resuming would overwrite.
+/// One page of what starting or resuming would do at the destination. A key may appear more than once.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct OverwriteList {
     /// The number of keys that were compared for this page.
     pub compared: u64,
+    /// What is overwritten or deleted, although it may be newer or the only copy.
     pub objects: Vec<NamedDifference>,
+    /// This bucket's own copies of older versions, which are overwritten or deleted too.
+    #[serde(default)]
+    pub superseded: Vec<NamedDifference>,
+    /// What the destination lacks and gets, even if it was deleted there.
+    #[serde(default)]
+    pub missing: Vec<NamedDifference>,
+    /// When the newest of the listed objects was written, in Unix milliseconds by the destination's clock.
+    #[serde(default)]
+    pub newest_ms: Option<u64>,
     /// The `after` parameter of the next page; `null` on the last page.
     pub next: Option<String>,
 }
@@ -74,8 +93,13 @@ pub async fn start(
     let started = replicator(admin)?.start(&bucket, document, Some(&to.remote), request.resume).await;
     let started = started.map_err(|error| failure(name, error))?;
     let link = ReplicationLink::of(&started).ok_or(OperationError::UnexpectedResponse)?;
+    if request.resume && !link.role.is_paired() {
+        let until_ms = request.named_until_ms.unwrap_or_else(|| admin.seams.clock.unix_millis());
+        replicator(admin)?.allow_overwrites(&started, until_ms).await.map_err(|error| failure(name, error))?;
+    }
     let already = before.is_some_and(|before| (before.role, before.round) == (link.role, link.round));
-    Ok(StartedReplication { to: to.to_string(), standby: link.role.is_paired(), already })
+    let warnings = super::comparison::SiteWarnings::of(admin, &started).await.texts;
+    Ok(StartedReplication { to: to.to_string(), standby: link.role.is_paired(), already, warnings })
 }
 
 /// The buckets that are suspended or, with `to`, may replicate to that remote.
@@ -92,11 +116,28 @@ pub async fn candidates(admin: &Admin, to: Option<&str>) -> Result<Vec<String>, 
     Ok(buckets.iter().filter(is_candidate).map(|bucket| bucket.name.to_string()).collect())
 }
 
-pub async fn overwrites(admin: &Admin, name: &str, after: Option<String>) -> Result<OverwriteList, AdminError> {
-    let bucket = admin.bucket(name).await?;
-    let page = replicator(admin)?.overwrites(&bucket, after).await.map_err(|error| failure(name, error))?;
-    let objects = page.keys.into_iter().map(|(key, what)| NamedDifference { key: key.into(), what: what.to_owned() });
-    Ok(OverwriteList { compared: page.compared, objects: objects.collect(), next: page.next })
+pub async fn overwrites(
+    admin: &Admin,
+    name: &str,
+    to: Option<&str>,
+    after: Option<String>,
+) -> Result<OverwriteList, AdminError> {
+    let (bucket, remotes) = (admin.bucket(name).await?, remotes_including(admin, to).await?);
+    let present = ReplicationLink::of(&bucket).map(|link| link.other);
+    let to = choose(name, present.as_ref(), &remotes, to).map_err(AdminError::conflict)?;
+    let page = replicator(admin)?.overwrites(&bucket, &to, after).await.map_err(|error| failure(name, error))?;
+    let named = |kind| {
+        let name = |it: &ForeseenEffect| NamedDifference { key: it.key.to_string(), what: it.what.clone() };
+        page.effects.iter().filter(|effect| effect.kind == kind).map(name).collect()
+    };
+    Ok(OverwriteList {
+        compared: page.compared,
+        objects: named(EffectKind::Destroys),
+        superseded: named(EffectKind::Supersedes),
+        missing: named(EffectKind::Creates),
+        newest_ms: Some(page.effects.iter().map(|effect| effect.modified_ms).max().unwrap_or(0)),
+        next: page.next,
+    })
 }
 
 async fn remotes_including(admin: &Admin, name: Option<&str>) -> Result<Remotes, AdminError> {

@@ -85,12 +85,17 @@ impl std::fmt::Display for ClusterScrub {
             let rate = *bytes_per_second as f64 / f64::from(1 << 20);
             write!(f, " on {running} of {} nodes, {percent} %, {rate:.1} MiB/s", self.nodes.len())?;
         }
-        write!(f, "; {bad} bad copies found, {repaired} repaired")?;
+        if self.nodes.iter().any(|node| node.running.is_some() || node.last.is_some()) {
+            write!(f, "; {bad} bad copies found, {repaired} repaired")?;
+        }
         if *damaged > 0 {
             write!(f, "; {damaged} DAMAGED logs or index files: replace those nodes, one at a time")?;
         }
         match all_read_ms {
-            0 => f.write_str("; not all nodes have finished a scrub yet")?,
+            0 if self.nodes.iter().any(|node| node.reached && node.last.is_none()) => {
+                f.write_str("; some nodes have never finished a scrub")?
+            }
+            0 => f.write_str("; the last scrub of some nodes is unknown")?,
             ms => write!(f, "; all nodes have finished a scrub since {}", timestamp::format(*ms))?,
         }
         self.nodes.iter().try_for_each(|node| write!(f, "\n{node}"))?;
@@ -198,6 +203,7 @@ pub async fn on_all_nodes(cluster: &Cluster, order: ScrubCommand) -> Result<Vec<
     let asks = view.layout().nodes.iter().map(|info| async {
         let state: Result<ScrubState, CallError> = cluster.call_node(info.id, SCRUB, &order, READ_TIMEOUT).await;
         let (reached, ScrubState { running, last }) = (state.is_ok(), state.unwrap_or_default());
+        let ScrubState { running, last } = ScrubState::new(running, last);
         // A node of an older release does not know the path.
         let lost: Vec<String> = match reached {
             true => cluster.call_node(info.id, SCRUB_LOST, &(), READ_TIMEOUT).await.unwrap_or_default(),
@@ -222,6 +228,13 @@ mod tests {
         let lacking = NodeScrub { lost: vec!["s3://photos/cat".to_owned()], ..node(None, None) };
         let text = ClusterScrub::of(vec![lacking.clone(), lacking, node(None, None)], 1).to_string();
         assert_eq!(text.matches("s3://photos/cat").count(), 1, "{text}");
+    }
+
+    #[test]
+    fn a_scrub_that_never_ran_has_no_findings() {
+        let last = ScrubState::new(None, Some(ScrubReport::schedule_start(500))).last.map(Into::into);
+        let text = ClusterScrub::of(vec![node(None, last)], 900).to_string();
+        assert_eq!(text, "scrub idle; some nodes have never finished a scrub\nn: no scrub has finished yet");
     }
 
     #[test]

@@ -27,6 +27,8 @@ mod versions;
 
 const HOT_KEYS: u64 = 6;
 const KEYS: u64 = 64;
+/// How many responses to writes a client that retries treats as lost.
+const LOST_PERCENT: u64 = 10;
 const PART: usize = 5 << 20;
 
 pub struct Client {
@@ -157,8 +159,33 @@ impl Client {
         if early { call.header("x-holdfast-ack", "leader") } else { call }
     }
 
-    /// Sends a request, and switches gateways if there is no response.
+    /// Sends a request. If the client retries, the result is that of the last attempt with a definite response.
     async fn send(&mut self, asked: RequestKind, call: Call) -> Result<Reply, NoReply> {
+        let is_write = matches!(call.method, Method::PUT | Method::DELETE) && call.query.is_empty();
+        if !(is_write && self.shared.plan.repeats && self.number % 2 == 1) {
+            return self.attempt(asked, call).await;
+        }
+        let is_definite = |result: &Result<Reply, NoReply>| {
+            result.as_ref().is_ok_and(|reply| reply.status.is_success() || matches!(reply.status.as_u16(), 404 | 412))
+        };
+        let call = call.header("amz-sdk-invocation-id", self.shared.write_id());
+        let first = self.attempt(asked, call.clone()).await;
+        // A write that only the leader has acknowledged may be lost, and then its retry is a new write.
+        if is_definite(&first) && (self.asks_early() || !self.rng.percent(LOST_PERCENT)) {
+            return first;
+        }
+        if first.is_ok() {
+            self.next_gateway();
+        }
+        let again = self.attempt(asked, call).await;
+        match (is_definite(&again), &first) {
+            (false, Ok(_) | Err(NoReply::Lost(_))) => first,
+            _ => again,
+        }
+    }
+
+    /// Sends a request once, and switches gateways if there is no response.
+    async fn attempt(&mut self, asked: RequestKind, call: Call) -> Result<Reply, NoReply> {
         let began = self.shared.now();
         let result = self.raw.call(call).await;
         self.shared.took(self.shared.now() - began);

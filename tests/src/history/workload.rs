@@ -39,6 +39,8 @@ pub struct Plan {
     pub large: bool,
     /// Whether every other client sends `x-holdfast-ack: leader`, so that its acknowledged writes may be lost.
     pub early: bool,
+    /// Whether every other client retries its writes like an SDK, and sometimes ignores the first response.
+    pub repeats: bool,
     /// Pause between a client's operations.
     pub think: Duration,
     /// The request timeout.
@@ -62,6 +64,7 @@ impl Plan {
             generation: 1500,
             large: true,
             early: false,
+            repeats: false,
             think: Duration::from_millis(2),
             timeout: Duration::from_secs(15),
             seed: 1,

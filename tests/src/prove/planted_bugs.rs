@@ -112,6 +112,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::RemovalFirst
         | PlantedBug::EraUnchecked
         | PlantedBug::CompletedEarly
+        | PlantedBug::PartnerAheadIgnored
+        | PlantedBug::ExpiresUnsent
+        | PlantedBug::NoncurrentTimeDerived
         | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts
@@ -127,6 +130,8 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::PutOnMajority
         | PlantedBug::FallbackSkipped
         | PlantedBug::SeatsUnchecked => Finder::Seeds(Scenario::Recode),
+        PlantedBug::ZonesIgnored | PlantedBug::SpaceIgnored => Finder::Seeds(Scenario::Zones),
+        PlantedBug::LostAsFetching => Finder::Seeds(Scenario::Recode),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }

@@ -2,6 +2,7 @@
 //! some stall between the upload and its commit. The blobs are tiny and bypass the S3 layer to save CPU time; the
 //! simulated disks make them slow. With erasure coding, about two blobs a second are large enough to be coded.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,6 +57,8 @@ struct State {
     paused: bool,
     next: u64,
     acknowledged: Vec<u64>,
+    /// The key of each acknowledged blob.
+    keys: BTreeMap<BlobId, u64>,
     acked_by_all: Vec<BlobId>,
     filled: bool,
     finishing: bool,
@@ -72,9 +75,9 @@ pub struct PendingWrite {
 }
 
 impl Archive {
-    /// An empty archive, which has large blobs only with `erasure`.
-    pub fn new(setup: Setup, erasure: bool) -> Self {
-        let large_every = erasure.then(|| LARGE_PACE_MS / setup.upload_every.as_millis() as u64);
+    /// An empty archive, which has large blobs only if `large` is set.
+    pub fn new(setup: Setup, large: bool) -> Self {
+        let large_every = large.then(|| LARGE_PACE_MS / setup.upload_every.as_millis() as u64);
         Self(Arc::new(Mutex::new(State { large_every, ..State::default() })))
     }
 
@@ -91,6 +94,11 @@ impl Archive {
     /// Returns the blobs that were acknowledged with `ack=all` since the last call.
     pub fn take_acked_by_all(&self) -> Vec<BlobId> {
         std::mem::take(&mut self.0.lock().acked_by_all)
+    }
+
+    /// The object that references a blob, if it is one of the archive.
+    pub fn object_of(&self, blob: BlobId) -> Option<String> {
+        self.0.lock().keys.get(&blob).map(|number| format!("s3://archive/{number}"))
     }
 
     /// Stops the uploads and starts the final reads.
@@ -192,6 +200,7 @@ impl Archive {
         if let Ok(written) = router.write_by(deadline, &bucket, &key, modes, Write::Put(put)).await {
             let mut state = self.0.lock();
             state.acknowledged.push(number);
+            state.keys.insert(blob, number);
             state.acked_by_all.extend((written.ack == AckMode::All).then_some(blob));
         }
     }

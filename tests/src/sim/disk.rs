@@ -24,6 +24,9 @@ pub struct NamedFile {
 pub struct Device {
     /// The time to sync one blob, in milliseconds.
     pub blob_ms: u64,
+    /// The size that it reports, if that is less than the disk's. The log is far larger than a simulated shard, so it
+    /// does not count against this size.
+    size: Option<u64>,
     /// The blobs of the running process that wait for their sync.
     queue: mpsc::Receiver<LaneJob>,
     /// The current sync, and its remaining time in milliseconds.
@@ -37,16 +40,16 @@ pub struct Device {
 
 impl Device {
     /// A device that takes `blob_ms` milliseconds for a blob.
-    pub fn new(blob_ms: u64) -> Self {
+    pub fn new(blob_ms: u64, size: Option<u64>) -> Self {
         let (queue, deleted, named) = (mpsc::channel().1, Arc::default(), Arc::default());
-        Self { blob_ms, queue, syncing: None, hangs: false, hanging: None, deleted, named }
+        Self { blob_ms, size, queue, syncing: None, hangs: false, hanging: None, deleted, named }
     }
 
     /// Returns the file system for a new process. Pending syncs of the previous process are discarded.
     pub fn attach(&mut self, disk: SimulatedFiles) -> Arc<dyn Files> {
         let (syncs, queue) = mpsc::channel();
         (self.queue, self.syncing, self.hangs, self.hanging) = (queue, None, false, None);
-        Arc::new(Attached { disk, syncs, deleted: self.deleted.clone(), named: self.named.clone() })
+        Arc::new(Attached { disk, size: self.size, syncs, deleted: self.deleted.clone(), named: self.named.clone() })
     }
 
     /// Advances by one millisecond.
@@ -79,6 +82,7 @@ impl Device {
 
 struct Attached {
     disk: SimulatedFiles,
+    size: Option<u64>,
     syncs: mpsc::Sender<LaneJob>,
     deleted: Arc<Mutex<Vec<BlobId>>>,
     named: Arc<Mutex<Vec<NamedFile>>>,
@@ -135,7 +139,8 @@ impl Files for Attached {
     }
 
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
-        self.disk.space(path)
+        let space = self.disk.space(path)?;
+        Ok(self.size.map_or(space, |total| DiskSpace { total, free: total.min(space.free) }))
     }
 
     fn lane(&self, name: &str) -> Lane {

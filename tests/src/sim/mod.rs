@@ -7,7 +7,7 @@
 //!
 //! The layers, from the bottom up: [`net`], [`host`] (a process that can be killed, paused and restarted), [`cluster`]
 //! (the topology), [`faults`] and [`operator`] (actions drawn from the seed), [`invariants`], [`custody`] and
-//! [`coding`] (checked after every tick), and [`run`] (safety phase, liveness phase, result).
+//! [`coding`] (checked after every tick), `status` (checked every second), and [`run`] (safety phase, liveness phase, result).
 
 mod archive;
 pub mod cluster;
@@ -18,6 +18,7 @@ pub mod durable;
 pub mod faults;
 mod feed;
 mod gateway;
+mod homes;
 pub mod host;
 pub mod invariants;
 mod migration;
@@ -30,4 +31,5 @@ pub mod setup;
 mod sites;
 mod source;
 pub mod stats;
+mod status;
 mod undelete;

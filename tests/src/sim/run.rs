@@ -1,6 +1,7 @@
 //! One simulation run: the workload under faults with invariant checks after every tick (safety), then without faults
 //! until the cluster has recovered (liveness), then the final checkers.
 
+mod claims;
 mod end;
 
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use super::custody::{CopyRequirement, Custody};
 use super::durable::Durable;
 use super::faults::Adversary;
 use super::feed::{FeedLimit, FeedLog, FeedOperator, Phase, WEBHOOK};
+use super::homes::HomeChecker;
 use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
@@ -25,6 +27,7 @@ use super::setup::Setup;
 use super::sites;
 use super::source::SOURCE;
 use super::stats::{RunStats, SimCodingStats};
+use super::status::StatusChecker;
 use super::undelete::{self, UndeleteState};
 use crate::check::Report;
 use crate::client::raw::{Raw, Wire};
@@ -98,13 +101,15 @@ pub fn run(options: &Options) -> Run {
     let erasure = options.erasure || options.scenario == Scenario::Recode;
     let cluster = Cluster::new(options.seed, setup, options.scenario, erasure);
     let mut simulation = Simulation {
-        archive: Archive::new(setup, cluster.erasure),
+        archive: Archive::new(setup, cluster.erasure || options.scenario == Scenario::Zones),
         cluster,
         custody: Custody::new(options.demand),
         operator: None,
         migration: Arc::default(),
         watch: InvariantChecker::default(),
+        homes: (options.scenario == Scenario::Zones).then(HomeChecker::default),
         durable: Durable::default(),
+        status: StatusChecker::default(),
         look_ms: 0,
         scenario: options.scenario,
         adversary: Adversary::new(options.scenario, options.seed),
@@ -127,8 +132,10 @@ pub fn run(options: &Options) -> Run {
 struct Simulation {
     cluster: Cluster,
     watch: InvariantChecker,
+    homes: Option<HomeChecker>,
     durable: Durable,
     custody: Custody,
+    status: StatusChecker,
     archive: Archive,
     operator: Option<Operator>,
     migration: Arc<Mutex<MigrationLog>>,
@@ -166,9 +173,13 @@ impl Simulation {
         }
         self.cluster.tick();
         self.watch.check(&self.cluster)?;
+        self.status.check(&self.cluster)?;
         self.watch.left.drain(..).for_each(|member| self.durable.forget_member(member));
         for event in self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())? {
             self.note(event);
+        }
+        if let Some(homes) = &mut self.homes {
+            homes.check(&self.cluster, &self.custody)?;
         }
         if self.cluster.now_ms() < self.look_ms {
             return Ok(());
@@ -236,6 +247,8 @@ impl Simulation {
             generation: if migrates { 200 } else { 600 },
             think: Duration::from_millis(if operated || migrates || feeds { 120 } else { 30 }),
             early: options.scenario == Scenario::Early,
+            // A remote bucket does not recognize retries.
+            repeats: !migrates,
             large: options.scenario.needs_blobs() || options.seed.is_multiple_of(4) && !operated && !feeds,
             seed: options.seed,
             net: wire.clone(),
@@ -263,6 +276,7 @@ impl Simulation {
         });
         self.until("the clients' host is connected", 1000, |_| connected.lock().is_some())?;
         let (router, admin, seams) = connected.lock().take().ok_or("the clients' host has no router")?;
+        let observer = admin.clone();
         self.cluster.clients.spawn(self.archive.clone().write(router.clone(), self.cluster.setup));
         self.until_seen("the archive has its first objects", FORMED_WITHIN, |simulation| {
             simulation.archive.is_filled()
@@ -349,7 +363,10 @@ impl Simulation {
             }
             figures.acknowledged += told.back;
         }
-        self.check_results(workload, figures)
+        self.check_results(workload, figures)?;
+        self.storage_is_as_reported(&observer)?;
+        self.sound()?;
+        if options.scenario == Scenario::Recode { self.lose_an_object(&observer) } else { Ok(()) }
     }
 
     /// Turns erasure coding on. Nothing is coded while a voter is away, so most seeds let the backlog be coded before
@@ -432,6 +449,6 @@ impl Simulation {
         self.took_every_path()?;
         self.one_owner()?;
         figures.shards = self.cluster.shards().len() as u64;
-        self.sound()
+        Ok(())
     }
 }

@@ -72,6 +72,8 @@ pub enum Scenario {
     Sites,
     /// Erasure coding is turned on, off and on again while syncs hang, and shards then grow, heal, move or split.
     Recode,
+    /// Nodes in uneven zones, some with small disks, join, are drained and are removed, and shards get more voters.
+    Zones,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -89,7 +91,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -122,6 +124,7 @@ impl Scenario {
         Self::Feed,
         Self::Sites,
         Self::Recode,
+        Self::Zones,
     ];
 
     /// Parses a scenario's name.
@@ -168,6 +171,8 @@ impl Scenario {
             ],
             Self::Sites => vec![Self::Sites, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             Self::Recode => vec![Self::Recode, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            // Every node stays up, so that the checker knows which homes there were to choose from.
+            Self::Zones => vec![Self::Calm, Self::Transfer],
             one => vec![one],
         }
     }
@@ -206,7 +211,7 @@ impl Scenario {
 
     /// Whether an operator runs commands; the cluster's size and settings are then drawn from the seed.
     pub fn has_operator(self) -> bool {
-        matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence | Self::Recode)
+        matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence | Self::Recode | Self::Zones)
     }
 
     /// Whether blob copies are corrupted.
@@ -232,7 +237,7 @@ impl Scenario {
 
     /// The length of a tick in milliseconds. Idle ticks would dominate the cost of runs that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
-        if matches!(self, Self::Sites | Self::Recode) { 4 } else { 1 }
+        if matches!(self, Self::Sites | Self::Recode | Self::Zones) { 4 } else { 1 }
     }
 
     /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.

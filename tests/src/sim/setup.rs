@@ -10,6 +10,8 @@ use crate::rng::Rng;
 pub const NODES_MAX: usize = 7;
 /// The maximum number of machines in a run, including retired ones.
 pub const MACHINES_MAX: usize = 9;
+/// The size of a small disk in bytes. No shard fits on it.
+pub const SMALL_DISK: u64 = 64 << 10;
 
 /// How a cluster is set up.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +37,10 @@ pub struct Setup {
     pub ack_all: bool,
     /// The slowest disk's time per blob, in milliseconds. Uploads alone keep it less than half busy.
     slowest_ms: u64,
+    /// The zone of each machine.
+    zones: [u8; MACHINES_MAX],
+    /// Which machines have a [`SMALL_DISK`].
+    small: [bool; MACHINES_MAX],
     /// The seed of the run.
     pub seed: u64,
 }
@@ -57,8 +63,28 @@ impl Setup {
             upload_every: Duration::from_millis(200),
             ack_all: rng.percent(50),
             slowest_ms: *rng.pick(&[1, 10, 40]),
+            zones: std::array::from_fn(|at| at as u8 % 3),
+            small: [false; MACHINES_MAX],
             seed,
         };
+        if scenario == Scenario::Zones {
+            // Only the nodes that join later may be small, because the shard has its data by then.
+            let nodes = *rng.pick(&[3, 3, 4]);
+            let first: &[u8] = if nodes == 3 { &[0, 1, 2] } else { &[0, 0, 1, 2] };
+            let zones = std::array::from_fn(|at| first.get(at).copied().unwrap_or_else(|| rng.below(3) as u8));
+            let small = std::array::from_fn(|at| at >= nodes && rng.percent(35));
+            return Self {
+                nodes,
+                peers: nodes,
+                gateways: 1,
+                shards: 1,
+                backlog: 6,
+                slowest_ms: 5,
+                zones,
+                small,
+                ..fixed
+            };
+        }
         if scenario == Scenario::Recode {
             // Its script adds the nodes and shards that it needs.
             return Self { nodes: 3, peers: 3, gateways: 1, shards: 1, backlog: 6, slowest_ms: 5, ..fixed };
@@ -95,6 +121,16 @@ impl Setup {
     pub fn of_site(options: &Options, nodes: usize) -> Self {
         let (replicas, gateways) = if nodes < 3 { (1, 1) } else { (3, 2) };
         Self { nodes, peers: nodes, replicas, gateways, shards: 1, ..Self::draw(options) }
+    }
+
+    /// The zone of machine `at`.
+    pub fn zone(&self, at: usize) -> u8 {
+        self.zones[at % MACHINES_MAX]
+    }
+
+    /// The size of the disk of machine `at` in bytes, if it is limited.
+    pub fn disk_size(&self, at: usize) -> Option<u64> {
+        self.small[at % MACHINES_MAX].then_some(SMALL_DISK)
     }
 
     /// Returns the time per blob of the disk of machine `at`, in milliseconds.

@@ -150,6 +150,10 @@ async fn a_lost_cluster_comes_back_from_its_backup() {
         let restore = ["backup", "restore", &place, "--name", "n1", "--data", &data, "--peer-address", &address];
         let restored = holdfast(cluster, 0, &restore).await?;
         assert_eq!((&restored["name"], &restored["blobs"]), (&second["name"], &4.into()), "{restored}");
+        let single = cluster.dir().join("single").display().to_string();
+        let lowered =
+            holdfast(cluster, 0, &["backup", "restore", &place, "--data", &single, "--replicas", "1"]).await?;
+        assert_eq!((&lowered["former_replicas"], &lowered["replicas"]), (&3.into(), &1.into()), "{lowered}");
         let again = holdfast(cluster, 0, &restore).await.unwrap_err().to_string();
         assert!(again.contains("empty directory"), "{again}");
         for at in 0..3 {

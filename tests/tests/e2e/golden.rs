@@ -367,6 +367,8 @@ async fn write(dir: &Path) -> Test {
     let _front = second::begin_migration(&mut cluster, &remote).await?;
     let (_webhook, cursor) = third::begin_feeds(&mut cluster).await?;
     paired::begin(&mut cluster, &mut remote).await?;
+    // A change of owner begins format 4.
+    works(&mut cluster, &["bucket", "owner", BUCKETS[1], "ann"], "").await?;
     second::split(&cluster).await?;
     // As it comes back from the disk.
     stop(&mut cluster).await?;

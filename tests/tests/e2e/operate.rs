@@ -100,6 +100,9 @@ async fn a_node_is_drained_under_load_removed_and_comes_back_on_its_old_disk() {
         assert!(status.groups.iter().all(|group| !group.voters.iter().any(|id| Some(*id) == n2)));
         let stays = operate(cluster, 0, &["drained", "--wait"]).await?;
         assert!(stays.contains("n1 is not being drained"), "{stays}");
+        let never = operate(cluster, 0, &["drained"]).await.expect_err("n1 is a voter");
+        assert!(never.to_string().contains("n1 is not being drained: keep its disk"), "{never}");
+        operate(cluster, 0, &["drained", "n2"]).await?;
 
         let ended = cluster.node(1).terminate(Duration::from_secs(20)).await?;
         assert_eq!(ended.code(), Some(0), "{}", cluster.node(1).log_tail(20));

@@ -10,7 +10,6 @@ use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::xml;
 use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN};
 use holdfast_tests::failure::Failure;
-use holdfast_tests::wait;
 use http::Method;
 use serde_json::{Value, json};
 
@@ -96,15 +95,16 @@ async fn the_old_ring_key_can_be_removed_after_a_rewrap() -> Result<(), Failure>
 
     start_with(&mut cluster, &[NEW, OLD]).await?;
     assert_eq!(encryption(&cluster, &["rewrap", "--all", "--dry-run"]).await?["rewrapped"], 6);
+    for (from, to, wrong) in [("goldn", "next", "`from`"), ("golden", "nxt", "`to`")] {
+        let (code, printed) = cluster.holdfast(0, &["encryption", "rewrap", PLAIN, "--from", from, "--to", to]).await?;
+        assert!(code != Some(0) && printed.contains(&format!("{wrong} is not a usable key")), "{printed}");
+    }
     let report = encryption(&cluster, &["rewrap", PLAIN, "--from", "golden", "--to", "next"]).await?;
     assert_eq!(report["rewrapped"], 5, "{report}");
     assert_eq!(old_key_verdict(&report["status"]), "stored objects use it", "another bucket has it: {report}");
     assert_eq!(encryption(&cluster, &["rewrap", "--all"]).await?["rewrapped"], 2);
-    let unneeded = async || {
-        let status = encryption(&cluster, &["status"]).await.map_err(|error| error.to_string())?;
-        if old_key_verdict(&status).is_null() { Ok(()) } else { Err(status.to_string()) }
-    };
-    wait::until("the old key to be unneeded", Duration::from_secs(30), unneeded).await?;
+    let status = encryption(&cluster, &["status", "--wait"]).await?;
+    assert!(old_key_verdict(&status).is_null(), "{status}");
 
     let mut s3 = start_with(&mut cluster, &[NEW]).await?;
     assert_eq!(read(&mut s3, &versions).await?, before);

@@ -111,7 +111,10 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
             cluster.node(at).wipe()?;
         }
 
+        let (_, said) = salvage(cluster, 0, &["--replicas", "2"]).await?;
+        assert!(said.contains("replication factor falls from 3 to 2"), "{said}");
         let (code, said) = salvage(cluster, 0, &[]).await?;
+        assert!(!said.contains("replication factor"), "{said}");
         assert!(code == Some(1) && said.contains("nothing was changed") && said.contains(&old), "{code:?} {said}");
         let (code, said) = salvage(cluster, 0, &["--yes"]).await?;
         assert_eq!(code, Some(0), "{said}");

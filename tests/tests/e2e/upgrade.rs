@@ -147,7 +147,7 @@ async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
         cluster.node(far).start()?;
         let said = || async {
             let log = cluster.nodes().nth(far).map(|node| node.log_tail(200)).unwrap_or_default();
-            let wanted = "uses protocol version 3 and this process uses version 5: upgrade by one version at a time";
+            let wanted = "uses protocol version 4 and this process uses version 6: upgrade by one version at a time";
             if log.contains(wanted) { Ok(()) } else { Err(log) }
         };
         wait::until("a word on the version", WITHIN, said).await?;
@@ -186,7 +186,7 @@ async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
         let last = cluster.node(0).log_tail(1);
         assert_eq!(ended.code(), Some(2), "{last}");
         assert!(
-            last.contains("a newer version of Holdfast wrote it (format 4, this version supports up to 3)"),
+            last.contains("a newer version of Holdfast wrote it (format 5, this version supports up to 4)"),
             "{last}"
         );
         assert_eq!(cluster.node(0).files(), before, "nothing was touched");

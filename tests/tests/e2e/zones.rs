@@ -1,4 +1,5 @@
-//! Tests five nodes in three zones: the status reports copies that share a zone, and rebalancing spreads them.
+//! Tests five nodes in three zones: the status reports copies that share a zone, rebalancing spreads them, and
+//! commands do not bring them together.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use holdfast_tests::wait;
 
 type Test = Result<(), Failure>;
 
-/// The bootstrap puts the root group on the first three nodes, two of which share a zone.
+/// Without zones, the bootstrap puts the root group on the first three nodes, two of which share a zone.
 const ZONES: [&str; 5] = ["a", "a", "b", "c", "b"];
 /// Many planning rounds, but far less than the cooldown between two moves.
 const WITHIN: Duration = Duration::from_secs(120);
@@ -31,10 +32,29 @@ async fn spread(cluster: &Cluster) -> Test {
 }
 
 #[tokio::test]
-async fn a_new_cluster_spreads_its_copies_across_zones() {
+async fn a_new_cluster_spreads_its_copies_across_zones_and_commands_keep_them_apart() {
     let env_of = (0..).zip(ZONES).map(|(at, zone)| (at, "HOLDFAST_ZONE".to_owned(), zone.to_owned())).collect();
-    on_cluster(Options { nodes: 5, shards: 2, env_of, ..Options::default() }, async |cluster| spread(cluster).await)
-        .await;
+    on_cluster(Options { nodes: 5, shards: 2, env_of, ..Options::default() }, async |cluster| -> Test {
+        let names: Vec<String> = cluster.nodes().map(|node| node.name.clone()).collect();
+        let run = async |args: &[&str]| cluster.holdfast(0, &[&["cluster"], args].concat()).await;
+        assert_eq!(run(&["rebalance", "pause"]).await?.0, Some(0));
+        spread(cluster).await?;
+        let only_in_c = &names[3][..];
+        for args in [&["drain", only_in_c][..], &["remove", only_in_c, "--yes"], &["replicas", "4", "--yes"]] {
+            let (code, said) = run(args).await?;
+            assert!(code != Some(0) && said.contains("--allow-shared-zones"), "{args:?}: {said}");
+        }
+        spread(cluster).await?;
+        let (code, said) = run(&["drain", &names[2]]).await?;
+        assert_eq!(code, Some(0), "{said}");
+        spread(cluster).await?;
+        let (code, said) = run(&["drain", only_in_c, "--allow-shared-zones"]).await?;
+        assert_eq!(code, Some(0), "{said}");
+        let (code, said) = run(&["erasure", "on", "--yes"]).await?;
+        assert!(code != Some(0) && said.contains("--allow-shared-zones"), "{said}");
+        Ok(())
+    })
+    .await;
 }
 
 #[tokio::test]

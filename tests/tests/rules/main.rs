@@ -8,6 +8,7 @@
 mod checkers;
 mod condition_keys;
 mod docs;
+mod document_limits;
 mod page_cache;
 mod policy_differential;
 mod s3_rules;

@@ -83,6 +83,17 @@ fn a_standby_follows_through_switches_and_the_same_seed_repeats_them() {
     assert_eq!(run("1"), forced);
 }
 
+/// In this seed a drain is refused because of the zones, and another is accepted.
+#[test]
+fn shards_get_homes_in_other_zones_and_on_disks_with_room() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    let (sound, text) = sim(&["zones", "--seed", "4", "--safety", "1", "--trace", &path.display().to_string()]);
+    assert!(sound, "{text}");
+    let trace = std::fs::read_to_string(path).expect("a trace was written");
+    assert!(trace.contains("safely: accepted") && trace.contains("safely: refused"), "a kind of drain is missing");
+}
+
 /// This seed turns coding on, off and on again, moves the shard, and turns coding off for good.
 #[test]
 fn blobs_are_coded_moved_and_decoded_again() {
@@ -97,6 +108,7 @@ fn blobs_are_coded_moved_and_decoded_again() {
     let trace = std::fs::read_to_string(path).expect("a trace was written");
     assert_eq!(trace.matches("has no seats").count(), 2, "the shard gives up its seats after each `off`");
     assert!(trace.contains("FewerVoters"), "no removal was refused");
+    assert!(trace.contains("the status names it as lost"), "no object was lost at the end");
 }
 
 #[test]

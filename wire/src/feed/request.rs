@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{Change, ChangeId, Gap, ShardFeeds};
 use crate::id::{BucketId, BucketName, GroupId, ObjectKey};
 use crate::placement::HashRange;
+use crate::trailing::TrailingField;
 
 /// How long a lease lasts without being renewed.
 pub const LEASE: Duration = Duration::from_secs(10);
@@ -149,6 +150,8 @@ pub struct Pull {
     pub limit: u32,
     /// How long to wait if the shard has no change after `after`.
     pub wait_ms: u32,
+    /// Only the changes that this reader has yet to confirm. Unlike a client's cursor, they outlast a restore.
+    pub reader: TrailingField<String>,
 }
 
 /// The response to a [`FeedRequest`].

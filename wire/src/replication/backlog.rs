@@ -1,6 +1,6 @@
 //! What a bucket has yet to send, and the lag that follows from it. Pure.
 
-use super::{READER, ReplicationLink, ReplicationProgress};
+use super::{PassCause, READER, ReplicationLink, ReplicationProgress};
 use crate::bucket::Bucket;
 use crate::feed::ShardFeeds;
 use crate::placement::HashRange;
@@ -85,8 +85,11 @@ impl ReplicationProgress {
         Some(backlog.oldest_ms.map_or(limit, |oldest_ms| oldest_ms.min(limit)))
     }
 
-    /// The lag in milliseconds. Until the other side has been complete once, it is the time since the start.
+    /// The lag in milliseconds. Until the other side has been complete once, it is the time since the start. A rebuilt
+    /// standby, which counts as a gap, lacks everything since the link was made.
     pub fn lag_ms(&self, link: &ReplicationLink, backlog: Option<&ReplicationBacklog>, asked_ms: u64) -> u64 {
-        asked_ms.saturating_sub(self.complete_until(link, backlog, asked_ms).unwrap_or(self.started_ms))
+        let is_rebuilt = link.role.is_paired() && self.pass.as_ref().is_some_and(|pass| pass.cause == PassCause::Gap);
+        let start_ms = if is_rebuilt { self.started_ms.min(link.since_ms) } else { self.started_ms };
+        asked_ms.saturating_sub(self.complete_until(link, backlog, asked_ms).unwrap_or(start_ms))
     }
 }

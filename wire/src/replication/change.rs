@@ -56,6 +56,9 @@ pub enum ReplicationChange {
     Fence,
     /// Makes a fenced bucket the standby of this primary, whose pass then removes what only this bucket has.
     Rejoin(SiteReport),
+    /// Raises the format version to 4, which [`ReplicaStep::Moved`](super::ReplicaStep::Moved) requires. Only for a
+    /// fenced bucket.
+    PrepareMoves,
 }
 
 /// The reason why the root group rejects a change that concerns replication.

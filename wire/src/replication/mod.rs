@@ -14,6 +14,7 @@
 
 mod backlog;
 mod change;
+mod dated;
 mod destination;
 mod era;
 mod link;
@@ -24,6 +25,7 @@ mod write;
 
 pub use self::backlog::{ReplicationBacklog, ShardPosition};
 pub use self::change::{ReplicationChange, ReplicationRefusal};
+pub use self::dated::DatedRecords;
 pub use self::era::Era;
 pub use self::link::{DEMOTE_TIMEOUT_MS, ReplicationLink, SiteId, SiteRole};
 pub use self::progress::{PassCause, ProgressSelection, ReplicationPass, ReplicationProgress};
@@ -36,6 +38,10 @@ pub use self::write::{
 
 /// The name of the feed reader. No remote can have this name.
 pub const READER: &str = "@replication";
+
+/// The format version from which a shard lets lifecycle expiration wait for delivery, and a standby's shard takes the
+/// time at which a version became noncurrent from the primary. A shard is raised to it when it first needs either.
+pub const LIFECYCLE_FORMAT: u8 = 4;
 
 /// The error text of a change that is parked only because its transfer takes long.
 pub const IN_PROGRESS: &str = "the transfer is in progress";

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::SiteReport;
+use super::{Era, ReplicationLink, SiteReport, SiteRole};
 use crate::bucket::Bucket;
 use crate::id::{BucketId, BucketName, Seq};
 use crate::moving::MigrationFindings;
@@ -31,7 +31,8 @@ pub struct ReplicationProgress {
     pub partner: Option<SiteReport>,
     /// Why the last announcement or step of the pass failed.
     pub error: Option<String>,
-    /// The revision of the announcement whose settings a standby has.
+    /// At a standby, the revision of the announcement whose settings it has. A bucket that sends keeps a time here
+    /// instead: see [`vouched_ms`](Self::vouched_ms) and [`named_until_ms`](Self::named_until_ms).
     pub heard_revision: u64,
     /// The pass that is requested or running.
     pub pass: Option<ReplicationPass>,
@@ -57,6 +58,36 @@ impl ReplicationProgress {
             pass: None,
             last_pass: None,
         }
+    }
+
+    /// At a primary, the latest time that it can have announced as complete. `None` if that is unknown, because the job
+    /// has not reported yet, or an older release has made the last report. A demotion announces up to its deadline.
+    pub fn vouched_ms(&self, link: &ReplicationLink) -> Option<u64> {
+        let is_known = self.heard_revision > 0 && self.contact_ms <= Some(self.heard_revision);
+        is_known.then(|| self.heard_revision.max(link.until_ms))
+    }
+
+    /// At a source, the time up to which an operator has seen the destination's objects named, by the store's clock.
+    pub fn named_until_ms(&self) -> Option<u64> {
+        Some(self.heard_revision).filter(|ms| *ms > 0)
+    }
+
+    /// Raises [`vouched_ms`](Self::vouched_ms) or [`named_until_ms`](Self::named_until_ms).
+    pub fn vouch_until(&mut self, time_ms: u64) {
+        self.heard_revision = self.heard_revision.max(time_ms);
+    }
+
+    /// Whether a worker holds the job only for a report. One of an older release announces before it saves.
+    pub fn may_be_reporting(&self) -> bool {
+        self.worker.is_some() && self.pass.is_none()
+    }
+
+    /// Whether the bucket was fenced because its partner knows an era of this site that this site never began.
+    pub fn is_partner_ahead(&self, link: &ReplicationLink, era: Era) -> bool {
+        // A standby that was rebuilt in the lost history has an unknown ID, but this bucket has had it fenced.
+        let is_partner = |report: &SiteReport| Some(report.id) == link.partner || report.role == SiteRole::Fenced;
+        let has_told = |report: &SiteReport| is_partner(report) && report.era == era;
+        link.role == SiteRole::Fenced && era.is_odd() == link.odd && self.partner.as_ref().is_some_and(has_told)
     }
 }
 

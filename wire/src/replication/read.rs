@@ -8,6 +8,7 @@ use crate::id::{BucketId, ObjectKey, Seq, VersionId};
 use crate::lock::ObjectLock;
 use crate::object::{Object, Summary};
 use crate::sealed::{KmsMaster, SealedBy};
+use crate::trailing::TrailingField;
 
 /// Some versions of a key, all from one view of its shard. Delete markers count as versions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,6 +17,8 @@ pub struct KeyView {
     pub newest: Option<Object>,
     /// The requested versions in order, each with its record if it exists.
     pub named: Vec<(VersionId, Option<Object>)>,
+    /// In a paired bucket, the version that precedes the first requested one, or preceded it if that is gone.
+    pub previous: TrailingField<Object>,
 }
 
 /// Lists all versions and delete markers of a bucket, ordered by key and then newest first.
@@ -67,8 +70,9 @@ pub struct VersionDelivery {
 }
 
 impl Object {
-    /// The record without what differs between two sites: where the data is stored, which master key wraps the data
-    /// key, and when the version became noncurrent. The key ID and context of SSE-KMS are the same at both sites.
+    /// The record without what differs between two sites: where the data is stored, and which master key wraps the data
+    /// key. The key ID and context of SSE-KMS are the same at both sites. The time at which the version became
+    /// noncurrent is left out too, and is [compared separately](super::DatedRecords).
     pub fn portable(&self) -> Self {
         let mut object = self.clone();
         (object.detail.pieces, object.detail.noncurrent_ms) = (Vec::new(), None);

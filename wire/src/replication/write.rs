@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Era, SiteId};
-use crate::id::{BucketId, ObjectKey, UploadId, VersionId};
+use crate::id::{BucketId, ObjectKey, Seq, UploadId, VersionId};
+use crate::lock::ObjectLock;
 use crate::object::{NewBody, Object};
 
 /// A standby rejects whatever was read at the primary longer ago than this, in milliseconds.
@@ -39,6 +40,13 @@ pub enum ReplicaStep {
     Older(ReplicaVersion),
     /// Removes a version that the view lacks.
     Absent(VersionId),
+    /// Removes a version from a fenced bucket, whatever its lock, because another bucket of this cluster has a verified
+    /// copy. No partner can send this step. Requires format 4.
+    Moved {
+        seq: Seq,
+        /// The lock of the copy, which must protect it at least as well.
+        lock: ObjectLock,
+    },
 }
 
 /// A version as the standby is to store it.
@@ -68,8 +76,13 @@ impl ReplicaWrite {
         match &self.step {
             ReplicaStep::Newest(version) => version.as_ref(),
             ReplicaStep::Older(version) => Some(version),
-            ReplicaStep::Absent(_) => None,
+            ReplicaStep::Absent(_) | ReplicaStep::Moved { .. } => None,
         }
+    }
+
+    /// Whether the step is [`ReplicaStep::Moved`].
+    pub fn is_move(&self) -> bool {
+        matches!(self.step, ReplicaStep::Moved { .. })
     }
 
     /// The body that the entry carries or references.

@@ -1,6 +1,7 @@
 //! The requests that a gateway sends to a replica, and their responses.
 
 mod read;
+mod repeat;
 mod root;
 mod write;
 
@@ -19,7 +20,7 @@ use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::Identities;
 use crate::moving::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
-use crate::replication::{KeyView, RecordPage, ReplicationProgress, VersionDelivery};
+use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
 use crate::rewrap::SealPage;
 use crate::usage::BucketUsage;
 
@@ -173,11 +174,19 @@ pub enum Response {
     /// To [`Read::KeyView`].
     KeyView(Box<KeyView>),
     /// To [`Read::Records`].
-    Records(RecordPage),
+    Records(DatedRecords),
     /// To [`RootRequest::Replications`].
     Replications(Vec<ReplicationProgress>),
     /// To [`RootRequest::Erasure`].
     Erasure(ErasureSetting),
     /// To [`Read::Seals`].
     Seals(SealPage),
+    /// To [`Request::Write`] with a [client's request ID](crate::id::RequestId::is_of_client). Releases before protocol
+    /// version 4 send [`Written`](Self::Written), and return a temporary refusal for every retry.
+    WrittenOnce {
+        outcome: WriteOutcome,
+        ack: AckMode,
+        /// The outcome is that of an earlier attempt, and no entry names the blob of this one.
+        unused_blob: bool,
+    },
 }

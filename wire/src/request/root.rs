@@ -14,7 +14,18 @@ use crate::moving::MigrationChange;
 use crate::placement::Placement;
 use crate::replication::{ProgressSelection, ReplicationChange, ReplicationRefusal};
 use crate::split::SplitRefusal;
+use crate::trailing::TrailingField;
 use crate::usage::QuotaShare;
+
+/// What placement needs to know about a node that sends no heartbeats yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinReport {
+    pub zone: String,
+    /// The size of the disk in bytes; 0 if it is unknown.
+    pub disk_total: u64,
+    /// In bytes.
+    pub disk_free: u64,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RootRequest {
@@ -68,6 +79,8 @@ pub enum RootRequest {
         /// The idempotency key, which retries reuse.
         request: RequestId,
         node: NodeInfo,
+        /// Older releases neither send nor read it.
+        report: TrailingField<JoinReport>,
     },
     /// Takes a node out of every group and out of the cluster.
     RemoveNode {
@@ -153,6 +166,8 @@ pub enum RootRequest {
     /// Returns a bucket once every shard has its current settings. An interrupted change is visible in the root group
     /// before the shards follow it, so a caller that finds nothing to change must send this before it reports success.
     ConfirmBucket { name: BucketName },
+    /// Like [`RaiseKmsFormat`](Self::RaiseKmsFormat), for a format version from 4 on.
+    RaiseFormat { form: u8 },
 }
 
 /// The reason why the root group rejects a request.

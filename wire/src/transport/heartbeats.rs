@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
-//!               | quiescent groups
+//!               | quiescent groups | takes fragments | unreadable blobs
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -69,6 +69,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             custody,
             &heartbeat.quiescent,
             heartbeat.takes_fragments,
+            &heartbeat.unreadable,
         ));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
@@ -104,15 +105,27 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (CustodyTrailer { custody, hashes, durable, may_bootstrap }, rest) =
         postcard::take_from_bytes(rest).unwrap_or_default();
     let (quiescent, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let takes_fragments = postcard::from_bytes(rest).unwrap_or_default();
+    let (takes_fragments, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let unreadable = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
-    Some(Heartbeat { full, custody, hashes, durable, may_bootstrap, quiescent, takes_fragments, layout, ..heartbeat })
+    Some(Heartbeat {
+        full,
+        custody,
+        hashes,
+        durable,
+        may_bootstrap,
+        quiescent,
+        takes_fragments,
+        unreadable,
+        layout,
+        ..heartbeat
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::heartbeat::{Load, NodeInfo};
+    use crate::heartbeat::{Load, NodeInfo, UnreadableBlobs};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
@@ -139,6 +152,7 @@ mod tests {
             may_bootstrap: false,
             quiescent: Vec::new(),
             takes_fragments: false,
+            unreadable: Vec::new(),
         }
     }
 
@@ -174,7 +188,11 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None).as_ref(), Some(&new));
+        let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
+        let new = Heartbeat { unreadable: vec![blobs], ..new };
+        let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 
         let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();

@@ -38,7 +38,7 @@ async fn many_deletes_go_to_their_shards_and_answers_come_in_order() {
         let seq = Seq { group: write.group, index: 9 };
         ok(Response::Written { outcome: WriteOutcome::Deleted { seq, keys }, ack: AckMode::Majority })
     });
-    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(40), false).await;
+    let answers = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(40), false).await;
     assert_eq!(answers.len(), 40);
     for (at, answer) in answers.into_iter().enumerate() {
         match (shard_of(at), at) {
@@ -53,7 +53,7 @@ async fn many_deletes_go_to_their_shards_and_answers_come_in_order() {
 #[tokio::test(start_paused = true)]
 async fn a_thousand_deletes_reach_a_shard_as_several_commands() {
     let bench = bench(1).await;
-    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(1000), false).await;
+    let answers = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(1000), false).await;
     assert!(answers.len() == 1000 && answers.iter().all(Result::is_ok));
     assert_eq!(bench.fleet.calls(), 5);
 }
@@ -74,7 +74,7 @@ async fn many_deletes_are_sorted_anew_when_the_map_moves() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         bench.fleet.remap(halves.clone());
     };
-    let deleting = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(30), false);
+    let deleting = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(30), false);
     let (answers, ()) = tokio::join!(deleting, split);
     for (at, answer) in answers.into_iter().enumerate() {
         assert!(answer.is_ok(), "d{at}/k: {answer:?}");
@@ -86,11 +86,11 @@ async fn many_deletes_of_a_bucket_made_anew_use_its_new_id() {
     let bench = bench(2).await;
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(knows(8));
-    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(10), false).await;
+    let answers = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(10), false).await;
     assert!(answers.iter().all(Result::is_ok), "{answers:?}");
     bench.fleet.remove_bucket("bucket");
     bench.fleet.script(knows(0));
-    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(10), false).await;
+    let answers = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(10), false).await;
     assert!(answers.iter().all(|answer| *answer == Err(RouteError::NoSuchBucket)), "{answers:?}");
 }
 
@@ -108,7 +108,7 @@ async fn keys_that_a_shard_has_given_away_are_deleted_where_they_are() {
         let keys = (0..keys.len()).map(one).collect();
         ok(Response::Written { outcome: WriteOutcome::Deleted { seq, keys }, ack: AckMode::Majority })
     });
-    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(3), false).await;
+    let answers = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(3), false).await;
     assert_eq!(answers, vec![Ok(Deleted::default()); 3]);
     let calls = bench.fleet.node(1).calls();
     let sent: Vec<usize> = calls
@@ -134,7 +134,7 @@ async fn what_may_have_been_done_is_not_done_again_in_a_bucket_made_anew() {
         let answer = match many {
             true => bench
                 .router
-                .delete_many(&bench.bucket, RequestModes::default(), keys(1), false)
+                .delete_many(None, &bench.bucket, RequestModes::default(), keys(1), false)
                 .await
                 .remove(0)
                 .map(drop),
@@ -152,7 +152,7 @@ async fn an_answer_about_other_keys_than_were_sent_is_none() {
         let keys = vec![Ok(deleted(seq.group))];
         ok(Response::Written { outcome: WriteOutcome::Deleted { seq, keys }, ack: AckMode::Majority })
     });
-    let answers = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(3), false).await;
+    let answers = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(3), false).await;
     assert!(answers.iter().all(|answer| matches!(answer, Err(RouteError::Unknown(_)))), "{answers:?}");
 }
 
@@ -160,14 +160,14 @@ async fn an_answer_about_other_keys_than_were_sent_is_none() {
 async fn many_deletes_wait_for_a_shard_that_does_not_know_the_bucket_yet_and_not_for_ever() {
     let bench = bench(1).await;
     bench.fleet.script(knows(0));
-    let deleting = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(3), false);
+    let deleting = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(3), false);
     let (answers, took) = timed(deleting).await;
     assert!(answers.iter().all(|answer| *answer == Err(RouteError::NoSuchBucket)), "{answers:?}");
     assert!(took >= Duration::from_millis(5) && took < Duration::from_secs(1), "{took:?}");
     // A recreated bucket causes no delay.
     bench.fleet.put_bucket(bucket(8, "bucket"));
     bench.fleet.script(knows(8));
-    let deleting = bench.router.delete_many(&bench.bucket, RequestModes::default(), keys(3), false);
+    let deleting = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(3), false);
     let (answers, took) = timed(deleting).await;
     assert!(answers.iter().all(Result::is_ok) && took == Duration::ZERO, "{answers:?} {took:?}");
 }

@@ -4,11 +4,9 @@ use holdfast_wire::feed::Change;
 use percent_encoding::percent_decode_str;
 
 use super::RuleError;
+use crate::document_limits::NOTIFICATION_FILTER_BYTES;
 use crate::feed::event::EventFormat;
 use crate::feed::event_type::{EventType, EventTypes};
-
-/// The maximum length of a key in bytes. A longer filter value could never match.
-const VALUE_MAX: usize = 1024;
 
 /// The condition of a rule or a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,9 +27,9 @@ impl ChangeFilter {
             EventFormat::Aws => (decode(prefix)?, decode(suffix)?),
             EventFormat::Minio => (literal(prefix.trim_end_matches('*'))?, literal(suffix.trim_start_matches('*'))?),
         };
-        match prefix.len().max(suffix.len()) <= VALUE_MAX {
+        match prefix.len().max(suffix.len()) <= NOTIFICATION_FILTER_BYTES {
             true => Ok(Self { types, prefix, suffix }),
-            false => Err(RuleError::TooLong { what: "a prefix or suffix", max: VALUE_MAX }),
+            false => Err(RuleError::TooLong { what: "a prefix or suffix", max: NOTIFICATION_FILTER_BYTES }),
         }
     }
 

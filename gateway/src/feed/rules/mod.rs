@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::feed::{Change, FeedChange, READERS_MAX};
+use holdfast_wire::feed::{Change, FeedChange};
 use s3s::dto::NotificationConfiguration;
 use s3s::xml::{Deserialize, Deserializer};
 use url::form_urlencoded::byte_serialize;
@@ -21,13 +21,9 @@ use self::arn::DestinationType;
 pub use self::arn::TargetArn;
 pub use self::filter::ChangeFilter;
 pub use super::event_type::EventNameError;
+use crate::document_limits::{NOTIFICATION_BYTES, NOTIFICATION_ID_BYTES, NOTIFICATION_RULES, NOTIFICATION_TARGETS};
 use crate::policy::principal::ACCOUNT;
 use crate::xml::stored;
-
-const RULES_MAX: usize = 100;
-const ID_MAX: usize = 255;
-/// The limit of the stored document in bytes. Every shard and gateway holds a copy of it.
-const DOCUMENT_MAX: usize = 64 << 10;
 
 /// The validated rules of one bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -165,19 +161,19 @@ impl NotificationRules {
     }
 
     fn new(texts: Vec<RuleText>) -> Result<Self, RuleError> {
-        if texts.len() > RULES_MAX {
-            return Err(RuleError::TooMany { what: "rules", max: RULES_MAX });
+        if texts.len() > NOTIFICATION_RULES {
+            return Err(RuleError::TooMany { what: "rules", max: NOTIFICATION_RULES });
         }
         let rules = with_ids(without_repeats(texts))?.into_iter().map(Rule::new).collect::<Result<Vec<_>, _>>()?;
         let configuration = document::configuration(rules.iter().map(|rule| rule.text.clone()));
         let document = stored::write(&configuration).map_err(|_| RuleError::Malformed)?;
-        if document.len() > DOCUMENT_MAX {
-            return Err(RuleError::TooLong { what: "a notification configuration", max: DOCUMENT_MAX });
+        if document.len() > NOTIFICATION_BYTES {
+            return Err(RuleError::TooLong { what: "a notification configuration", max: NOTIFICATION_BYTES });
         }
         let all = Self { document: (!rules.is_empty()).then_some(document), rules };
-        match all.targets().len() <= READERS_MAX {
+        match all.targets().len() <= NOTIFICATION_TARGETS {
             true => Ok(all),
-            false => Err(RuleError::TooMany { what: "targets", max: READERS_MAX }),
+            false => Err(RuleError::TooMany { what: "targets", max: NOTIFICATION_TARGETS }),
         }
     }
 }
@@ -200,8 +196,8 @@ fn without_repeats(texts: Vec<RuleText>) -> Vec<RuleText> {
 fn with_ids(mut texts: Vec<RuleText>) -> Result<Vec<RuleText>, RuleError> {
     let mut taken = BTreeSet::new();
     for RuleText { id, .. } in texts.iter().filter(|text| !text.id.is_empty()) {
-        if id.len() > ID_MAX {
-            return Err(RuleError::TooLong { what: "the ID of a rule", max: ID_MAX });
+        if id.len() > NOTIFICATION_ID_BYTES {
+            return Err(RuleError::TooLong { what: "the ID of a rule", max: NOTIFICATION_ID_BYTES });
         }
         if !taken.insert(id.clone()) {
             return Err(RuleError::RepeatedId(id.clone()));

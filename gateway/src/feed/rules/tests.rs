@@ -72,7 +72,7 @@ fn the_default_rule_of_mc_is_accepted_although_reads_make_no_events() {
 #[test]
 fn an_invalid_configuration_is_rejected_with_its_cause() {
     let named = queue(AWS, &format!("<Id>x</Id>{CREATED}"));
-    let targets = (0..=READERS_MAX).map(|number| queue(&format!("{AWS}{number}"), CREATED)).collect();
+    let targets = (0..=NOTIFICATION_TARGETS).map(|number| queue(&format!("{AWS}{number}"), CREATED)).collect();
     for (rules, cause) in [
         (queue("thumbs", CREATED), "not a valid ARN"),
         (queue("arn:aws:sns:::thumbs", CREATED), "arn:aws:sqs:REGION"),
@@ -85,7 +85,7 @@ fn an_invalid_configuration_is_rejected_with_its_cause() {
         (filtered(AWS, &[("suffix", &"a".repeat(1025))]), "1024 bytes"),
         (filtered(MINIO, &[("prefix", "a/*/b")]), "wildcard"),
         (named.repeat(2), "the ID \"x\""),
-        (queue(AWS, CREATED).repeat(RULES_MAX + 1), "100 notification rules"),
+        (queue(AWS, CREATED).repeat(NOTIFICATION_RULES + 1), "100 notification rules"),
         (targets, "16 notification targets"),
     ] {
         let error = parse(&rules).unwrap_err();

@@ -162,3 +162,31 @@ async fn the_ring_stays_readable_and_never_replaces_a_kms_key() {
     assert!(is_unavailable(rig.wrap(None).await));
     rig.read(&sse_s3).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_that_the_cluster_does_not_list_stops_writing_with_a_rotated_key() {
+    let rig = Rig::new().await;
+    let version = async || rig.write("a").await.unwrap().by.master().unwrap().version;
+    rig.keys.listed_until(Instant::now() + seconds(10));
+    assert_eq!(version().await, Some(1));
+    rig.change_key("a", |key| key.rotations = 1);
+    sleep(seconds(5)).await;
+    assert_eq!((version().await, rig.keys.known_for("a", 2)), (Some(1), seconds(0)));
+    sleep(seconds(6)).await;
+    assert_eq!(version().await, Some(2));
+    sleep(seconds(3)).await;
+    assert_eq!(rig.keys.known_for("a", 2).as_secs(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_confirmation_allows_no_write_until_the_cluster_lists_the_gateway() {
+    let rig = Rig::new().await;
+    rig.write("a").await.unwrap();
+    rig.keys.listed_until(Instant::now());
+    sleep(seconds(2)).await;
+    rig.vault.lock().latency = seconds(1);
+    assert!(is_unavailable(rig.write("a").await), "the key may have been rotated since the request began");
+    assert_eq!(rig.count("transit/datakey"), 2);
+    rig.keys.listed_until(Instant::now() + TTL);
+    rig.write("a").await.unwrap();
+}

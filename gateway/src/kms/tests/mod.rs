@@ -47,6 +47,7 @@ impl Rig {
         let content = file.clone();
         let files: KmsFiles = Arc::new(move |_: &Path| Ok(content.lock().clone()));
         let keys = Arc::new(KmsKeys::new(config, ring, net.host("gateway"), Scheduler::default(), files));
+        keys.listed_until(tokio::time::Instant::now() + seconds(1 << 30));
         let listener = net.host("vault").listen("vault:8200").await.unwrap();
         let mut tasks = JoinSet::new();
         tasks.spawn(fake::serve(listener, vault.clone()));

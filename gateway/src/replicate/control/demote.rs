@@ -28,7 +28,8 @@ pub enum OnDivergence {
     Report,
     /// Name them, and let the primary remove them.
     Accept,
-    /// Name them, and first copy those that have data to this bucket. Delete markers are only named.
+    /// Name them, and first copy those that have data to this bucket. Delete markers are only named. Versions that the
+    /// primary could not remove because of their retention are moved.
     KeepIn(BucketName),
 }
 
@@ -54,13 +55,15 @@ pub struct Demotion {
     pub totals: DivergenceTotals,
     /// The number of versions that are in the bucket of [`OnDivergence::KeepIn`], including those of earlier attempts.
     pub kept: u64,
+    /// The number of [retained](DivergenceTotals::retained) versions that are now only in that bucket.
+    pub moved: u64,
     /// The time up to which both sites were last known to be equal, in Unix milliseconds. Set by a comparison.
     pub complete_ms: Option<u64>,
 }
 
 impl From<DemotionOutcome> for Demotion {
     fn from(outcome: DemotionOutcome) -> Self {
-        Self { outcome, named: Vec::new(), totals: DivergenceTotals::default(), kept: 0, complete_ms: None }
+        Self { outcome, named: Vec::new(), totals: DivergenceTotals::default(), kept: 0, moved: 0, complete_ms: None }
     }
 }
 
@@ -73,6 +76,9 @@ pub enum SwitchBlocker {
     NotFollowing,
     #[error("the other site has no credentials for this site: run `holdfast remote add` there")]
     NoCallback,
+    /// The standby's text says what has failed in its rehearsal.
+    #[error("the other site could not take over, because {0}")]
+    NotReady(String),
     #[error("the standby is not complete yet: wait until `holdfast replicate status` shows that the pass has ended")]
     Incomplete,
     #[error("the backlog is unknown, because a shard does not respond")]
@@ -83,7 +89,7 @@ pub enum SwitchBlocker {
     Lag(u64),
     #[error("the backlog was not sent within {} seconds: see `holdfast replicate status`", DEMOTE_TIMEOUT_MS / 1000)]
     TimedOut,
-    /// A request has failed while writes were paused.
+    /// A request has failed.
     #[error("{0}")]
     Failed(String),
 }
@@ -113,12 +119,17 @@ impl Replicator {
     ) -> Result<Demotion, ControlError> {
         let (bucket, link) = self.paired_now(name).await?;
         let fenced = match link.role {
-            SiteRole::Standby if self.is_orphaned(&bucket, &link).await => {
+            SiteRole::Standby
+                if self.is_orphaned(&bucket, &link).await
+                    || Box::pin(self.has_versions_to_move(&bucket, &link, &divergence)).await? =>
+            {
                 self.transition(&bucket, ReplicationChange::Fence).await?
             }
             SiteRole::Standby => return self.confirm_role(name).await.map(|()| DemotionOutcome::AlreadyStandby.into()),
             SiteRole::Fenced => bucket,
             _ => {
+                // After an outage, the circuit breaker would stop the announcement, but not a probe.
+                self.probe(&bucket, &link.other).await?;
                 // The response fences this bucket if the other site is in a later era.
                 let report = self.announce_now(&bucket).await?;
                 let (bucket, link) = self.paired_now(name).await?;
@@ -153,6 +164,7 @@ impl Replicator {
         match link.role {
             SiteRole::Primary => {
                 check_partner(self.site_id(&bucket)?, Era::of(&bucket), &link, report)?;
+                self.request_rehearsal(&bucket, &link).await?;
                 let (progress, asked_ms) = (self.progress_now(&bucket).await?, self.now_ms());
                 let backlog = self.router().replication_backlog(&bucket).await;
                 check_backlog(&link, backlog.as_ref(), progress.lag_ms(&link, backlog.as_ref(), asked_ms))?;

@@ -4,6 +4,8 @@ use holdfast_wire::id::{ObjectKey, VersionId};
 use holdfast_wire::lock::{LockMode, ObjectLock};
 use holdfast_wire::replication::{Era, ListedRecord};
 
+use crate::replicate::gate::proof::is_same_write;
+
 /// How a version differs between the sites, and so what rejoining does to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DivergenceKind {
@@ -42,7 +44,7 @@ pub struct DivergenceTotals {
     pub named: u64,
     pub locked: u64,
     pub first_locked: Option<(ObjectKey, VersionId)>,
-    /// Versions that stay here, and whose keys stay parked at the primary, until their compliance retention expires.
+    /// Versions that the primary cannot remove or change, because of their compliance retention.
     pub retained: u64,
 }
 
@@ -70,7 +72,10 @@ pub(super) struct DivergenceRule {
 impl DivergenceRule {
     /// Compares the two records at one position; `None` if rejoining loses nothing there.
     pub fn compare(&self, ours: Option<ListedRecord>, theirs: Option<ListedRecord>) -> Option<DivergentVersion> {
-        let their_retention = theirs.as_ref().and_then(|theirs| theirs.lock.retention);
+        // After a rollback, the primary may have another write at this position, whose retention extends nothing.
+        let same =
+            ours.as_ref().zip(theirs.as_ref()).filter(|(ours, theirs)| is_same_write(&ours.summary, &theirs.summary));
+        let their_retention = same.and_then(|(_, theirs)| theirs.lock.retention);
         let (kind, record) = match (ours, theirs) {
             (Some(ours), None) => (DivergenceKind::OnlyHere, ours),
             (Some(ours), Some(theirs)) if ours.digest != theirs.digest => (DivergenceKind::Differs, ours),

@@ -43,23 +43,33 @@ pub enum ControlError {
     /// A demotion has failed, and so has the attempt to cancel it.
     #[error("{cause}; writes may stay paused for up to 30 seconds, because cancelling failed too: {cancel}")]
     NotCancelled { cause: Box<ControlError>, cancel: Box<ControlError> },
-    #[error("the other site has not handed over its role, so the promotion needs --force")]
+    #[error("the bucket was not promoted, because {}", .0.obstacle())]
     NeedsForce(Box<PromotionFacts>),
+    /// The other site may be intact, so forcing the promotion is not the remedy.
+    #[error(
+        "the bucket was not promoted, because this site cannot call the other: {0}. Correct the remote or its \
+         permissions, and repeat the command. If the other site was demoted, `holdfast replicate promote` there lets \
+         it take writes again meanwhile"
+    )]
+    CannotCall(Box<ReplicationError>),
+    #[error(
+        "the bucket was not promoted, because the other site is still being demoted: repeat the command afterwards"
+    )]
+    StillDemoting,
     #[error(
         "--accept would drop versions that have a legal hold or an active retention: {count}, the first of which is \
-         version {version} of {:?}. Use --keep-in, which copies them with their locks", key.as_str()
+         version {version} of {:?}. Use --keep-in, which keeps them with their locks", key.as_str()
     )]
-    Locked {
-        count: u64,
-        key: ObjectKey,
-        version: VersionId,
-        /// See [`DivergenceTotals::retained`](super::DivergenceTotals::retained).
-        retained: u64,
-    },
+    Locked { count: u64, key: ObjectKey, version: VersionId },
     #[error("versions cannot be kept in bucket {name}: {why}")]
     Unsuitable { name: BucketName, why: UnsuitableBucket },
     #[error("failed to keep version {version} of {:?}, so the bucket stays fenced: {cause}", key.as_str())]
     NotKept { key: ObjectKey, version: VersionId, cause: Box<StoreError> },
+    #[error(
+        "the standby may have versions that this bucket lacks, which starting would remove: an operator runs `holdfast \
+         replicate start`, which names them"
+    )]
+    StandbyMayLose,
     #[error("the operation was interrupted: run it again")]
     Interrupted,
 }
@@ -95,7 +105,9 @@ impl From<ControlError> for S3Error {
             ControlError::Route(error) => of_route(error),
             ControlError::Refused(refusal) => of_route(RouteError::Root(RootRefusal::Replication(refusal))),
             ControlError::Rules(error) => *error,
-            ControlError::FilteredStandby => Self::with_message(S3ErrorCode::InvalidRequest, error.to_string()),
+            ControlError::FilteredStandby | ControlError::StandbyMayLose => {
+                Self::with_message(S3ErrorCode::InvalidRequest, error.to_string())
+            }
             ControlError::OtherSide(cause) => match *cause {
                 // The text is a constant, so it reveals nothing about the remote.
                 ReplicationError::Unsendable(why) => Self::with_message(S3ErrorCode::InvalidRequest, why),
@@ -116,6 +128,8 @@ impl From<ControlError> for S3Error {
             | ControlError::NotDemoted(_)
             | ControlError::NotCancelled { .. }
             | ControlError::NeedsForce(_)
+            | ControlError::CannotCall(_)
+            | ControlError::StillDemoting
             | ControlError::Locked { .. }
             | ControlError::Unsuitable { .. }
             | ControlError::NotKept { .. } => s3_error!(InvalidRequest, "Only an operator can switch a bucket's role."),

@@ -1,8 +1,8 @@
 //! What operators and bucket owners do with replication: start and stop it, verify it, and switch roles.
 //!
 //! ```text
-//! start    finds and probes the destination
-//! demote   a primary pauses writes and sends the rest ─▶ standby
+//! start    finds and probes the destination, after naming what it would destroy there (preview)
+//! demote   a primary has its standby try the way back (rehearsal), pauses writes and sends the rest ─▶ standby
 //! rejoin   a fenced bucket is compared with the new primary (divergence, keep) ─▶ standby
 //! promote  a standby or a fenced bucket ─▶ primary
 //! ```
@@ -13,10 +13,14 @@ mod demote;
 mod divergence;
 mod error;
 mod keep;
+mod preview;
+mod profile;
 mod promote;
+mod rehearsal;
 mod rejoin;
 #[cfg(test)]
 mod repeat_tests;
+mod restart;
 mod start;
 #[cfg(test)]
 mod tests;
@@ -24,21 +28,19 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_cluster::router::RequestModes;
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::id::BucketName;
-use holdfast_wire::replication::{
-    PassCause, ProgressSelection, ReplicationChange, ReplicationLink, ReplicationProgress, ReplicationRefusal,
-    SiteReport,
-};
+use holdfast_wire::replication::{PassCause, ReplicationChange, ReplicationLink, ReplicationRefusal, SiteReport};
 use tokio::time::timeout;
 
 pub use self::demote::{Demotion, DemotionOutcome, OnDivergence, SwitchBlocker};
 pub use self::divergence::{DivergenceKind, DivergenceTotals, DivergentVersion};
 pub use self::error::ControlError;
 pub use self::keep::UnsuitableBucket;
+pub use self::preview::{EffectKind, ForeseenEffect, OverwritePage};
+pub use self::profile::{SiteComparison, SiteMismatch};
 pub use self::promote::{Promotion, PromotionFacts, PromotionOutcome, PromotionWarning};
-pub use self::start::OverwritePage;
 use super::{ReplicationError, Replicator};
 use crate::store::RemoteError;
 
@@ -80,11 +82,6 @@ impl Replicator {
         let bucket = self.router().bucket_now(name).await?;
         let link = link_of(&bucket)?;
         if link.role.is_paired() { Ok((bucket, link)) } else { Err(ControlError::NotPaired) }
-    }
-
-    async fn progress_now(&self, bucket: &Bucket) -> Result<ReplicationProgress, RouteError> {
-        let stored = self.router().replications(ProgressSelection::Of(bucket.id)).await?.pop();
-        Ok(stored.unwrap_or_else(|| ReplicationProgress::new(bucket, self.now_ms())))
     }
 
     /// Announces this primary. The standby adopts the time in an announcement, so it must not be left out.

@@ -9,7 +9,9 @@ use holdfast_wire::replication::{
 };
 
 use super::{ControlError, contact};
-use crate::replicate::Replicator;
+use crate::replicate::protocol::PartnerCall;
+use crate::replicate::{PartnerRefusal, ReplicationError, Replicator};
+use crate::store::{RemoteError, RemoteRequestError, StoreError};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PromotionOutcome {
@@ -31,6 +33,28 @@ pub struct PromotionFacts {
     pub contact_ms: Option<u64>,
     /// The partner's role, or why it is unknown.
     pub partner: Result<SiteRole, String>,
+}
+
+impl PromotionFacts {
+    /// Why the promotion is not a planned one, and what to do.
+    pub(super) fn obstacle(&self) -> &'static str {
+        match (self.role, &self.partner) {
+            (SiteRole::Fenced, Ok(SiteRole::Primary)) => {
+                "it is fenced: make it the standby with `holdfast replicate demote`, or overrule the other site \
+                 with --force"
+            }
+            (SiteRole::Fenced, _) => "it is fenced, and so needs --force",
+            (_, Ok(SiteRole::Primary)) => {
+                "the other site still takes writes: run `holdfast replicate demote` there first. Use --force only if \
+                 that is impossible"
+            }
+            (_, Ok(_)) => "the other site has not handed over its role, and cannot: the promotion needs --force",
+            (_, Err(_)) => {
+                "the other site has not confirmed a handover. If it is running, restore the connection and repeat the \
+                 command. Use --force only if it is lost, or no longer paired"
+            }
+        }
+    }
 }
 
 /// The reason why a new primary does not replicate yet.
@@ -81,9 +105,26 @@ impl Replicator {
             }
             role => return Err(ReplicationRefusal::Role(role).into()),
         }
-        let report = report.ok();
+        let mut report = match report {
+            Err(ControlError::OtherSide(cause)) if !force && is_misconfiguration(&cause) => {
+                return Err(ControlError::CannotCall(cause));
+            }
+            Ok(SiteReport { role: SiteRole::Demoting, .. }) if !force && link.role == SiteRole::Standby => {
+                return Err(ControlError::StillDemoting);
+            }
+            report => report.ok(),
+        };
+        // An era that only one of two standbys knows is an unused grant, unless a primary was heard in it.
+        let mut has_gone_back = false;
+        if let Some(standby) = report.clone().filter(|it| it.role == SiteRole::Standby && it.partner == Some(own)) {
+            let is_ahead = standby.era > from && contact(self.has_followed_lost_era(&bucket, &link, &standby)).await?;
+            has_gone_back = is_ahead || standby.era < from && progress.heard_revision > 0;
+            if is_ahead && force {
+                report = contact(self.halt_partner(&bucket, &link, &standby)).await?;
+            }
+        }
         let to = next_era(from, link.odd, report.as_ref()).ok_or(ReplicationRefusal::NoEraLeft)?;
-        let mut granted = report.is_some_and(|report| is_handed_over(own, from, &link, &report));
+        let mut granted = !has_gone_back && report.is_some_and(|report| is_handed_over(own, from, &link, &report));
         if granted && let Err(error) = self.request_grant(&bucket, &link, to).await {
             if !force {
                 return Err(error);
@@ -106,9 +147,47 @@ impl Replicator {
         Ok(Promotion { outcome, era: to, facts, warning })
     }
 
+    /// Whether a standby in a later era than this bucket's has taken part in it.
+    async fn has_followed_lost_era(
+        &self,
+        bucket: &Bucket,
+        link: &ReplicationLink,
+        standby: &SiteReport,
+    ) -> Result<bool, ReplicationError> {
+        if standby.era.is_odd() != link.odd {
+            return Ok(true);
+        }
+        let memory = self.partner(bucket, &link.other).await?.recall().await?;
+        Ok(memory.and_then(|memory| memory.stamp).is_some_and(|stamp| stamp.0 > 0))
+    }
+
+    /// Fences a standby, so that it follows this bucket only after `demote` has named what it loses.
+    async fn halt_partner(
+        &self,
+        bucket: &Bucket,
+        link: &ReplicationLink,
+        standby: &SiteReport,
+    ) -> Result<Option<SiteReport>, ReplicationError> {
+        let partner = self.partner(bucket, &link.other).await?.addressed_to(standby.id);
+        partner.call_if_known(PartnerCall::Halt(standby.era)).await?;
+        partner.probe().await
+    }
+
     async fn request_grant(&self, bucket: &Bucket, link: &ReplicationLink, era: Era) -> Result<(), ControlError> {
         contact(async { self.partner(bucket, &link.other).await?.request_era(era).await }).await
     }
+}
+
+/// Whether a call has failed because of a remote or its permissions, and not because the other site is down.
+fn is_misconfiguration(error: &ReplicationError) -> bool {
+    use RemoteError::{Credentials, Region, Unknown, Unusable};
+    matches!(
+        error,
+        ReplicationError::Partner(PartnerRefusal::Denied)
+            | ReplicationError::Store(StoreError::Remote(RemoteRequestError::Failed(
+                Credentials(_) | Region(_) | Unknown | Unusable(_)
+            )))
+    )
 }
 
 /// The first era of this site that neither site has seen.

@@ -1,6 +1,7 @@
 //! Makes a fenced bucket the standby of the new primary, after naming everything that this loses.
 //!
-//! A fenced bucket does not change, so the comparison stays true for as long as it takes.
+//! A fenced bucket does not change, so the comparison stays true for as long as it takes. The only exception are the
+//! versions that are [moved](super::keep) after their key has been compared.
 
 use std::sync::Arc;
 
@@ -35,12 +36,11 @@ impl Replicator {
         };
         let complete_ms = self.progress_now(&bucket).await?.complete_ms;
         let rule = DivergenceRule { odd: link.odd, primary_era: primary.era, complete_ms, now_ms: self.now_ms() };
-        let totals = self.name_divergence(&bucket, &link, rule, keeper.as_mut(), &named).await?;
+        let totals = self.name_divergence(&bucket, &link, rule, keeper.as_mut(), Some(&named)).await?;
         let outcome = match (divergence, &totals.first_locked) {
             (OnDivergence::Report, _) if totals.named > 0 => DemotionOutcome::Diverged,
             (OnDivergence::Accept, Some((key, version))) => {
-                let (count, retained) = (totals.locked, totals.retained);
-                return Err(ControlError::Locked { count, key: key.clone(), version: *version, retained });
+                return Err(ControlError::Locked { count: totals.locked, key: key.clone(), version: *version });
             }
             _ => {
                 self.follow(&bucket, &link, &primary).await?;
@@ -48,8 +48,29 @@ impl Replicator {
                 DemotionOutcome::Rejoined
             }
         };
-        let kept = keeper.map_or(0, |keeper| keeper.kept());
-        Ok(Demotion { totals, kept, complete_ms, ..outcome.into() })
+        let (kept, moved) = keeper.map_or((0, 0), |keeper| (keeper.kept(), keeper.moved()));
+        Ok(Demotion { totals, kept, moved, complete_ms, ..outcome.into() })
+    }
+
+    /// Whether a standby is to rejoin again, because it still has versions that its primary cannot remove and
+    /// `divergence` names a bucket for them. This side is listed first, so a change in transit does not count.
+    pub(super) async fn has_versions_to_move(
+        &self,
+        bucket: &Arc<Bucket>,
+        link: &ReplicationLink,
+        divergence: &OnDivergence,
+    ) -> Result<bool, ControlError> {
+        let (OnDivergence::KeepIn(target), Some(_)) = (divergence, bucket.configuration.lock) else { return Ok(false) };
+        let primary = match self.new_primary(bucket, link).await {
+            Err(ControlError::Refused(ReplicationRefusal::NotPrimary(_))) => return Ok(false),
+            primary => primary?,
+        };
+        let rule = DivergenceRule { odd: link.odd, primary_era: primary.era, complete_ms: None, now_ms: self.now_ms() };
+        if self.name_divergence(bucket, link, rule, None, None).await?.retained == 0 {
+            return Ok(false);
+        }
+        // An unsuitable name must not leave the standby fenced.
+        VersionKeeper::new(self, bucket.clone(), target.clone()).await.map(|_| true)
     }
 
     async fn new_primary(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<SiteReport, ControlError> {
@@ -66,13 +87,14 @@ impl Replicator {
     }
 
     /// Walks both listings. When it returns, every version has been named and, with a `keeper`, copied.
+    /// Without `named`, it only counts.
     async fn name_divergence(
         &self,
         bucket: &Bucket,
         link: &ReplicationLink,
         rule: DivergenceRule,
         mut keeper: Option<&mut VersionKeeper<'_>>,
-        named: &mpsc::Sender<DivergentVersion>,
+        named: Option<&mpsc::Sender<DivergentVersion>>,
     ) -> Result<DivergenceTotals, ControlError> {
         let partner = self.partner(bucket, &link.other).await?;
         let (mut totals, mut after) = (DivergenceTotals::default(), None);
@@ -85,10 +107,11 @@ impl Replicator {
             }
             for (ours, theirs) in page.pairs {
                 let Some(version) = rule.compare(ours, theirs) else { continue };
-                log(bucket, &version);
                 totals.add(&version);
+                let Some(named) = named else { continue };
+                log(bucket, &version);
                 if let Some(keeper) = keeper.as_mut().filter(|_| version.is_keepable()) {
-                    keeper.add(version.record.clone());
+                    keeper.add(version.clone());
                 }
                 named.send(version).await.map_err(|_| ControlError::Interrupted)?;
             }

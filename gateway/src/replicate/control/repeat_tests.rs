@@ -33,7 +33,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{ControlError, Demotion, DemotionOutcome, DivergenceKind, OnDivergence, PromotionOutcome};
 use crate::limits::Limits;
@@ -43,6 +43,7 @@ use crate::replicate::protocol::frame::{HEAD_DIGEST, IncomingData, encode_respon
 use crate::replicate::protocol::{PartnerCall, PartnerResponse};
 use crate::s3::replica::{OWNER, Replica};
 use crate::s3::{S3Config, S3Service};
+use crate::store::RemoteError;
 use crate::store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
 
 const LOCAL: SiteId = SiteId { cluster: ClusterId(1), bucket: BucketId(1) };
@@ -109,7 +110,7 @@ impl ClusterState {
             Request::Read(ReadRequest { group, read: Read::Records(_), .. }) => {
                 let has_write = group == LATE_SHARD && self.shard == ShardState::WriteUnsent;
                 let records = if has_write { vec![record("late", 7)] } else { Vec::new() };
-                Response::Records(RecordPage { records, more: false })
+                Response::Records(RecordPage { records, more: false }.into())
             }
             other => panic!("unexpected request: {other:?}"),
         })
@@ -153,15 +154,24 @@ impl RemoteNets for PlainNet {
 struct Site {
     replicator: Replicator,
     cluster: Arc<Mutex<ClusterState>>,
-    _partner: JoinSet<()>,
+    net: MemoryNet,
+    partner: JoinSet<()>,
 }
 
 impl Site {
     async fn start(role: SiteRole, partner_role: SiteRole, shard: ShardState) -> Self {
-        let (seams, net, mut partner) = (Seams::real(), MemoryNet::default(), JoinSet::new());
-        let listener = net.host("west").listen("west:9000").await.unwrap();
-        partner.spawn(serve_partner(listener, partner_role));
+        let mut site = Self::without_partner(role, shard);
+        site.start_partner(partner_role).await;
+        site
+    }
 
+    async fn start_partner(&mut self, role: SiteRole) {
+        let listener = self.net.host("west").listen("west:9000").await.unwrap();
+        self.partner.spawn(serve_partner(listener, role));
+    }
+
+    fn without_partner(role: SiteRole, shard: ShardState) -> Self {
+        let (seams, net) = (Seams::real(), MemoryNet::default());
         let state = ClusterState { bucket: bucket(role), shard, next_role: None, transitions: Vec::new() };
         let cluster = Arc::new(Mutex::new(state));
         let node = FakeNode(cluster.clone());
@@ -174,7 +184,7 @@ impl Site {
         let registry = RemoteRegistry::new(Arc::new(router.clone()), &ClusterSecret::new(""), Arc::new(shared));
         let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(OWNER.to_owned()));
         let replicator = s3.with_remotes(Arc::new(registry), &seams).replicator().unwrap();
-        Self { replicator, cluster, _partner: partner }
+        Self { replicator, cluster, net, partner: JoinSet::new() }
     }
 
     async fn demote(&self) -> Result<Demotion, ControlError> {
@@ -267,15 +277,17 @@ async fn respond_as_partner(
     let body = body.collect().await.unwrap().to_bytes();
     let digest = head.headers.get(HEAD_DIGEST).unwrap().as_bytes();
     let (request, _) = IncomingData::open(stream::iter([Ok(body)]).boxed(), digest).await.unwrap();
+    let report = SiteReport {
+        id: PARTNER,
+        role,
+        era: if role == SiteRole::Primary { Era(1) } else { Era(0) },
+        partner: Some(LOCAL),
+        partner_name: name().to_string(),
+        calls_with: ACCESS_KEY.to_owned(),
+    };
     let response = match request.call {
-        PartnerCall::Probe | PartnerCall::Announce(_) => PartnerResponse::Report(SiteReport {
-            id: PARTNER,
-            role,
-            era: if role == SiteRole::Primary { Era(1) } else { Era(0) },
-            partner: Some(LOCAL),
-            partner_name: name().to_string(),
-            calls_with: ACCESS_KEY.to_owned(),
-        }),
+        PartnerCall::Probe | PartnerCall::Announce(_) => PartnerResponse::Report(report),
+        PartnerCall::Recall => PartnerResponse::Recalled { report, heard_ms: None, heard_revision: None },
         PartnerCall::Records { .. } => PartnerResponse::Records(RecordPage::default()),
         other => panic!("unexpected call: {other:?}"),
     };
@@ -288,6 +300,27 @@ async fn a_repeated_demotion_sends_the_write_of_a_shard_that_was_not_paused() {
     let outcome = site.demote().await.unwrap().outcome;
     assert!(matches!(outcome, DemotionOutcome::Switched { .. }), "{outcome:?}");
     assert_eq!(site.transitions(), [(ReplicationChange::EndDemote { until_ms: UNTIL_MS }, ShardState::WriteSent)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_demotion_that_is_repeated_after_an_outage_closes_the_circuit_breaker() {
+    let mut site = Site::without_partner(SiteRole::Demoting, ShardState::WriteSent);
+    let (bucket, link) = site.replicator.paired_now(&name()).await.unwrap();
+    let partner = site.replicator.partner(&bucket, &link.other).await.unwrap();
+    let is_open = async || {
+        let failure = partner.call(PartnerCall::Probe).await.err().map(|error| error.to_string());
+        failure.is_some_and(|failure| failure.contains(&RemoteError::BreakerOpen.to_string()))
+    };
+    for _ in 0..5 {
+        assert!(!is_open().await);
+    }
+    let opened = Instant::now();
+    site.demote().await.unwrap_err();
+    site.start_partner(SiteRole::Standby).await;
+    assert!(is_open().await, "a probe that fails leaves it open");
+    let outcome = site.demote().await.unwrap().outcome;
+    assert!(matches!(outcome, DemotionOutcome::Switched { .. }), "{outcome:?}");
+    assert!(opened.elapsed() < Duration::from_secs(1), "the cooldown has not ended");
 }
 
 #[tokio::test(start_paused = true)]

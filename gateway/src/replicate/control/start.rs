@@ -1,42 +1,24 @@
-//! Starts replication, and shows what a suspended source would overwrite if it were resumed.
+//! Starts replication, and records what an operator has allowed it to overwrite.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::{StreamExt, stream};
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
-use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::replication::{ReplicationChange, ReplicationLink, ReplicationRefusal, SiteReport, SiteRole};
-use holdfast_wire::request::{ListFrom, ListVersions};
-use tokio::time::Instant;
+use holdfast_wire::request::{ListFrom, ListVersions, RootRefusal};
 
-use super::{ControlError, STRONG, contact, link_of};
+use super::{ControlError, STRONG, contact};
 use crate::replicate::Replicator;
 use crate::replicate::rules::ReplicationRules;
-use crate::replicate::store::StoreComparison;
 
-/// The number of versions that are listed for one page of overwrites.
-const PAGE_RECORDS: u32 = 1000;
-/// A page ends early after this long, so that a slow destination does not make the request time out.
-const PAGE_DURATION: Duration = Duration::from_secs(3);
-/// The number of keys that are compared concurrently.
-const CONCURRENCY: usize = 16;
-
-/// One page of the objects at a destination that differ from this bucket's.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OverwritePage {
-    /// The number of keys that were compared.
-    pub compared: u64,
-    /// Each key that would be overwritten, and what differs.
-    pub keys: Vec<(ObjectKey, &'static str)>,
-    /// The key after which the next page starts; `None` on the last page.
-    pub next: Option<String>,
-}
+/// How often a consent is saved again because the bucket's job has saved first.
+const SAVE_ATTEMPTS: u32 = 10;
 
 impl Replicator {
     /// Probes the destination that `document` names, and starts to replicate to it. Without `remote`, exactly one
-    /// remote must offer it. Only an operator may `resume` a suspended bucket.
+    /// remote must offer it. Only an operator who has seen the [preview](Self::overwrites) may `resume`: send from a
+    /// suspended bucket, or to a former standby that has versions which this bucket lacks.
     pub async fn start(
         &self,
         bucket: &Bucket,
@@ -64,11 +46,46 @@ impl Replicator {
         } else if !rules.takes_everything() {
             return Err(ControlError::FilteredStandby);
         }
+        let link = ReplicationLink::of(bucket).filter(|link| link.role.is_paired());
+        match (&standby, link) {
+            // A rebuilt standby is a gap, and not a new start from which the lag could count.
+            (Some(report), Some(link)) if link.other == to && link.partner != Some(report.id) => {
+                self.announce_now(bucket).await?;
+            }
+            (Some(report), None)
+                if !resume
+                    && report.partner == Some(self.site_id(bucket)?)
+                    && report.role == SiteRole::Standby
+                    && !Box::pin(self.standby_loses_nothing(bucket, &to)).await? =>
+            {
+                return Err(ControlError::StandbyMayLose);
+            }
+            _ => {}
+        }
         let started = self.transition(bucket, ReplicationChange::Start { to, document, standby, resume }).await?;
         if paired && let Err(error) = self.announce_now(&started).await {
             tracing::warn!(bucket = %bucket.name, %error, "failed to announce the primary to its standby; will retry");
         }
         Ok(started)
+    }
+
+    /// Allows a source to overwrite and delete its destination's objects that were written up to `until_ms`, by the
+    /// store's clock. An operator must have seen them [named](Self::overwrites).
+    pub async fn allow_overwrites(&self, bucket: &Bucket, until_ms: u64) -> Result<(), ControlError> {
+        for _ in 0..SAVE_ATTEMPTS {
+            let mut progress = self.progress_now(bucket).await?;
+            if SiteRole::of(&*self.same_bucket_now(bucket).await?) != Some(SiteRole::Source) {
+                return Ok(());
+            }
+            progress.vouch_until(until_ms);
+            (progress.revision, progress.worker, progress.due_ms) = (progress.revision + 1, None, 0);
+            match self.transition(bucket, ReplicationChange::Save(Box::new(progress))).await {
+                Ok(_) => return Ok(self.retry_parked(bucket).await?),
+                Err(ControlError::Route(RouteError::Root(RootRefusal::Changed))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Err(ControlError::Interrupted)
     }
 
     /// Asks a destination for its role. Returns `None` if it is an ordinary bucket or does not exist. `bucket` need not
@@ -109,38 +126,5 @@ impl Replicator {
         let mut remotes = self.router().remotes(0).await?.unwrap_or_default();
         remotes.stores.retain(|candidate, _| is_chosen(candidate));
         Ok(remotes.destination(bucket.name.as_str(), name)?)
-    }
-
-    /// Compares the keys after `after` with a store destination, and changes nothing.
-    pub async fn overwrites(&self, bucket: &Bucket, after: Option<String>) -> Result<OverwritePage, ControlError> {
-        let link = link_of(bucket)?;
-        if link.role.is_paired() {
-            return Err(ReplicationRefusal::Role(link.role).into());
-        }
-        let rules = ReplicationRules::of(bucket).map_err(ControlError::rules)?;
-        let rules = rules.ok_or(ReplicationRefusal::NotReplicated)?;
-        let deadline = Instant::now() + PAGE_DURATION;
-        // Versions are listed newest first, so the lowest sequence number is behind all versions of a key.
-        let listed = self.router().records(bucket, after.map(|key| (key, Seq::default())), PAGE_RECORDS).await?;
-        let mut keys: Vec<ObjectKey> = listed.records.into_iter().map(|record| record.key).collect();
-        keys.dedup();
-        let (total, link, rules) = (keys.len() as u64, &link, &rules);
-        let compare = |key: ObjectKey| async move {
-            let comparison = self.compare_with_store(bucket, link, rules, &key, false).await;
-            (key, comparison)
-        };
-        let mut comparisons = stream::iter(keys).map(compare).buffered(CONCURRENCY);
-        let mut page = OverwritePage::default();
-        while let Some((key, comparison)) = comparisons.next().await {
-            page.compared += 1;
-            page.next = (listed.more || page.compared < total).then(|| key.to_string());
-            if let StoreComparison::Differs(_, what) = comparison? {
-                page.keys.push((key, what));
-            }
-            if Instant::now() >= deadline {
-                break;
-            }
-        }
-        Ok(page)
     }
 }

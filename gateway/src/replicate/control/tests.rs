@@ -127,3 +127,11 @@ fn only_the_active_locks_of_this_site_count() {
     }
     assert_eq!((totals.named, totals.locked, totals.retained, totals.first_locked.is_some()), (7, 5, 2, true));
 }
+
+#[test]
+fn the_retention_of_another_write_with_the_same_id_does_not_count() {
+    let mut other = retained(LockMode::Compliance, 300);
+    other.summary.modified_ms = 1;
+    let version = RULE.compare(Some(retained(LockMode::Compliance, 200)), Some(other)).unwrap();
+    assert_eq!(version.retained_until_ms, Some(200));
+}

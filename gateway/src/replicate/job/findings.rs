@@ -49,7 +49,7 @@ impl PassFinding {
             (Some(ours), None) => Some(Self::new(ours, "is missing at the standby")),
             (None, Some(theirs)) => Some(Self::new(theirs, "exists only at the standby")),
             (Some(ours), Some(theirs)) if ours.digest != theirs.digest => {
-                Some(Self::new(ours, "has different metadata, tags or locks at the standby"))
+                Some(Self::new(ours, "has different metadata, tags, locks or noncurrent time at the standby"))
             }
             (Some(_), Some(_)) | (None, None) => None,
         }

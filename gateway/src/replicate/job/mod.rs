@@ -1,7 +1,7 @@
 //! The background job of a bucket that sends. It announces a primary to its standby, stores up to when the other side
 //! is complete, ends a demotion that has timed out, and runs the pass.
 //!
-//! Between passes no gateway holds the job, so an idle bucket costs two root log entries for each report.
+//! Between passes no gateway holds the job, so an idle bucket costs two or three root log entries for each report.
 
 mod findings;
 mod pass;
@@ -26,6 +26,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use self::pass::PassStep;
 use super::Replicator;
+use super::gate::history;
 use crate::jobs::{self, Job, Lease};
 
 /// The delay before whatever has failed is tried again.
@@ -49,6 +50,8 @@ pub struct ReplicationJob {
 pub struct ReplicationWork {
     progress: ReplicationProgress,
     next_report: Instant,
+    /// Whether a primary has compared its history with the standby's, and announces once its progress is saved.
+    has_vouched: bool,
     /// Why this worker's last report failed.
     report_error: Option<String>,
     /// The running step of the pass. It outlives steps of the job, because reading one object can take hours.
@@ -93,6 +96,9 @@ impl ReplicationJob {
                 () = self.report(&mut work, bucket, link) => {}
                 () = pass => {}
             }
+            if work.has_vouched {
+                return work;
+            }
         }
         let Some(pass_step) = work.pass_step.clone() else {
             work.progress.error = work.report_error.clone();
@@ -132,6 +138,7 @@ impl ReplicationJob {
 #[async_trait]
 impl Job for ReplicationJob {
     const KIND: &'static str = "replication";
+    const WORKER_MARK: u64 = history::WORKER_MARK;
 
     type Record = ReplicationWork;
     type Context = Arc<Bucket>;
@@ -149,7 +156,12 @@ impl Job for ReplicationJob {
     async fn pending(&self) -> Result<Vec<ReplicationWork>, RouteError> {
         let due = self.replicator.router().replications(ProgressSelection::Due(self.replicator.now_ms())).await?;
         let next_report = Instant::now();
-        let work = |progress| ReplicationWork { progress, next_report, report_error: None, pass_step: None };
+        let work = |mut progress: ReplicationProgress| {
+            if history::is_older_release_reporting(&progress) && progress.contact_ms.is_some() {
+                progress.heard_revision = 0;
+            }
+            ReplicationWork { progress, next_report, has_vouched: false, report_error: None, pass_step: None }
+        };
         Ok(due.into_iter().map(work).collect())
     }
 

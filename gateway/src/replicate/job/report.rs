@@ -19,14 +19,26 @@ const PRIMARY_INTERVAL: Duration = Duration::from_secs(10);
 const SOURCE_INTERVAL: Duration = Duration::from_secs(60);
 
 impl ReplicationJob {
-    /// Updates the progress and schedules the next report. `bucket` must have been read before the call.
+    /// Updates the progress and schedules the next report. `bucket` must have been read before the call. A primary
+    /// needs two calls with a save in between, because it stores a time before it announces it.
     pub(super) async fn report(&self, work: &mut ReplicationWork, bucket: &Bucket, link: &ReplicationLink) {
         let (began, asked_ms) = (Instant::now(), self.replicator.now_ms());
+        let mut checked = Ok(());
+        if link.role.is_paired() && !std::mem::take(&mut work.has_vouched) {
+            match Box::pin(self.replicator.check_history(bucket, link)).await {
+                Ok(check) => {
+                    check.vouch(&mut work.progress, self.replicator.now_ms());
+                    work.has_vouched = true;
+                    return;
+                }
+                Err(error) => checked = Err(error),
+            }
+        }
         let backlog = self.replicator.router().replication_backlog(bucket).await;
         let stored_ms = work.progress.complete_ms;
         work.progress.complete_ms = work.progress.complete_until(link, backlog.as_ref(), asked_ms);
         let (interval, error) = match link.role.is_paired() {
-            true => (PRIMARY_INTERVAL, self.announce(&mut work.progress, bucket, link, stored_ms).await.err()),
+            true => (PRIMARY_INTERVAL, self.announce(&mut work.progress, bucket, link, stored_ms, checked).await.err()),
             false => (SOURCE_INTERVAL, None),
         };
         work.report_error = error.or_else(|| backlog.is_none().then(|| PassError::BacklogUnknown.to_string()));
@@ -34,16 +46,20 @@ impl ReplicationJob {
     }
 
     /// Fails with a text for the operator unless the partner follows this bucket. `stored_ms` is the time up to which
-    /// the partner was complete before this report.
+    /// the partner was complete before this report, and `checked` the result of comparing the histories.
     async fn announce(
         &self,
         progress: &mut ReplicationProgress,
         bucket: &Bucket,
         link: &ReplicationLink,
         stored_ms: Option<u64>,
+        checked: Result<(), ReplicationError>,
     ) -> Result<(), String> {
         let own = self.replicator.site_id(bucket).map_err(|error| error.to_string())?;
-        let announced = self.replicator.announce(bucket, progress.complete_ms).await;
+        let announced = match checked {
+            Ok(()) => self.replicator.announce_checked(bucket, progress.complete_ms).await,
+            Err(error) => Err(error),
+        };
         if announced.as_ref().is_err_and(is_standby_gone) {
             (progress.partner, progress.complete_ms) = (None, stored_ms);
             // An empty backlog would otherwise go on saying that everything has arrived.
@@ -65,7 +81,8 @@ impl ReplicationJob {
             let (other, role, their_era) = (&link.other, report.role, report.era);
             return Err(format!("{other} is not the standby of era {era}: its role is {role} in era {their_era}"));
         }
-        progress.contact_ms = Some(self.replicator.now_ms());
+        // A later time would mean that an older release has reported.
+        progress.contact_ms = Some(self.replicator.now_ms().min(progress.heard_revision));
         Ok(())
     }
 }

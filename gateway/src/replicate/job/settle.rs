@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_wire::feed::{FeedRequest, FeedResponse, PAGE_MAX, ReaderRef};
 use holdfast_wire::id::{GroupId, ObjectKey};
-use holdfast_wire::replication::{IN_PROGRESS, READER, ReplicationBacklog};
+use holdfast_wire::replication::{IN_PROGRESS, ReplicationBacklog};
 use tokio::time::sleep;
 
 use super::findings::PassFinding;
 use super::pass::{PassError, PassStep};
+use crate::replicate::gate::pending;
 
 /// The interval between reads of the backlog.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -41,9 +41,7 @@ impl PassStep {
         }
         let mut sending = BTreeSet::new();
         if let (1.., Some(first), Some(last)) = (now.parked, candidates.first(), candidates.last()) {
-            let view = self.replicator.router().membership().view();
-            let shards: Vec<GroupId> = view.map().shards().map(|shard| shard.group).collect();
-            for group in shards {
+            for group in self.replicator.shard_groups() {
                 sending.extend(self.long_transfers(group, &first.key, &last.key).await?);
             }
         }
@@ -57,16 +55,10 @@ impl PassStep {
         first: &ObjectKey,
         last: &ObjectKey,
     ) -> Result<Vec<ObjectKey>, PassError> {
-        let reader = ReaderRef { group, bucket: self.bucket.id, name: READER.to_owned() };
-        // The listing starts after a key, and a key without its last character precedes it.
-        let mut before = first.as_str().to_owned();
-        before.pop();
-        let (mut after, mut keys) = (ObjectKey::try_from(before).ok(), Vec::new());
+        let (mut after, mut keys) = (pending::before(first), Vec::new());
         loop {
-            let request = FeedRequest::Parked { reader: reader.clone(), after, limit: PAGE_MAX };
-            let Ok(FeedResponse::Parked(page)) = self.replicator.router().ask_feed(group, &request).await else {
-                return Err(PassError::BacklogUnknown);
-            };
+            let page = self.replicator.parked_changes(&self.bucket, group, after).await;
+            let page = page.map_err(|_| PassError::BacklogUnknown)?;
             after = page.changes.last().map(|parked| parked.change.key.clone());
             let running = page.changes.into_iter().filter(|parked| parked.error == IN_PROGRESS);
             keys.extend(running.map(|parked| parked.change.key));

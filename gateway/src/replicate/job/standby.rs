@@ -1,11 +1,15 @@
 //! Compares one page of all versions with a standby's.
 
-use holdfast_wire::replication::ListedRecord;
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_wire::id::ObjectKey;
+use holdfast_wire::replication::{DatedRecords, Era, ListedRecord};
 
 use super::findings::{self, PassFinding, PassPage};
 use super::pass::{PassError, PassStep};
 use crate::replicate::ReplicationError;
 use crate::replicate::compare::{Compared, merge};
+use crate::replicate::gate::proof::{Loss, Proof};
 use crate::replicate::partner::Partner;
 
 /// The most versions that are listed at a time on each side.
@@ -22,6 +26,7 @@ impl PassStep {
             (compared, found) = findings::confirm(&compared, again);
             found.retain(|finding| !sending.contains(&finding.key));
         }
+        self.pass_gate(&partner, &compared, &found).await?;
         let Compared { pairs, after, done } = compared;
         let mut page = PassPage { after, done, versions: pairs.len() as u64, bytes_read: 0, findings: found };
         let sample: Vec<ListedRecord> = pairs
@@ -33,12 +38,38 @@ impl PassStep {
         Ok(page)
     }
 
+    /// Demands a proof for whatever repairing the findings would destroy.
+    async fn pass_gate(&self, partner: &Partner, compared: &Compared, found: &[PassFinding]) -> Result<(), PassError> {
+        let keys: BTreeSet<&ObjectKey> = found.iter().map(|finding| &finding.key).collect();
+        let repair = Proof::Repair { before_ms: self.pass.began_ms, era: Era::of(&self.bucket) };
+        let mut losses = BTreeMap::<&ObjectKey, Vec<Loss>>::new();
+        for (ours, theirs) in &compared.pairs {
+            let Some(theirs) = theirs.as_ref().filter(|theirs| keys.contains(&theirs.key)) else { continue };
+            let ours = ours.as_ref().map(|ours| (&ours.summary, &ours.lock));
+            let loss = Loss::between(ours, (&theirs.summary, &theirs.lock), self.replicator.now_ms());
+            if let Some(loss) = loss.filter(|loss| !(self.pass.cause.is_repair() && loss.is_proven_by(repair))) {
+                losses.entry(&theirs.key).or_default().push(loss);
+            }
+        }
+        for (key, losses) in losses {
+            // A loss that has vanished since the listing is no obstacle, but the key's other losses may be.
+            let clear = |losses| Box::pin(self.replicator.clear_at_standby(&self.bucket, partner, key, losses));
+            if !clear(losses.clone()).await? {
+                for loss in losses {
+                    clear(vec![loss]).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Lists the standby first. Whatever it shows that is then gone here has its change in the backlog by now, and
     /// whatever it lacks cannot be explained by a removal that came after our listing.
     async fn list_both(&self, partner: &Partner) -> Result<Compared, ReplicationError> {
         let limit = findings::page_limit(&self.pass, PAGE);
-        let theirs = partner.records(self.pass.after.clone(), limit, true).await?;
-        let ours = self.replicator.router().records(&self.bucket, self.pass.after.clone(), limit).await?;
+        let theirs = partner.dated_records(self.pass.after.clone(), limit).await?;
+        let ours = self.replicator.router().dated_records(&self.bucket, self.pass.after.clone(), limit).await?;
+        let [ours, theirs] = DatedRecords::comparable([ours, theirs]);
         Ok(merge(ours, theirs))
     }
 

@@ -24,7 +24,7 @@ impl PassStep {
         for (object, comparison) in objects.into_iter().zip(comparisons) {
             page.versions += u64::from(!matches!(comparison, Ok(StoreComparison::NotWanted)));
             let was_read = match &comparison {
-                Ok(StoreComparison::Equal) => true,
+                Ok(StoreComparison::Equal | StoreComparison::Lacks(_)) => true,
                 Ok(StoreComparison::Differs(difference, _)) => difference.damaged,
                 Ok(StoreComparison::NotWanted | StoreComparison::Skipped | StoreComparison::Missing(_)) | Err(_) => {
                     false
@@ -111,6 +111,10 @@ fn finding_of(object: &ListedRecord, comparison: Result<StoreComparison, Replica
         Ok(StoreComparison::Skipped) => {
             let predicate = "is not replicated: it uses SSE-KMS, and its rule does not enable SseKmsEncryptedObjects";
             return Some(PassFinding { difference: None, ..PassFinding::new(object, predicate) });
+        }
+        Ok(StoreComparison::Lacks(header)) => {
+            let predicate = format!("has the header {header}, which the destination has not kept");
+            return Some(PassFinding { difference: None, ..PassFinding::new(object, &predicate) });
         }
         Ok(StoreComparison::Missing(difference)) => (difference, "the object is missing at the destination"),
         Ok(StoreComparison::Differs(difference, what)) => (difference, what),

@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{PartnerRequest, PartnerResponse};
+use crate::document_limits::REPLICA_HEAD_BYTES;
 use crate::store::ByteStream;
 
 /// The header with the head's SHA-256 in hex. Every store requires a signature on such a name, and none acts on it.
@@ -28,9 +29,6 @@ const VERSION: u8 = 1;
 const PREFIX_LEN: usize = MAGIC.len() + 1 + 4 + 8;
 const TRAILER_LEN: usize = 8;
 
-/// The maximum size of a head in bytes. The record of an object with 10,000 parts takes about a third of it.
-const HEAD_MAX: usize = 4 << 20;
-
 /// The reason why a body cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PartnerFrameError {
@@ -38,7 +36,7 @@ pub enum PartnerFrameError {
     Foreign,
     #[error("the message has version {0} of the replication protocol, and this site supports version {VERSION}")]
     Version(u8),
-    #[error("the head of the message is too large")]
+    #[error("the head of the message has more than {REPLICA_HEAD_BYTES} bytes")]
     HeadTooLarge,
     #[error("the head of the message does not match its signed digest")]
     Digest,
@@ -107,7 +105,7 @@ impl IncomingData {
         let prefix = body.exactly(PREFIX_LEN).await?;
         let mut lengths = after_version(&prefix)?;
         let (head_len, left) = (lengths.get_u32() as usize, lengths.get_u64());
-        if head_len > HEAD_MAX {
+        if head_len > REPLICA_HEAD_BYTES {
             return Err(PartnerFrameError::HeadTooLarge);
         }
         let head = body.exactly(head_len).await?;

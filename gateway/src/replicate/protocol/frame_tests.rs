@@ -63,7 +63,7 @@ async fn every_changed_missing_or_extra_byte_is_noticed() {
 #[tokio::test]
 async fn an_oversized_head_is_refused_before_it_is_read() {
     let (mut body, digest) = sent().await;
-    body[4..8].copy_from_slice(&(HEAD_MAX as u32 + 1).to_be_bytes());
+    body[4..8].copy_from_slice(&(REPLICA_HEAD_BYTES as u32 + 1).to_be_bytes());
     assert_eq!(receive(&body[..PREFIX_LEN], &digest, 5).await, Err(PartnerFrameError::HeadTooLarge));
 }
 

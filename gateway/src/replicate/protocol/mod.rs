@@ -9,10 +9,11 @@ pub mod validate;
 
 use std::fmt;
 
+use holdfast_wire::feed::Change;
 use holdfast_wire::id::{ObjectKey, Seq, VersionId};
 use holdfast_wire::object::Object;
 use holdfast_wire::replication::{
-    Era, ReadPoint, RecordPage, ReplicaRefusal, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport,
+    DatedRecords, Era, ReadPoint, RecordPage, ReplicaRefusal, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport,
 };
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroize;
@@ -59,15 +60,33 @@ pub enum PartnerCall {
     /// Stores the part with this number, whose data follows the head.
     StagePart(StagedVersion, u16),
     AbortStaging(StagedVersion),
+    /// Like `Records` from a standby, with the times at which the versions became noncurrent.
+    DatedRecords {
+        after: Option<(String, Seq)>,
+        limit: u32,
+    },
+    /// Returns the profile.
+    Profile,
+    /// Has the standby try what it needs as a primary, which includes a [`CheckAccess`](Self::CheckAccess) of its own.
+    Rehearse,
+    /// Succeeds if the caller could send every version to this bucket, were it the caller's standby.
+    CheckAccess,
+    /// Like `Apply`, unless the step destroys something that this change does not prove to be older.
+    ApplyIfProven(Box<StepRequest>, Box<Change>),
+    /// Returns the report, and the time that a standby was last told.
+    Recall,
+    /// Fences a standby that is in this era, because it is ahead of the caller.
+    Halt(Era),
 }
 
 impl PartnerCall {
     /// The key that the call is about.
     pub fn key(&self) -> Option<&ObjectKey> {
         match self {
-            Self::Probe | Self::Announce(_) | Self::Grant(_) | Self::Records { .. } => None,
+            Self::Probe | Self::Announce(_) | Self::Grant(_) | Self::Records { .. } | Self::DatedRecords { .. } => None,
+            Self::Profile | Self::Rehearse | Self::CheckAccess | Self::Recall | Self::Halt(_) => None,
             Self::Checksum(range) => Some(&range.key),
-            Self::Apply(step) => Some(&step.key),
+            Self::Apply(step) | Self::ApplyIfProven(step, _) => Some(&step.key),
             Self::BeginStaging(staged) | Self::StagePart(staged, _) | Self::AbortStaging(staged) => Some(&staged.key),
         }
     }
@@ -174,6 +193,26 @@ pub enum PartnerResponse {
     /// `None` if there is no such version.
     Checksum(Option<RangeChecksum>),
     Parts(Vec<u16>),
+    DatedRecords(DatedRecords),
+    Profile(SiteProfile),
+    Recalled {
+        report: SiteReport,
+        /// The `complete_ms` of the last announcement in the report's era.
+        heard_ms: Option<u64>,
+        /// The highest `revision` that was announced in that era, or 0. `None` if the bucket has just changed.
+        heard_revision: Option<u64>,
+    },
+}
+
+/// What applications depend on at a site, although it is not replicated.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SiteProfile {
+    /// The user or role that owns the bucket; `None` for the root user, and for one that does not exist.
+    pub owner: Option<String>,
+    /// The names of the settings that the bucket has.
+    pub settings: Vec<String>,
+    /// Whether the site can send the data keys of encrypted objects to its partner.
+    pub is_confidential: bool,
 }
 
 /// The reason why the other site has rejected a request.
@@ -190,11 +229,17 @@ pub enum PartnerRefusal {
     Site(#[from] ReplicationRefusal),
     #[error(transparent)]
     Replica(#[from] ReplicaRefusal),
-    #[error("a compliance retention protects the version there")]
+    #[error(
+        "a compliance retention protects the version there; `holdfast replicate demote --keep-in` at that site moves \
+         it to another bucket"
+    )]
     Locked,
     /// Another sender has completed or aborted the staging upload, or it has expired.
     #[error("the upload for the version's data no longer exists")]
     NotStaged,
     #[error("{0}")]
     Other(String),
+    /// The primary must look for another proof.
+    #[error("the change does not prove that what it would destroy there is older")]
+    Unproven,
 }

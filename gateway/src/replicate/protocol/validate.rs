@@ -47,9 +47,11 @@ pub fn request(request: &PartnerRequest, data_len: u64) -> Result<(), Invalid> {
     require(request.era <= Era::MAX, Invalid::Era)?;
     let expected = match &request.call {
         PartnerCall::Probe | PartnerCall::Records { .. } | PartnerCall::Checksum(_) | PartnerCall::AbortStaging(_) => 0,
+        PartnerCall::DatedRecords { .. } | PartnerCall::Recall => 0,
+        PartnerCall::Profile | PartnerCall::Rehearse | PartnerCall::CheckAccess => 0,
         PartnerCall::Announce(announced) => announcement(announced, request).map(|()| 0)?,
-        PartnerCall::Grant(era) => require(*era <= Era::MAX, Invalid::Era).map(|()| 0)?,
-        PartnerCall::Apply(sent) => step(sent, request.era)?,
+        PartnerCall::Grant(era) | PartnerCall::Halt(era) => require(*era <= Era::MAX, Invalid::Era).map(|()| 0)?,
+        PartnerCall::Apply(sent) | PartnerCall::ApplyIfProven(sent, _) => step(sent, request.era)?,
         PartnerCall::BeginStaging(staged) => require(staged.len <= STORED_MAX, Invalid::Size).map(|()| 0)?,
         PartnerCall::StagePart(staged, number) => {
             require(staged.len <= STORED_MAX, Invalid::Size)?;

@@ -9,23 +9,15 @@ use s3s::dto::{Destination, ReplicationConfiguration, ReplicationRule, Replicati
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::{ARN_PREFIX, ReplicationRules, SelectionRule};
+use crate::document_limits::{KMS_KEY_ID_BYTES, RULE_ID_CHARS, RULE_PREFIX_BYTES, RULES};
 use crate::s3::request::not_implemented;
 use crate::s3::tags;
 use crate::store::STORAGE_CLASSES;
 
-/// The maximum number of rules in a configuration.
-const RULES_MAX: usize = 1000;
-/// The maximum length of a rule ID, in characters.
-const ID_MAX: usize = 255;
-/// The maximum length of a prefix, in bytes.
-const PREFIX_MAX: usize = 1024;
-/// The maximum length of a key ID, in bytes.
-const KEY_ID_MAX: usize = 2048;
-
 pub fn rules(configuration: ReplicationConfiguration) -> S3Result<ReplicationRules> {
     let given = configuration.rules;
-    if given.len() > RULES_MAX {
-        return Err(s3_error!(InvalidRequest, "A replication configuration can have at most {RULES_MAX} rules"));
+    if given.len() > RULES {
+        return Err(s3_error!(InvalidRequest, "A replication configuration can have at most {RULES} rules"));
     }
     check_ids(&given)?;
     let destinations = given.iter().map(|rule| bucket_name(&rule.destination.bucket));
@@ -59,8 +51,8 @@ pub fn rules(configuration: ReplicationConfiguration) -> S3Result<ReplicationRul
 fn check_ids(rules: &[ReplicationRule]) -> S3Result<()> {
     let mut seen = BTreeSet::new();
     for id in rules.iter().filter_map(|rule| rule.id.as_deref()).filter(|id| !id.is_empty()) {
-        if id.chars().count() > ID_MAX {
-            return Err(s3_error!(InvalidArgument, "A rule ID can have at most {ID_MAX} characters"));
+        if id.chars().count() > RULE_ID_CHARS {
+            return Err(s3_error!(InvalidArgument, "A rule ID can have at most {RULE_ID_CHARS} characters"));
         }
         if !seen.insert(id) {
             return Err(s3_error!(InvalidArgument, "Rule Id must be unique"));
@@ -107,8 +99,8 @@ fn rule(given: ReplicationRule) -> S3Result<SelectionRule> {
     if given.priority.is_some_and(|priority| priority < 0) {
         return Err(s3_error!(InvalidRequest, "Priority must not be negative"));
     }
-    if prefix.len() > PREFIX_MAX {
-        return Err(s3_error!(InvalidArgument, "A prefix can have at most {PREFIX_MAX} bytes"));
+    if prefix.len() > RULE_PREFIX_BYTES {
+        return Err(s3_error!(InvalidArgument, "A prefix can have at most {RULE_PREFIX_BYTES} bytes"));
     }
     if delete_markers == Some(true) && !tags.is_empty() {
         return Err(s3_error!(
@@ -170,8 +162,8 @@ fn kms(rule: &ReplicationRule) -> S3Result<(bool, Option<String>)> {
         Some(_) if selected.is_none() => {
             Err(s3_error!(InvalidRequest, "SseKmsEncryptedObjects must be specified if ReplicaKmsKeyID is present"))
         }
-        Some(key) if key.len() > KEY_ID_MAX || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            Err(s3_error!(InvalidArgument, "ReplicaKmsKeyID is not a valid key ID"))
+        Some(key) if key.len() > KMS_KEY_ID_BYTES || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            Err(s3_error!(InvalidArgument, "ReplicaKmsKeyID is not a valid key ID of at most {KMS_KEY_ID_BYTES} bytes"))
         }
         key => Ok((selected == Some(true), key.map(str::to_owned))),
     }

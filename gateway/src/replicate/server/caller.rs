@@ -36,6 +36,7 @@ impl PairedSite {
         let from = match (&request.call, self.link.partner) {
             // A restored site has a new ID, and must still be able to look before it rejoins.
             (PartnerCall::Probe | PartnerCall::Records { as_standby: false, .. }, _) => return Ok(request.from),
+            (PartnerCall::Profile | PartnerCall::Recall, _) => return Ok(request.from),
             (_, Some(partner)) if partner == request.from => partner,
             (_, Some(partner))
                 if partner.bucket == request.from.bucket && PlantedBug::SalvageReplicated.is_planted() =>
@@ -48,9 +49,21 @@ impl PairedSite {
         };
         match &request.call {
             PartnerCall::Probe | PartnerCall::Announce(_) | PartnerCall::Grant(_) | PartnerCall::Checksum(_) => {}
+            PartnerCall::CheckAccess if request.to != Some(self.id) => {
+                return Err(ReplicationRefusal::OtherPartner.into());
+            }
+            PartnerCall::Profile | PartnerCall::CheckAccess | PartnerCall::Recall => {}
+            PartnerCall::Halt(seen) => {
+                self.follows(request)?;
+                if *seen != self.era {
+                    return Err(ReplicaRefusal::EraOver.into());
+                }
+            }
+            PartnerCall::Rehearse => self.follows(request)?,
             // The shard rejects an earlier era itself, in the same entry that would apply the step.
-            PartnerCall::Apply(_) => self.follows(request)?,
+            PartnerCall::Apply(_) | PartnerCall::ApplyIfProven(..) => self.follows(request)?,
             PartnerCall::Records { .. }
+            | PartnerCall::DatedRecords { .. }
             | PartnerCall::BeginStaging(_)
             | PartnerCall::StagePart(..)
             | PartnerCall::AbortStaging(_) => {

@@ -18,13 +18,14 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
-use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport};
+use holdfast_wire::replication::{Era, ReplicationChange, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport};
 use http::{HeaderValue, Response, header};
 use s3s::{Body, S3ErrorCode, S3Result, s3_error};
 
 use self::caller::PairedSite;
 use self::error::PartnerCallError;
 use super::Replicator;
+use super::gate::stamp::AnnouncementStamp;
 use super::protocol::frame::{self, HEAD_DIGEST, IncomingData, PartnerFrameError};
 use super::protocol::{PartnerCall, PartnerRefusal, PartnerRequest, PartnerResponse, validate};
 use crate::auth::AccessChecker;
@@ -99,6 +100,14 @@ impl PartnerServer<'_> {
         };
         match request.call {
             PartnerCall::Apply(step) => self.replicator.apply_step(&bucket, from, *step, data).await,
+            PartnerCall::ApplyIfProven(step, change) => {
+                let proven = self.replicator.is_step_proven(&bucket, &step, &change).await;
+                if proven.as_ref().is_ok_and(|proven| *proven) {
+                    return Box::pin(self.replicator.apply_step(&bucket, from, *step, data)).await;
+                }
+                data.finish().await?;
+                Err(proven.map_or_else(PartnerCallError::from, |_| PartnerRefusal::Unproven.into()))
+            }
             PartnerCall::StagePart(staged, number) => {
                 self.replicator.stage_part(&bucket, from, &staged, number, data).await
             }
@@ -152,18 +161,65 @@ impl PartnerServer<'_> {
             PartnerCall::Records { after, limit, .. } => {
                 Ok(PartnerResponse::Records(router.records(bucket, after, limit.min(RECORDS_MAX)).await?))
             }
+            PartnerCall::DatedRecords { after, limit } => {
+                Ok(PartnerResponse::DatedRecords(router.dated_records(bucket, after, limit.min(RECORDS_MAX)).await?))
+            }
             PartnerCall::Checksum(range) => {
                 Ok(PartnerResponse::Checksum(replicator.range_checksum(bucket, &range).await?))
             }
             PartnerCall::BeginStaging(staged) => replicator.begin_staging(bucket, from, &staged).await,
             PartnerCall::AbortStaging(staged) => replicator.abort_staging(bucket, from, &staged).await,
-            PartnerCall::Apply(_) | PartnerCall::StagePart(..) => unreachable!("calls with data are run with it"),
+            PartnerCall::Profile => match replicator.profile(bucket).await {
+                Ok(profile) => Ok(PartnerResponse::Profile(profile)),
+                Err(error) => Err(PartnerRefusal::Other(error.to_string()).into()),
+            },
+            PartnerCall::Rehearse => {
+                let rehearsed = Box::pin(replicator.rehearse_promotion(bucket)).await;
+                rehearsed.map_err(|error| PartnerRefusal::Other(error.to_string()))?;
+                Ok(PartnerResponse::Done)
+            }
+            PartnerCall::CheckAccess => Box::pin(self.check_access(bucket)).await,
+            PartnerCall::Recall => {
+                let (heard_ms, heard_revision) = replicator.last_heard(bucket).await?;
+                Ok(PartnerResponse::Recalled { report: self.site_report(bucket).await?, heard_ms, heard_revision })
+            }
+            PartnerCall::Halt(seen) => {
+                replicator.halt(bucket, &self.site(bucket)?.link, (from, seen)).await?;
+                Ok(PartnerResponse::Done)
+            }
+            PartnerCall::Apply(_) | PartnerCall::ApplyIfProven(..) | PartnerCall::StagePart(..) => {
+                unreachable!("calls with data are run with it")
+            }
         }
     }
 
+    /// Checks what only a version would otherwise reveal: a policy that denies some keys, and a missing master key.
+    async fn check_access(&self, bucket: &Bucket) -> Result<PartnerResponse, PartnerCallError> {
+        let denied = self.access.denied_key(self.call, "s3:ReplicateObject", bucket).await;
+        let fault = match denied.map_err(PartnerCallError::Failed)? {
+            Some(key) => format!("a policy denies the remote's access key s3:ReplicateObject on keys such as {key:?}"),
+            None => match self.replicator.try_default_encryption(bucket).await {
+                Ok(_) => return Ok(PartnerResponse::Done),
+                Err(error) => error.to_string(),
+            },
+        };
+        Err(PartnerRefusal::Other(fault).into())
+    }
+
     /// A refused announcement gets a report too, from which a superseded primary learns of the later era.
-    async fn hear(&self, bucket: &Bucket, announcement: SiteAnnouncement) -> Result<PartnerResponse, PartnerCallError> {
+    async fn hear(
+        &self,
+        bucket: &Bucket,
+        mut announcement: SiteAnnouncement,
+    ) -> Result<PartnerResponse, PartnerCallError> {
         let router = self.replicator.router();
+        // An older release announces no time, and must not be ignored because another gateway of its site has.
+        if AnnouncementStamp(announcement.revision).time_ms().is_none() && announcement.era == Era::of(bucket) {
+            let heard = AnnouncementStamp(self.replicator.progress_now(bucket).await?.heard_revision);
+            if let Some(time_ms) = heard.time_ms() {
+                announcement.revision = AnnouncementStamp::new(announcement.revision, time_ms).0;
+            }
+        }
         let heard = router.change_replication(bucket.id, ReplicationChange::Hear(Box::new(announcement))).await;
         match heard.map_err(PartnerCallError::from) {
             Ok(bucket) => self.report(&bucket).await,
@@ -177,11 +233,13 @@ impl PartnerServer<'_> {
     }
 
     async fn report(&self, bucket: &Bucket) -> Result<PartnerResponse, PartnerCallError> {
+        self.site_report(bucket).await.map(PartnerResponse::Report)
+    }
+
+    async fn site_report(&self, bucket: &Bucket) -> Result<SiteReport, PartnerCallError> {
         let site = self.site(bucket)?;
         let calls_with = self.access_key_of(&site.link.other.remote).await?;
-        Ok(PartnerResponse::Report(
-            SiteReport::of(site.id.cluster, bucket, calls_with).ok_or(PartnerRefusal::NotPaired)?,
-        ))
+        Ok(SiteReport::of(site.id.cluster, bucket, calls_with).ok_or(PartnerRefusal::NotPaired)?)
     }
 
     /// The access key of a remote; empty if there is no such remote.

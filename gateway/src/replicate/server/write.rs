@@ -73,7 +73,7 @@ impl Replicator {
                 version.content = ReplicaContent::Known;
                 self.router().replicate(bucket, write, None).await?;
             }
-            ReplicaStep::Newest(_) | ReplicaStep::Older(_) | ReplicaStep::Absent(_) => {
+            ReplicaStep::Newest(_) | ReplicaStep::Older(_) | ReplicaStep::Absent(_) | ReplicaStep::Moved { .. } => {
                 written?;
             }
         }
@@ -110,7 +110,7 @@ impl Replicator {
         let (etag, checksum, salt) = (String::new(), None, None);
         let part = PutPart { bucket: bucket.id, key: key.clone(), upload, number, etag, checksum, body, salt };
         let blob = blob.map(|blob| (blob.id, blob.name_by));
-        self.stores.local.commit(bucket, key, RequestModes::default(), Write::PutPart(part), blob).await?;
+        self.stores.local.commit(None, bucket, key, RequestModes::default(), Write::PutPart(part), blob).await?;
         Ok(PartnerResponse::Done)
     }
 

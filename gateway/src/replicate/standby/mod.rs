@@ -9,9 +9,6 @@
 mod plan;
 mod staging;
 
-use std::sync::Arc;
-
-use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::Change;
 use holdfast_wire::id::{ObjectKey, VersionId};
@@ -20,14 +17,15 @@ use holdfast_wire::replication::{ProgressSelection, ReplicaRefusal, ReplicationL
 use holdfast_wire::sealed::SealedBy;
 
 use self::staging::StagedUpload;
-use super::partner::{Partner, PartnerRefusal, done};
+use super::partner::{Partner, PartnerRefusal, done, is_unknown_call};
 use super::protocol::{PartnerCall, PlainDataKey, SentContent, SentVersion, StagedVersion, StepRequest};
 use super::{ReplicationError, Replicator};
 use crate::store::local::KeyUser;
 use crate::store::{ByteRange, RemoteError, RemoteRequestError, StoreError};
 
-/// The maximum number of views that one change reads. Each of its two versions may need one more after staging.
-const VIEWS_MAX: u32 = 6;
+/// The maximum number of views that one change reads. Each of its three versions may need one more after staging,
+/// and the gate may need another.
+const VIEWS_MAX: u32 = 8;
 
 /// The result of a step or a view that has not failed.
 #[derive(PartialEq, Eq)]
@@ -43,6 +41,8 @@ struct KeySender<'a> {
     bucket: &'a Bucket,
     change: &'a Change,
     partner: Partner,
+    /// Whether the standby demands the proof for each step. Otherwise this sender finds it before it sends the step.
+    is_gate_there: bool,
     /// The uploads that this sender has begun or resumed, and has not used yet.
     uploads: Vec<StagedUpload>,
     /// The number of bytes of data that were sent.
@@ -61,7 +61,9 @@ impl Replicator {
             return Err(ReplicationRefusal::Role(link.role).into());
         }
         let partner = self.partner(bucket, &link.other).await?;
-        let mut sender = KeySender { replicator: self, bucket, change, partner, uploads: Vec::new(), sent: 0 };
+        let is_gate_there = Box::pin(self.check_history_for_sender(bucket, link)).await?.has_gate;
+        let mut sender =
+            KeySender { replicator: self, bucket, change, partner, is_gate_there, uploads: Vec::new(), sent: 0 };
         let (mut last, mut announced) = (StoreError::Replaced.into(), false);
         for _ in 0..VIEWS_MAX {
             match sender.send_view().await {
@@ -70,6 +72,8 @@ impl Replicator {
                 Err(ReplicationError::Partner(PartnerRefusal::Replica(ReplicaRefusal::Unannounced))) if !announced => {
                     (sender.partner, announced) = (self.announce_again(bucket).await?, true);
                 }
+                Err(ReplicationError::Partner(PartnerRefusal::Unproven)) => sender.is_gate_there = false,
+                Err(error) if sender.is_gate_there && is_unknown_call(&error) => sender.is_gate_there = false,
                 Err(error) if needs_new_view(&error) => last = error,
                 Err(error) => return Err(error),
             }
@@ -90,13 +94,6 @@ impl Replicator {
             link if link.role.sends() => self.partner(&now, &link.other).await,
             link => Err(ReplicationRefusal::Role(link.role).into()),
         }
-    }
-
-    /// Reads the bucket from the root group. Fails if it has been recreated.
-    async fn same_bucket_now(&self, bucket: &Bucket) -> Result<Arc<Bucket>, RouteError> {
-        Some(self.router().bucket_now(&bucket.name).await?)
-            .filter(|now| now.id == bucket.id)
-            .ok_or(RouteError::NoSuchBucket)
     }
 }
 
@@ -131,6 +128,11 @@ impl KeySender<'_> {
         self.abort_obsolete(&view).await;
         for step in plan::steps(&view, named, self.change.kind) {
             let request = StepRequest { key: self.key().clone(), as_of: view.as_of, read_ms, step };
+            if !self.is_gate_there
+                && !Box::pin(self.replicator.clear_step(self.bucket, &self.partner, &request, self.change)).await?
+            {
+                return Err(StoreError::Replaced.into());
+            }
             if self.send_step(request).await? == SendOutcome::Staged {
                 return Ok(SendOutcome::Staged);
             }
@@ -170,13 +172,22 @@ impl KeySender<'_> {
         if content == SentContent::Staged {
             return self.apply(request).await;
         }
-        let (call, range) = (PartnerCall::Apply(Box::new(request)), ByteRange { first: 0, len: staged.len });
+        let (call, range) = (self.call_for(request), ByteRange { first: 0, len: staged.len });
         self.sent += self.send_data(call, &staged, range).await?;
         Ok(SendOutcome::Applied)
     }
 
+    fn call_for(&self, request: StepRequest) -> PartnerCall {
+        match self.is_gate_there {
+            true => {
+                PartnerCall::ApplyIfProven(Box::new(request), Box::new(Change { actor: None, ..self.change.clone() }))
+            }
+            false => PartnerCall::Apply(Box::new(request)),
+        }
+    }
+
     async fn apply(&self, request: StepRequest) -> Result<SendOutcome, ReplicationError> {
-        done(self.partner.call(PartnerCall::Apply(Box::new(request))).await?).map(|()| SendOutcome::Applied)
+        done(self.partner.call(self.call_for(request)).await?).map(|()| SendOutcome::Applied)
     }
 
     /// Sends a call with a range of a version's stored bytes, and returns their number.

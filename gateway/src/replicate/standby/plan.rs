@@ -17,15 +17,23 @@ pub fn steps(view: &KeyView, named: VersionId, kind: ChangeKind) -> Vec<SentStep
     let sent = |object: &Object| version(object, (object.summary.version() == named).then_some(kind));
     let mut steps = vec![SentStep::Newest(view.newest.as_ref().map(sent))];
     // Without a newest version, the first step removes all of them.
-    if view.newest.as_ref().is_none_or(|newest| newest.summary.version() == named) {
-        return steps;
-    }
+    let Some(newest) = &view.newest else { return steps };
     match find(view, named) {
+        _ if newest.summary.version() == named => {}
         Some(object) => steps.push(SentStep::Older(sent(object))),
         None if PlantedBug::RemovalFirst.is_planted() => steps.insert(0, SentStep::Absent(named)),
         None => steps.push(SentStep::Absent(named)),
     }
+    // A write also makes the previous version noncurrent, at a time that the standby can only estimate.
+    let previous = view.previous.0.as_ref().filter(|it| may_replace(kind) && it.summary.seq < newest.summary.seq);
+    steps.extend(previous.map(|object| SentStep::Older(sent(object))));
     steps
+}
+
+/// Whether a change may have put its version on top of another, at the primary or at the standby.
+fn may_replace(kind: ChangeKind) -> bool {
+    use ChangeKind::{Completed, Copied, Covered, Damaged, Differs, ExpiredCovered, Put};
+    matches!(kind, Put | Copied | Completed | Covered | ExpiredCovered | Differs | Damaged)
 }
 
 /// The record of a version that the view was asked for, if it exists.
@@ -55,6 +63,7 @@ mod tests {
     use holdfast_wire::id::Seq;
     use holdfast_wire::object::Summary;
     use holdfast_wire::replication::ReadPoint;
+    use holdfast_wire::request::TrailingField;
     use holdfast_wire::sealed::{Encryption, Salt};
 
     use super::*;
@@ -68,7 +77,9 @@ mod tests {
     fn plan(versions: &[Object], named: u64, kind: ChangeKind) -> String {
         let id = object(named, 0).summary.version();
         let found = versions.iter().find(|object| object.summary.version() == id).cloned();
-        let view = KeyView { as_of: ReadPoint::default(), newest: versions.first().cloned(), named: vec![(id, found)] };
+        let previous = TrailingField(versions.iter().find(|object| object.summary.seq.index < named).cloned());
+        let (as_of, newest) = (ReadPoint::default(), versions.first().cloned());
+        let view = KeyView { as_of, newest, named: vec![(id, found)], previous };
         let show = |sent: &SentVersion| {
             format!(
                 "{} {:?}{}",
@@ -89,7 +100,8 @@ mod tests {
     #[test]
     fn the_newest_version_goes_first() {
         let two = [object(2, 9), object(1, 9)];
-        assert_eq!(plan(&two, 2, ChangeKind::Put), "newest 2 Attached");
+        assert_eq!(plan(&two, 2, ChangeKind::Put), "newest 2 Attached, older 1 Known");
+        assert_eq!(plan(&two, 2, ChangeKind::Tagged), "newest 2 Known");
         assert_eq!(plan(&two, 1, ChangeKind::Put), "newest 2 Known, older 1 Attached");
         assert_eq!(plan(&two, 3, ChangeKind::Removed), "newest 2 Known, absent true");
         assert_eq!(plan(&two, 3, ChangeKind::Put), "newest 2 Known, absent true");

@@ -20,13 +20,15 @@ use crate::store::remote::request::OutgoingRequest;
 use crate::store::{ObjectHead, ObjectStore, RemoteRequestError, ServerEncryption, StoreError, transfer};
 
 /// How the destination's current object of a key compares with the local one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreComparison {
     /// The key has no current object that a rule selects.
     NotWanted,
     /// A rule selects the object, but not SSE-KMS objects.
     Skipped,
     Equal,
+    /// The copy is equal but for this header, which the destination does not store.
+    Lacks(String),
     Missing(Difference),
     /// The text says what differs.
     Differs(Difference, &'static str),
@@ -101,7 +103,8 @@ impl Replicator {
             tags => tags?,
         };
         let drift = AttributeDrift::between(&version.head.object.detail, &there.object.detail, self.now_ms(), false);
-        Ok(drift.name().map_or(StoreComparison::Equal, |what| StoreComparison::Differs(difference, what)))
+        let fixed = mark::dropped_header(&version.head, &there).map_or(StoreComparison::Equal, StoreComparison::Lacks);
+        Ok(drift.name().map_or(fixed, |what| StoreComparison::Differs(difference, what)))
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A copy may be better protected than its source, for example by the destination's default retention.
 
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::lock::{LockMode, Retention};
 use holdfast_wire::object::Detail;
 
@@ -15,6 +16,12 @@ pub struct AttributeDrift {
 }
 
 impl AttributeDrift {
+    /// What a change of this kind amends. A difference alone does not prove that the copy's lock is the older state.
+    pub fn amended_by(kind: ChangeKind, ours: &Detail, theirs: &Detail, now_ms: u64) -> Self {
+        let drift = Self::between(ours, theirs, now_ms, kind == ChangeKind::RetentionChanged);
+        Self { legal_hold: drift.legal_hold.filter(|on| *on || kind == ChangeKind::LegalHoldChanged), ..drift }
+    }
+
     /// `may_shorten` says that a client has changed the retention, so a longer one in governance mode is replaced too.
     pub fn between(ours: &Detail, theirs: &Detail, now_ms: u64, may_shorten: bool) -> Self {
         let holding = |detail: &Detail| detail.lock.retention.filter(|retention| retention.until_ms > now_ms);
@@ -29,6 +36,17 @@ impl AttributeDrift {
             retention: (!is_covered || is_shortened).then_some(retention),
             legal_hold: ours.lock.legal_hold.filter(|on| *on != theirs.lock.is_held()),
         }
+    }
+
+    /// Names what applying it takes from the copy; `None` if it only adds protection.
+    pub fn loss(&self) -> Option<String> {
+        let parts = [
+            (self.retention.is_some_and(|(_, bypasses)| bypasses), "its retention is shortened"),
+            (self.legal_hold == Some(false), "its legal hold is released"),
+            (self.tags, "its tags are replaced"),
+        ];
+        let lost: Vec<_> = parts.into_iter().filter_map(|(is_lost, name)| is_lost.then_some(name)).collect();
+        (!lost.is_empty()).then(|| lost.join(" and "))
     }
 
     /// Names one thing that differs; `None` if nothing does.
@@ -68,6 +86,24 @@ mod tests {
                 |may_shorten| AttributeDrift::between(&detail(ours), &detail(theirs), 1_000, may_shorten).retention;
             let expected = [in_pass, after_change].map(|bypass: Option<bool>| bypass.map(|bypass| (ours, bypass)));
             assert_eq!([set(false), set(true)], expected, "{ours:?} here, {theirs:?} there");
+        }
+    }
+
+    #[test]
+    fn only_the_change_of_a_lock_takes_that_lock_from_a_copy() {
+        let detail =
+            |retention, on| Detail { lock: ObjectLock { retention, legal_hold: Some(on) }, ..Detail::default() };
+        let retention = Some(Retention { mode: LockMode::Governance, until_ms: 9_000 });
+        let (free, locked) = (detail(None, false), detail(retention, true));
+        for (kind, expected) in [
+            (ChangeKind::Differs, None),
+            (ChangeKind::Tagged, None),
+            (ChangeKind::LegalHoldChanged, Some("its legal hold is released")),
+            (ChangeKind::RetentionChanged, Some("its retention is shortened")),
+        ] {
+            assert_eq!(AttributeDrift::amended_by(kind, &free, &locked, 0).loss().as_deref(), expected, "{kind:?}");
+            let protection = AttributeDrift::amended_by(kind, &locked, &free, 0);
+            assert_eq!((protection.legal_hold, protection.loss()), (Some(true), None), "{kind:?}");
         }
     }
 

@@ -11,6 +11,7 @@ use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Attributes, Summary};
 use holdfast_wire::replication::SiteId;
 
+use crate::replicate::gate::proof::Loss;
 use crate::replicate::rules::SelectionRule;
 use crate::store::remote::metadata_value;
 use crate::store::verify::EtagKind;
@@ -89,6 +90,12 @@ pub fn relation(site: SiteId, here: &ObjectHead, there: &ObjectHead) -> CopyRela
     }
 }
 
+/// What is lost if the destination's current object is overwritten or deleted.
+pub fn loss_of(site: SiteId, there: &ObjectHead) -> Loss {
+    let source = SourceMark::on(there).filter(|mark| mark.site == site).map(|mark| mark.seq);
+    Loss::Object { source, modified_ms: there.object.summary.modified_ms }
+}
+
 /// Whether a local object is one of this bucket's own copies that has been written back to it.
 pub fn has_returned(site: SiteId, here: &ObjectHead) -> bool {
     SourceMark::valid_on(here).is_some_and(|mark| mark.site == site)
@@ -100,6 +107,14 @@ fn came_from(here: &ObjectHead, there: &ObjectHead) -> bool {
     let Some(mark) = SourceMark::valid_on(here) else { return false };
     SourceMark::on(there).map_or(there.object.summary.etag == mark.etag, |theirs| theirs == mark)
         && fixed_headers(here) == fixed_headers(there)
+}
+
+/// Names a header or an item of metadata that the destination has not kept on a copy. Values are not compared, because
+/// stores normalize them.
+pub fn dropped_header(here: &ObjectHead, there: &ObjectHead) -> Option<String> {
+    let kept = fixed_headers(there);
+    let is_dropped = |(name, value): &(String, String)| !value.is_empty() && kept.iter().all(|(it, _)| it != name);
+    fixed_headers(here).into_iter().find(is_dropped).map(|(name, _)| name)
 }
 
 /// The headers and metadata that only a new version can change, without the mark.
@@ -178,6 +193,16 @@ mod tests {
         assert_eq!(relation(SITE, &returned, &there), CopyRelation::Other);
         returned.object.summary.etag = "b".repeat(32);
         assert!(!has_returned(SITE, &returned));
+    }
+
+    #[test]
+    fn a_header_that_the_destination_has_dropped_is_named() {
+        let mut here = version(1, "a");
+        here.object.detail.headers.website_redirect_location = Some("/new".to_owned());
+        let mut there = copy(SITE, &here);
+        assert_eq!(dropped_header(&here, &there), None);
+        there.object.detail.headers.website_redirect_location = None;
+        assert_eq!(dropped_header(&here, &there).as_deref(), Some("x-amz-website-redirect-location"));
     }
 
     #[test]

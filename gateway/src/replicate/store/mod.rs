@@ -1,8 +1,8 @@
 //! Replicates to an ordinary S3 bucket, which assigns its own version IDs and times.
 //!
 //! ```text
-//! change, key view ─▶ plan ─▶ the destination's current object ─▶ mark ─┬─▶ transfer   if it is another object
-//!                                                                       └─▶ drift      if it is this one
+//! change, key view ─▶ plan ─▶ the destination's current object ─▶ mark ─┬─▶ gate ─▶ transfer   if it is another object
+//!                                                                       └─▶ drift              if it is this one
 //! ```
 //!
 //! A key's changes arrive in order, and each sends only its own version. The last one therefore leaves the same
@@ -10,6 +10,7 @@
 
 mod compare;
 mod drift;
+mod foresee;
 mod mark;
 mod plan;
 mod source;
@@ -52,11 +53,13 @@ impl Replicator {
             let view = self.router().key_view(bucket, &change.key, &named).await?;
             let sent = match plan::step(change, &view, rules, link) {
                 None => return Ok(None),
-                Some(StoreStep::Delete) => return self.delete_in_store(&link.other, key).await.map(|()| Some(0)),
+                Some(StoreStep::Delete) => {
+                    return self.delete_in_store(bucket, &link.other, change).await.map(|()| Some(0));
+                }
                 Some(StoreStep::Version { object, rule, upload }) => {
                     let version = ViewedVersion::new(&self.stores.local, bucket, key, object.clone());
                     let copy = mark::copy_of(self.site_id(bucket)?, &version.head, rule, self.now_ms());
-                    self.send_to_bucket(bucket, &link.other, (version, copy), upload, change.kind).await
+                    self.send_to_bucket(bucket, &link.other, (version, copy), upload, change).await
                 }
             };
             match sent {
@@ -70,10 +73,18 @@ impl Replicator {
         Ok(RemoteObjects::new(self.stores.remote(&at.remote).await?, at.bucket.clone()))
     }
 
-    async fn delete_in_store(&self, at: &RemoteBucket, key: &str) -> Result<(), ReplicationError> {
-        let destination = self.destination_objects(at).await?;
+    async fn delete_in_store(
+        &self,
+        bucket: &Bucket,
+        at: &RemoteBucket,
+        change: &Change,
+    ) -> Result<(), ReplicationError> {
+        let (destination, key) = (self.destination_objects(at).await?, change.key.as_str());
         // A key that cannot be stored there was never sent. Without the lookup, a repeat would add a delete marker.
-        if can_store(&destination, key).await? && destination.current(key).await?.is_some() {
+        if can_store(&destination, key).await?
+            && let Some(there) = destination.current(key).await?
+        {
+            Box::pin(self.clear_at_store(bucket, change, None, mark::loss_of(self.site_id(bucket)?, &there))).await?;
             destination.delete(key).await?;
         }
         Ok(())
@@ -86,8 +97,9 @@ impl Replicator {
         at: &RemoteBucket,
         (version, copy): (ViewedVersion<'_>, ObjectHead),
         policy: UploadPolicy,
-        kind: ChangeKind,
+        change: &Change,
     ) -> Result<u64, ReplicationError> {
+        let kind = change.kind;
         let (site, here, destination) = (self.site_id(bucket)?, &version.head, self.destination_objects(at).await?);
         if let Some(reason) = obstacle(&destination, &copy).await? {
             return if policy == UploadPolicy::Never { Ok(0) } else { Err(ReplicationError::Unsendable(reason)) };
@@ -104,8 +116,9 @@ impl Replicator {
         }
         let there = destination.current(&here.key).await?;
         let relation = there.as_ref().map(|there| mark::relation(site, here, there));
+        let loss = there.as_ref().filter(|_| relation != Some(CopyRelation::Same)).map(|it| mark::loss_of(site, it));
         if let Some(there) = there.filter(|_| relation == Some(CopyRelation::Same) && policy != UploadPolicy::Always) {
-            self.amend_copy(&destination, here, there, kind == ChangeKind::RetentionChanged).await?;
+            self.amend_copy(&destination, here, there, kind).await?;
             return Ok(0);
         }
         // Two buckets that replicate to each other would exchange a key's last versions for ever.
@@ -113,19 +126,33 @@ impl Replicator {
         if !policy.allows(relation) || may_loop && compare::replicates(&destination).await? {
             return Ok(0);
         }
+        if let Some(loss) = loss {
+            Box::pin(self.clear_at_store(bucket, change, Some(&here.object.summary), loss)).await?;
+        }
         Ok(upload(&destination, &source, false).await?)
+    }
+
+    /// What a change of this kind amends on `there`, which is a copy of `here`.
+    async fn amendment(
+        &self,
+        destination: &RemoteObjects,
+        here: &ObjectHead,
+        mut there: ObjectHead,
+        kind: ChangeKind,
+    ) -> Result<AttributeDrift, StoreError> {
+        there.object.detail.tags = destination.tags(&here.key, None).await?;
+        Ok(AttributeDrift::amended_by(kind, &here.object.detail, &there.object.detail, self.now_ms()))
     }
 
     async fn amend_copy(
         &self,
         destination: &RemoteObjects,
         here: &ObjectHead,
-        mut there: ObjectHead,
-        may_shorten: bool,
+        there: ObjectHead,
+        kind: ChangeKind,
     ) -> Result<(), StoreError> {
         let (key, ours) = (here.key.as_str(), &here.object.detail);
-        there.object.detail.tags = destination.tags(key, None).await?;
-        let drift = AttributeDrift::between(ours, &there.object.detail, self.now_ms(), may_shorten);
+        let drift = self.amendment(destination, here, there, kind).await?;
         if let Some((retention, bypass)) = drift.retention {
             destination.set_retention(key, retention, bypass).await?;
         }

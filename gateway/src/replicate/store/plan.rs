@@ -130,8 +130,15 @@ mod tests {
     fn planned_by(rules: &str, kind: ChangeKind, version: Option<VersionId>, versions: &[Object]) -> String {
         let wanted = version.unwrap_or(VersionId::Null);
         let named = vec![(wanted, versions.iter().find(|object| object.summary.version() == wanted).cloned())];
-        let (view, rules) =
-            (KeyView { as_of: ReadPoint::default(), newest: versions.last().cloned(), named }, parsed(rules));
+        let (view, rules) = (
+            KeyView {
+                as_of: ReadPoint::default(),
+                newest: versions.last().cloned(),
+                named,
+                previous: Default::default(),
+            },
+            parsed(rules),
+        );
         match step(&change(kind, "k", 50, version), &view, &rules, &link()) {
             None => "nothing".to_owned(),
             Some(StoreStep::Delete) => "delete".to_owned(),

@@ -4,6 +4,7 @@
 
 pub(super) mod directives;
 pub mod part;
+mod repeat;
 pub(super) mod source;
 
 use holdfast_cluster::router::{RouteError, WriteResult};
@@ -22,6 +23,7 @@ use super::lifecycle::ExpiryInputs;
 use super::read::as_authorized;
 use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
+use crate::call::Invocation;
 use crate::checksum;
 use crate::error::of_route;
 use crate::s3s::intent::source_name;
@@ -57,74 +59,88 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
     let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
     let reader = KeyUser::caller(&req.extensions, &name.bucket, &name.key);
     let writer = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
-    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
     let said = acl_request!(object input);
-    let (owner, acl) = s3.new_owner(&bucket, requester(&req.extensions).as_deref(), &said).await?;
-    // Copying an older version of an object onto its key restores it.
-    let itself = from.bucket.id == bucket.id && from.key == key && from.id.is_none();
-    let mut applied;
-    for _ in 0..ATTEMPTS {
-        let head = from.head(&source_condition).await?;
-        let source = &head.object;
-        as_authorized(&req.extensions, source)?;
-        if source.summary.size > BYTES_MAX {
-            return Err(s3_error!(
-                InvalidRequest,
-                "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
-            ));
-        }
-        let source_key = s3.stores.local.key_of(source, source_customer.as_ref(), reader).await?;
-        let wrapping = Wrapping::of(&bucket, wanted.borrowed())?;
-        // A copy in place is the usual way to apply a bucket's KMS key to an existing object.
-        let encrypts = wanted.is_explicit() || matches!(wrapping, Some(Wrapping::Kms(_)));
-        if itself && !directives.changes(source) && !encrypts {
-            return Err(s3_error!(
-                InvalidRequest,
-                "This copy request is illegal because it is trying to copy an object to itself without changing the \
-                 object's metadata, storage class, website redirect location or encryption attributes."
-            ));
-        }
-        let mut attributes = directives.resolve(source);
-        attributes.acl.clone_from(&acl);
-        let again = rewrapped(s3, source, source_key.as_ref(), wrapping.as_ref(), writer).await?;
-        let kept = source.summary.checksum.map(|(algorithm, _)| algorithm);
-        let stays = algorithm.is_none_or(|algorithm| kept == Some(algorithm));
-        let expires = ExpiryInputs::of(&bucket, source.summary.size, &attributes.tags);
-        let same_shard = from.is_local && s3.router.same_shard((&from.bucket, &from.key), (&bucket, &key));
-        let answer = if let (true, true, Ok(seal)) = (stays, same_shard, again) {
-            attributes.seal.clone_from(&seal);
-            applied = seal;
-            let copy = CopyObject {
-                bucket: bucket.id,
-                key: key.clone(),
-                condition: target_condition.clone(),
-                from_bucket: from.bucket.id,
-                from_key: from.key.clone(),
-                from_version: from.version(&head),
-                from_seq: source.summary.seq,
-                owner: owner.clone(),
-                attributes,
-            };
-            match s3.router.write(&bucket, &key, modes, Write::Copy(copy)).await {
-                Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
-                answer => answer.map_err(of_route)?,
+    let (once, context) = (Invocation::request_id_in(&req.extensions), &input.ssekms_encryption_context);
+    let copying = async {
+        let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
+        let (owner, acl) = s3.new_owner(&bucket, requester(&req.extensions).as_deref(), &said).await?;
+        // Copying an older version of an object onto its key restores it.
+        let itself = from.bucket.id == bucket.id && from.key == key && from.id.is_none();
+        for _ in 0..ATTEMPTS {
+            let applied;
+            let head = from.head(&source_condition).await?;
+            let source = &head.object;
+            as_authorized(&req.extensions, source)?;
+            if source.summary.size > BYTES_MAX {
+                return Err(s3_error!(
+                    InvalidRequest,
+                    "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
+                ));
             }
-        } else {
-            let Some(body) = from.read(&head, head.whole(), algorithm.or(kept)).await? else { continue };
-            let new = NewObject { key: &key, condition: target_condition.clone(), owner: owner.clone(), attributes };
-            let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), writer, body).await?;
-            applied = seal;
-            answer
-        };
-        let mut response = copied(&answer, version_id(&from.bucket, &source.summary))?;
-        if let (Some(expires), WriteOutcome::Stored { modified_ms, .. }) = (expires, &answer.outcome) {
-            response.output.expiration = expires.told(&bucket, key.as_str(), *modified_ms);
+            let source_key = s3.stores.local.key_of(source, source_customer.as_ref(), reader).await?;
+            let wrapping = Wrapping::of(&bucket, wanted.borrowed())?;
+            // A copy in place is the usual way to apply a bucket's KMS key to an existing object.
+            let encrypts = wanted.is_explicit() || matches!(wrapping, Some(Wrapping::Kms(_)));
+            if itself && !directives.changes(source) && !encrypts {
+                return Err(s3_error!(
+                    InvalidRequest,
+                    "This copy request is illegal because it is trying to copy an object to itself without changing the \
+                 object's metadata, storage class, website redirect location or encryption attributes."
+                ));
+            }
+            let mut attributes = directives.resolve(source);
+            attributes.acl.clone_from(&acl);
+            let again = rewrapped(s3, source, source_key.as_ref(), wrapping.as_ref(), writer).await?;
+            let kept = source.summary.checksum.map(|(algorithm, _)| algorithm);
+            let stays = algorithm.is_none_or(|algorithm| kept == Some(algorithm));
+            let expires = ExpiryInputs::of(&bucket, source.summary.size, &attributes.tags);
+            let same_shard = from.is_local && s3.router.same_shard((&from.bucket, &from.key), (&bucket, &key));
+            let answer = if let (true, true, Ok(seal)) = (stays, same_shard, again) {
+                attributes.seal.clone_from(&seal);
+                applied = seal;
+                let copy = CopyObject {
+                    bucket: bucket.id,
+                    key: key.clone(),
+                    condition: target_condition.clone(),
+                    from_bucket: from.bucket.id,
+                    from_key: from.key.clone(),
+                    from_version: from.version(&head),
+                    from_seq: source.summary.seq,
+                    owner: owner.clone(),
+                    attributes,
+                };
+                match s3.router.write_as(once, &bucket, &key, modes, Write::Copy(copy)).await {
+                    Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
+                    answer => answer.map_err(of_route)?,
+                }
+            } else {
+                let Some(body) = from.read(&head, head.whole(), algorithm.or(kept)).await? else { continue };
+                let new =
+                    NewObject { key: &key, condition: target_condition.clone(), owner: owner.clone(), attributes };
+                let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), writer, body).await?;
+                applied = seal;
+                answer
+            };
+            let mut response = copied(&answer, version_id(&from.bucket, &source.summary))?;
+            if let (Some(expires), WriteOutcome::Stored { modified_ms, .. }) = (expires, &answer.outcome) {
+                response.output.expiration = expires.told(&bucket, key.as_str(), *modified_ms);
+            }
+            return Ok((response, applied));
         }
-        encryption_headers!(response.output, applied.as_ref(), wanted.customer());
-        response.output.ssekms_encryption_context = input.ssekms_encryption_context.take();
-        return Ok(response);
-    }
-    Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
+        Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
+    };
+    let (mut response, seal) = match copying.await {
+        Ok(copied) => copied,
+        Err(error) => {
+            let answer = Box::pin(repeat::first_outcome(s3, &req.extensions, (&bucket, &key), modes, error)).await?;
+            // This authorizes the use of the target's key again.
+            let new = s3.stores.local.new_key(&bucket, wanted.borrowed(), writer).await?;
+            (copied(&answer, name.version.clone())?, new.map(|new| new.seal))
+        }
+    };
+    encryption_headers!(response.output, seal.as_ref(), wanted.customer());
+    response.output.ssekms_encryption_context.clone_from(context);
+    Ok(response)
 }
 
 /// Returns the target's wrapped key for a copy that moves no data.

@@ -8,7 +8,9 @@ use holdfast_wire::request::{CopyPart, Refusal, Write, WriteOutcome};
 use s3s::dto::{CopyPartResult, UploadPartCopyInput, UploadPartCopyOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
+use super::repeat;
 use super::source::{ATTEMPTS, CopySource};
+use crate::call::Invocation;
 use crate::checksum::DEFAULT;
 use crate::error::of_route;
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
@@ -69,46 +71,58 @@ pub async fn object(
     let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
     let reader = KeyUser::caller(&req.extensions, &name.bucket, &name.key);
     let writer = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
-    let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
-    let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
-    let algorithm = upload.checksum.map_or(DEFAULT, |(algorithm, _)| algorithm);
-    for _ in 0..ATTEMPTS {
-        let head = from.head(&source_condition).await?;
-        let source = &head.object;
-        as_authorized(&req.extensions, source)?;
-        let range = range_in(&head, range)?;
-        let bytes = range.len;
-        if bytes > BYTES_MAX {
-            return Err(s3_error!(
-                InvalidRequest,
-                "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
-            ));
-        }
-        let source_key = s3.stores.local.key_of(source, source_customer.as_ref(), reader).await?;
-        let plain = source_key.is_none() && upload.attributes.seal.is_none();
-        if plain && whole_and_near(s3, (&from, source), (&bucket, &key), bytes, upload.checksum.map(|(of, _)| of)) {
-            let copy = CopyPart {
-                bucket: bucket.id,
-                key: key.clone(),
-                upload: id,
-                number,
-                from_bucket: from.bucket.id,
-                from_key: from.key.clone(),
-                from_seq: source.summary.seq,
-            };
-            match s3.router.write(&bucket, &key, modes, Write::CopyPart(copy)).await {
-                Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
-                answer => return part_copied(&answer.map_err(of_route)?, version_id(&from.bucket, &source.summary)),
+    let once = Invocation::request_id_in(&req.extensions);
+    let copying = async {
+        let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;
+        let upload = s3.stores.local.open_upload(&bucket, &key, id).await?;
+        let algorithm = upload.checksum.map_or(DEFAULT, |(algorithm, _)| algorithm);
+        for _ in 0..ATTEMPTS {
+            let head = from.head(&source_condition).await?;
+            let source = &head.object;
+            as_authorized(&req.extensions, source)?;
+            let range = range_in(&head, range)?;
+            let bytes = range.len;
+            if bytes > BYTES_MAX {
+                return Err(s3_error!(
+                    InvalidRequest,
+                    "The specified copy source is larger than the maximum allowable size for a copy source: {BYTES_MAX}"
+                ));
             }
+            let source_key = s3.stores.local.key_of(source, source_customer.as_ref(), reader).await?;
+            let plain = source_key.is_none() && upload.attributes.seal.is_none();
+            if plain && whole_and_near(s3, (&from, source), (&bucket, &key), bytes, upload.checksum.map(|(of, _)| of)) {
+                let copy = CopyPart {
+                    bucket: bucket.id,
+                    key: key.clone(),
+                    upload: id,
+                    number,
+                    from_bucket: from.bucket.id,
+                    from_key: from.key.clone(),
+                    from_seq: source.summary.seq,
+                };
+                match s3.router.write_as(once, &bucket, &key, modes, Write::CopyPart(copy)).await {
+                    Err(RouteError::Refused(Refusal::SourceChanged)) => continue,
+                    answer => {
+                        return part_copied(&answer.map_err(of_route)?, version_id(&from.bucket, &source.summary));
+                    }
+                }
+            }
+            let Some(body) = from.read(&head, range, Some(algorithm)).await? else { continue };
+            let answer =
+                s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
+            let mut response = part_copied(&answer, version_id(&from.bucket, &source.summary))?;
+            encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
+            return Ok(response);
         }
-        let Some(body) = from.read(&head, range, Some(algorithm)).await? else { continue };
-        let answer =
-            s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), writer, body).await?;
-        let mut response = part_copied(&answer, version_id(&from.bucket, &source.summary))?;
-        encryption_headers!(response.output, upload.attributes.seal.as_ref(), customer.as_ref());
-        return Ok(response);
+        Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
+    };
+    match copying.await {
+        Err(error) => {
+            let answer = Box::pin(repeat::first_outcome(s3, &req.extensions, (&bucket, &key), modes, error)).await?;
+            part_copied(&answer, name.version.clone())
+        }
+        copied => copied,
     }
-    Err(of_route(RouteError::Refused(Refusal::SourceChanged)))
 }
 
 /// Whether the part is a whole object in the same shard, whose ETag and checksum it can take over. Then no data has to

@@ -13,6 +13,7 @@ use s3s::{S3Result, s3_error};
 use crate::body::Intake;
 use crate::call::ObjectName;
 use crate::s3::S3Service;
+use crate::s3::proxy::check_decryption;
 use crate::s3::request::{key, version};
 use crate::seal::CustomerKey;
 use crate::store::local::KeyUser;
@@ -29,6 +30,7 @@ pub struct CopySource<'a> {
     /// Whether the object is in this cluster once it has been looked up.
     pub is_local: bool,
     objects: Box<dyn ObjectStore + 'a>,
+    reader: KeyUser<'a>,
 }
 
 impl<'a> CopySource<'a> {
@@ -47,7 +49,14 @@ impl<'a> CopySource<'a> {
         }
         let bucket = s3.known(bucket.ok_or(RouteError::NoSuchBucket), expected_owner)?;
         let objects = s3.stores.objects(bucket.clone(), modes, customer, reader).await?;
-        Ok(Self { bucket, key, id: name.version.clone(), is_local: !matches!(location, Location::Remote(_)), objects })
+        Ok(Self {
+            bucket,
+            key,
+            id: name.version.clone(),
+            is_local: !matches!(location, Location::Remote(_)),
+            objects,
+            reader,
+        })
     }
 
     /// Looks up the object and checks the request's conditions on it. For a copy, "not modified" is a failure too.
@@ -61,6 +70,10 @@ impl<'a> CopySource<'a> {
             }
             head => head?,
         };
+        // The key of a local object is checked when it is unwrapped.
+        if let (false, KeyUser::Caller { call, bucket, key }) = (self.is_local, self.reader) {
+            check_decryption(call, &ObjectName::new(bucket, key), head.kms())?;
+        }
         condition.judge(&head.object.summary).map_err(|_| s3_error!(PreconditionFailed))?;
         Ok(head)
     }

@@ -11,14 +11,11 @@ use s3s::dto::{
 use s3s::{S3Error, S3Result, s3_error};
 use time::OffsetDateTime;
 
+use crate::document_limits::{RULE_ID_CHARS, RULE_PREFIX_BYTES, RULES};
 use crate::s3::answer::int;
 use crate::s3::request::not_implemented;
 use crate::s3::tags;
 
-/// Maximum number of rules in a configuration.
-const RULES_MAX: usize = 1000;
-/// Maximum length of a rule ID, in characters.
-const ID_MAX: usize = 255;
 /// Maximum value of `NewerNoncurrentVersions`.
 const NEWER_MAX: i32 = 100;
 
@@ -122,6 +119,9 @@ fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
         _ => return Err(malformed()),
     };
     let (filter, form) = filter(&mut rule)?;
+    if filter.prefix.as_ref().is_some_and(|prefix| prefix.len() > RULE_PREFIX_BYTES) {
+        return Err(s3_error!(InvalidRequest, "A prefix can have at most {RULE_PREFIX_BYTES} bytes"));
+    }
     let (expiration, expired_markers) = of_expiration(rule.expiration.take())?;
     let noncurrent = of_noncurrent(rule.noncurrent_version_expiration.take())?;
     let abort = rule.abort_incomplete_multipart_upload.take();
@@ -148,15 +148,18 @@ fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
         return Err(s3_error!(InvalidRequest, "AbortIncompleteMultipartUpload cannot be specified with Object Size"));
     }
     let id = rule.id.filter(|id| !id.is_empty()).unwrap_or_else(|| format!("rule-{number}"));
-    if id.chars().count() > ID_MAX {
-        return Err(s3_error!(InvalidArgument, "ID length should not exceed allowed limit of {ID_MAX}"));
+    if id.chars().count() > RULE_ID_CHARS {
+        return Err(s3_error!(InvalidArgument, "ID length should not exceed allowed limit of {RULE_ID_CHARS}"));
     }
     Ok(Rule { id, enabled, filter, form, expiration, expired_markers, noncurrent, abort_uploads })
 }
 
 /// Validates a configuration and converts it to the form that shards execute.
 pub fn of_rules(rules: Vec<LifecycleRule>, day_ms: u64, size_varies: bool) -> S3Result<Lifecycle> {
-    if rules.is_empty() || rules.len() > RULES_MAX {
+    if rules.len() > RULES {
+        return Err(crate::xml::too_many(RULES, "rules"));
+    }
+    if rules.is_empty() {
         return Err(malformed());
     }
     let rules = rules.into_iter().zip(1..).map(|(rule, number)| of_rule(rule, number)).collect::<S3Result<Vec<_>>>()?;

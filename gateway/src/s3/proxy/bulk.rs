@@ -1,12 +1,12 @@
 //! The documents of DeleteObjects in a remote bucket. Only the objects that the caller may delete are sent. Pure.
 
-use roxmltree::{Document, Node};
+use roxmltree::Node;
 use s3s::S3Result;
 use s3s::dto::{Delete, Error};
 
 use crate::guard::error_xml::element;
-use crate::xml::stored;
 use crate::xml::writing::finished;
+use crate::xml::{shape, stored};
 
 /// Key and version of an object.
 pub type KeyVersion = (String, Option<String>);
@@ -50,7 +50,7 @@ pub fn merge(answer: Option<&str>, refused: &[Error]) -> String {
 
 /// Returns the objects that a response reports as not deleted.
 pub fn failed(answer: &str) -> Vec<KeyVersion> {
-    let Ok(parsed) = Document::parse(answer) else { return Vec::new() };
+    let Some(parsed) = shape::response(answer) else { return Vec::new() };
     let errors = parsed.root_element().children().filter(|child| child.has_tag_name("Error"));
     errors.map(|error| named(&error)).collect()
 }
@@ -65,7 +65,7 @@ mod tests {
     fn keys_reach_the_remote_store_unchanged() {
         let object = ObjectIdentifier { key: "a&b\r".to_owned(), ..Default::default() };
         let written = document(&Delete { objects: vec![object], quiet: Some(true) }).unwrap();
-        let parsed = Document::parse(&written).unwrap();
+        let parsed = shape::response(&written).unwrap();
         let root = parsed.root_element();
         assert_eq!(named(&root.first_element_child().unwrap()), ("a&b\r".to_owned(), None));
         assert_eq!(child(&root, "Quiet"), Some("true"));

@@ -7,6 +7,7 @@ mod copy;
 mod document;
 mod former_ids;
 mod keep_alive;
+mod key_denials;
 mod request;
 mod site;
 mod target;
@@ -21,13 +22,14 @@ use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::scheduler;
 use http::response::Parts;
-use http::{HeaderValue, Method, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use self::cached::CacheableGet;
 pub use self::copy::CrossStoreCopy;
 use self::document::{LocalNames, RemoteDocument};
 pub use self::keep_alive::keep_alive;
+pub use self::key_denials::check_decryption;
 pub use self::site::OperationSite;
 pub use self::target::{RemotePurpose, RemoteTarget};
 use super::complete::location;
@@ -35,6 +37,7 @@ use super::input::ClientBody;
 use super::put::client_body;
 use super::read::ObjectBody;
 use super::{S3Service, delete};
+use crate::auth::key_use;
 use crate::call::{Call, DecisionSubject, ObjectName};
 use crate::checksum;
 use crate::checksum::claim::ChecksumClaim;
@@ -77,15 +80,20 @@ impl S3Service {
                 former_ids::query(self, &store, target, &mut outgoing).await?
             }
         }
+        key_denials::check_write(call, &store, &target.at.bucket, &outgoing.headers).boxed().await?;
         if let Some(copy) = &target.copy {
             return copy.copy(self, call, &store, outgoing).boxed().await;
         }
-        // The source decrypts for this cluster's access key, so the caller's own permission is checked here.
+        // The remote decrypts for this cluster's access key, so the caller's own permission is checked here.
         let reads_through = matches!(target.purpose, RemotePurpose::ReadThrough { .. });
-        if reads_through && call.operation == Operation::GetObjectAttributes {
+        let check_key = |described: &HeaderMap| {
+            key_denials::check_read(call, &intent.target, described)?;
+            if reads_through { self.authorize_source_read(call, target, described) } else { Ok(()) }
+        };
+        if call.operation == Operation::GetObjectAttributes && (reads_through || key_use::may_be_denied(call)) {
             let mut lookup = OutgoingRequest { method: Method::HEAD, ..outgoing.clone() };
             lookup.query.retain(|(name, _)| name == "versionId");
-            self.authorize_source_read(call, target, &store.read_object(&lookup).await?.head.headers)?;
+            check_key(&store.read_object(&lookup).await?.head.headers)?;
         }
         match call.operation {
             Operation::GetObject | Operation::HeadObject => {
@@ -103,12 +111,11 @@ impl S3Service {
                     _ => store.read_object(&outgoing).await.map(|answer| bare(&answer.head)).map_err(S3Error::from),
                 };
                 let decrypts = call.operation == Operation::GetObject || headers.contains_key("x-amz-checksum-mode");
-                if reads_through
-                    && decrypts
+                if decrypts
                     && let Ok(response) = &answer
                     && response.status().is_success()
                 {
-                    self.authorize_source_read(call, target, response.headers())?;
+                    check_key(response.headers())?;
                 }
                 match (answer, subject) {
                     // The object was created or replaced after authorization, so the client has to retry.
@@ -135,7 +142,7 @@ impl S3Service {
                 Ok(answer)
             }
             _ => {
-                if let Some(ObjectName { bucket, key, version }) = &intent.source {
+                if let Some(name @ ObjectName { bucket, key, version }) = &intent.source {
                     // The source is on the same remote, or this would be a cross-store copy.
                     let source = self.confirmed(bucket).await?.ok_or_else(slow_down)?;
                     let from = RemoteBucket::of(&source)
@@ -153,6 +160,9 @@ impl S3Service {
                     if let Some(subject) = call.based_on() {
                         request::copied_as_authorized(&subject, &mut outgoing)?;
                     }
+                    let mut lookup = OutgoingRequest::new(Method::HEAD, &from.bucket, key);
+                    lookup.query.extend(version.map(|id| ("versionId".to_owned(), id)));
+                    key_denials::check_copy_source(call, &store, (name, lookup), &mut outgoing).await?;
                     return self.forward_document(call, target, &store, outgoing, None).await;
                 }
                 let subject = call.based_on().filter(|_| outgoing.method == Method::GET);

@@ -502,5 +502,6 @@ fn heartbeat() -> Heartbeat {
         may_bootstrap: false,
         quiescent: Vec::new(),
         takes_fragments: false,
+        unreadable: Vec::new(),
     }
 }

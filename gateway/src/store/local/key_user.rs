@@ -6,7 +6,7 @@ use http::Extensions;
 use s3s::{S3Result, s3_error};
 
 use crate::auth::key_use::{KeyAction, KeyUse, authorize};
-use crate::call::{Call, CallerIdentity};
+use crate::call::{Call, CallerIdentity, Invocation};
 
 /// The party on whose behalf a data key is wrapped or unwrapped.
 #[derive(Clone, Copy)]
@@ -29,6 +29,14 @@ impl<'a> KeyUser<'a> {
     /// Whether this is the root user, who may use every key.
     pub fn is_root(self) -> bool {
         matches!(self, Self::Caller { call, .. } if call.who().is_some_and(CallerIdentity::is_root))
+    }
+
+    /// The client's invocation, if this is a caller that identifies its retries.
+    pub(super) fn invocation(self) -> Option<Invocation> {
+        match self {
+            Self::Caller { call, .. } => Invocation::of(call),
+            Self::Unidentified | Self::Cluster => None,
+        }
     }
 
     /// Checks the permission for `action` on the master key `name`.

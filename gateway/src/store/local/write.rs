@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use holdfast_cluster::router::{RequestModes, RouteError, UploadedBlob, WriteResult};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
-use holdfast_wire::id::{BlobId, ObjectKey, UploadId};
+use holdfast_wire::id::{BlobId, ObjectKey, RequestId, UploadId};
 use holdfast_wire::object::{Attributes, NewBody, Part, Upload};
 use holdfast_wire::request::{PutObject, PutPart, Write};
 use holdfast_wire::sealed::{Encryption, stored_len};
@@ -53,11 +53,12 @@ impl LocalStore {
     ) -> Result<(WriteResult, Option<Encryption>), StoreError> {
         let mut new = self.new_key(bucket, encryption, user).await?;
         let IngestedBody { body, received, name_by } = self.receive_object(bucket, key, body, new.as_mut()).await?;
+        let once = user.invocation().map(|invocation| invocation.request_id_with(&received));
         let (etag, seal) = (NewObjectKey::etag(new.as_ref(), received.etag), new.map(|new| new.seal));
         attributes.seal.clone_from(&seal);
         let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
         let put = PutObject { bucket: bucket.id, key: key.clone(), condition, owner, attributes, etag, checksum, body };
-        Ok((self.commit(bucket, key, modes, Write::Put(put), blob).await?, seal))
+        Ok((self.commit(once, bucket, key, modes, Write::Put(put), blob).await?, seal))
     }
 
     pub async fn put_part(
@@ -71,11 +72,12 @@ impl LocalStore {
     ) -> Result<WriteResult, StoreError> {
         let (key, new) = (&upload.key, self.part_key(upload.attributes.seal.as_ref(), customer, user).await?);
         let IngestedBody { body, received, name_by } = self.receive(bucket, key, body, new.as_ref()).await?;
+        let once = user.invocation().map(|invocation| invocation.request_id_with(&received));
         let (etag, salt) = (NewObjectKey::etag(new.as_ref(), received.etag), new.map(|new| new.seal.salt));
         let (checksum, blob) = (Some(received.checksum), blob_of(&body).zip(name_by));
         let part =
             PutPart { bucket: bucket.id, key: key.clone(), upload: upload.id, number, etag, checksum, body, salt };
-        Ok(self.commit(bucket, key, modes, Write::PutPart(part), blob).await?)
+        Ok(self.commit(once, bucket, key, modes, Write::PutPart(part), blob).await?)
     }
 
     /// Looks up an upload in progress. Call it before reading a part's body, so that no data is transferred for an
@@ -169,9 +171,11 @@ impl LocalStore {
         self.tasks.spawn(self.router.drop_blob(bucket, key, blob));
     }
 
-    /// Commits a write before the deadline of its blob. If the write was definitely not applied, the blob is reclaimed.
+    /// Commits a write before the deadline of its blob. The blob is reclaimed if the write was definitely not applied,
+    /// or repeats an earlier one with the request ID `once`.
     pub fn commit<'a>(
         &'a self,
+        once: Option<RequestId>,
         bucket: &'a Bucket,
         key: &'a ObjectKey,
         modes: RequestModes,
@@ -179,9 +183,13 @@ impl LocalStore {
         blob: Option<(BlobId, Instant)>,
     ) -> BoxFuture<'a, Result<WriteResult, RouteError>> {
         Box::pin(async move {
-            let Some((id, by)) = blob else { return self.router.write(bucket, key, modes, write).await };
-            let written = self.router.write_by(by, bucket, key, modes, write).await;
-            if written.as_ref().is_err_and(|error| !matches!(error, RouteError::Unknown(_))) {
+            let Some((id, by)) = blob else { return self.router.write_as(once, bucket, key, modes, write).await };
+            let written = self.router.write_as_by((once, by), bucket, key, modes, write).await;
+            let is_unused = match &written {
+                Ok(written) => written.unused_blob,
+                Err(error) => !matches!(error, RouteError::Unknown(_)),
+            };
+            if is_unused {
                 self.reclaim(bucket, key, id);
             }
             written

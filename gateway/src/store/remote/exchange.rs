@@ -22,15 +22,13 @@ use super::request::OutgoingRequest;
 use super::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteShared};
 use super::sign::{PayloadSigning, RemoteSigner, SignableRequest};
 use super::upload::watched;
+use crate::document_limits::REMOTE_BYTES;
 use crate::limits::AdmissionPermit;
 use crate::outbound::{HttpClient, OutboundBody, buffered};
 use crate::store::{ByteStream, RemoteError};
 
 /// The maximum size of an error document in bytes.
 const ERROR_MAX: usize = 64 << 10;
-
-/// The maximum size of any other document in bytes.
-const DOCUMENT_MAX: usize = 8 << 20;
 
 /// How long a body is held back for `100 Continue`, which not every server sends.
 const CONTINUE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -78,8 +76,10 @@ impl RemoteResponse {
             {
                 let frame = frame.map_err(|error| RemoteError::Broken(error.to_string()))?;
                 document.extend_from_slice(&frame.into_data().unwrap_or_default());
-                if document.len() > DOCUMENT_MAX {
-                    return Err(RemoteError::invalid_response("the document is too large"));
+                if document.len() > REMOTE_BYTES {
+                    return Err(RemoteError::invalid_response(format!(
+                        "the document has more than {REMOTE_BYTES} bytes"
+                    )));
                 }
             }
             Ok(document.freeze())

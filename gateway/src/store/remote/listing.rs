@@ -9,6 +9,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::store::RemoteError;
+use crate::xml::shape;
 
 /// The ID of a version that was written without versioning.
 pub const NULL: &str = "null";
@@ -50,7 +51,7 @@ pub struct Listing {
 impl Listing {
     /// Parses a document whose root element must have this name.
     pub fn read(document: &str, root: &str) -> Result<Self, RemoteError> {
-        let parsed = Document::parse(document).ok();
+        let parsed = shape::response(document);
         let root = parsed.as_ref().map(Document::root_element).filter(|found| found.tag_name().name() == root);
         root.and_then(Self::of).ok_or(RemoteError::invalid_response("the listing cannot be parsed"))
     }

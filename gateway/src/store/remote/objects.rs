@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use holdfast_wire::lock::ObjectLock;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use roxmltree::{Document, Node};
+use roxmltree::Node;
 use s3s::S3ErrorCode;
 
 use super::description::ObjectDescription;
@@ -16,6 +16,7 @@ use super::store::RemoteStore;
 use crate::store::{
     ByteRange, ByteStream, ObjectHead, ObjectStore, PartSize, RemoteError, RemoteRequestError, StoreError,
 };
+use crate::xml::shape;
 
 pub struct RemoteObjects {
     pub store: Arc<RemoteStore>,
@@ -135,7 +136,7 @@ impl ObjectStore for RemoteObjects {
 
 /// Parses a `Tagging` document.
 pub fn parse_tags(document: &str) -> Option<Vec<(String, String)>> {
-    let parsed = Document::parse(document).ok()?;
+    let parsed = shape::response(document)?;
     let root = parsed.root_element();
     let text = |node: &Node<'_, '_>, name: &str| {
         let child = node.children().find(|child| child.tag_name().name() == name);

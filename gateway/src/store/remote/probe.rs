@@ -1,5 +1,6 @@
 //! Sends a request that most stores do not know. Their errors say nothing about their health, so the circuit breaker
-//! neither counts nor stops it.
+//! neither counts nor stops it. A success closes the breaker, so a command that begins with a probe works as soon as an
+//! outage has ended.
 
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ impl RemoteStore {
                 match self.transport.exchange(outgoing, region.as_deref(), payload, PROBE_TIMEOUT).await? {
                     RawResponse::Failure(head, document) => (head, document),
                     RawResponse::Success(response) => {
+                        self.breaker.reset();
                         let read =
                             timeout(PROBE_TIMEOUT, Limited::new(response.into_body(), RESPONSE_MAX).collect()).await;
                         let read = read.map_err(|_| RemoteError::Timeout)?;

@@ -92,6 +92,11 @@ impl RemoteRegistry {
         self.find(store).await?.unwrap_or(Err(RemoteError::Unknown))
     }
 
+    /// Queries the root group, so that the next lookup sees every change that was made before this call.
+    pub async fn confirm(&self) {
+        self.refresh(Instant::now(), true).await;
+    }
+
     /// Returns all targets of events, or `None` if `name` is not among them. The pointer changes only with the list.
     pub async fn targets_including(&self, name: &str) -> Result<Option<Arc<BTreeMap<String, Remote>>>, RemoteError> {
         self.find(|known| known.targets.contains_key(name).then(|| known.targets.clone())).await

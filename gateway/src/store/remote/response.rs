@@ -8,7 +8,7 @@ use s3s::{S3Error, S3ErrorCode};
 
 use super::request::OutgoingRequest;
 use crate::guard::error_xml;
-use crate::store::{RemoteError, RemoteRequestError};
+use crate::store::{RemoteError, RemoteMessage, RemoteRequestError};
 
 /// Headers that describe a connection, a host or the responding server. The gateway adds its own.
 const DROPPED_HEADERS: [&str; 22] = [
@@ -112,7 +112,12 @@ pub fn classify(request: &OutgoingRequest, region: &str, head: &Parts, body: &By
         Some(_) if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED => {
             RemoteErrorResponse::Failed(RemoteError::Status(status))
         }
-        Some(code) => RemoteErrorResponse::Rejected(Box::new(error(head, code))),
+        Some(code) => {
+            let mut error = error(head, code);
+            // Clients are never sent an error's source.
+            error.set_source(Box::new(RemoteMessage(error_xml::message(body))));
+            RemoteErrorResponse::Rejected(Box::new(error))
+        }
         None if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
             RemoteErrorResponse::Failed(RemoteError::Status(status))
         }

@@ -12,7 +12,6 @@ use holdfast_wire::object::Checksum;
 use http::response::Parts;
 use http::{HeaderName, HeaderValue, Method, header};
 use parking_lot::Mutex;
-use roxmltree::Document;
 use s3s::dto::{CompletedMultipartUpload, CompletedPart, ETag};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
@@ -31,7 +30,7 @@ use crate::store::{
     ByteRange, ObjectHead, ObjectSink, ObjectStore, PartPlan, RemoteError, RemoteRequestError, ServerEncryption,
     StoreError, StoredPart, request_headers, transfer,
 };
-use crate::xml::stored;
+use crate::xml::{shape, stored};
 
 /// Writes an object under its own key.
 #[derive(Clone, Copy)]
@@ -227,7 +226,7 @@ fn object_headers(head: &ObjectHead) -> Vec<(String, String)> {
 fn result(body: &[u8], root: &str, child: &str) -> Result<Option<String>, RemoteRequestError> {
     let unexpected = || RemoteError::invalid_response(format!("the document is not a {root}"));
     let text = std::str::from_utf8(body).map_err(|_| unexpected())?;
-    let document = Document::parse(text.trim_start()).map_err(|_| unexpected())?;
+    let document = shape::response(text.trim_start()).ok_or_else(unexpected)?;
     let element = document.root_element();
     let text_of = |name: &str| element.children().find(|node| node.tag_name().name() == name)?.text();
     match element.tag_name().name() {

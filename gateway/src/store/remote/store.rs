@@ -71,7 +71,7 @@ enum Attempt {
 pub struct RemoteStore {
     name: String,
     pub(super) transport: Transport,
-    breaker: CircuitBreaker,
+    pub(super) breaker: CircuitBreaker,
     requests: Arc<AdmissionGate>,
     observed: Mutex<Observed>,
     /// The number of requests that the remote has answered, and of those that failed.

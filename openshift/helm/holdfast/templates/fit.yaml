@@ -1,11 +1,13 @@
 {{- include "holdfast.resolve" . }}
 {{- /*
 A pod cannot tell a scale-down from a restart. So a pre-upgrade Job drains the nodes that the smaller StatefulSet will
-not have, and a post-upgrade Job removes them from the cluster.
+not have, and a post-upgrade Job removes them from the cluster. A StatefulSet cannot choose which pods go, so the
+drain fails the upgrade if the remaining pods would make the loss of a zone worse, unless the values allow that.
 */}}
 {{- $shrinks := gt (int .Values.resolved.installed.replicas) (int .Values.replicas.count) }}
 {{- if or (eq .Values.replicas.fit "always") (and (eq .Values.replicas.fit "auto") $shrinks) }}
-{{- range $hook, $more := dict "pre-upgrade" "" "post-upgrade" "--remove" }}
+{{- $consent := .Values.replicas.allowSharedZones | default false | ternary "--allow-shared-zones" "" }}
+{{- range $hook, $more := dict "pre-upgrade" $consent "post-upgrade" "--remove" }}
 {{- with $ }}
 {{- $parts := dict "root" . "s3" true "component" "fit" }}
 ---

@@ -76,6 +76,12 @@ impl FeedSender {
         queue.wake();
     }
 
+    /// Whether the connection has taken all of the blob.
+    pub fn is_sent(&self) -> bool {
+        let queue = self.0.lock();
+        queue.end == FeedEnd::Sound && queue.chunks.is_empty()
+    }
+
     /// The backlog in bytes, and when data was last consumed.
     pub fn backlog(&self) -> (usize, Option<Instant>) {
         let queue = self.0.lock();

@@ -144,6 +144,17 @@ async fn disks_that_fill_during_the_upload_fail_it_with_no_space() {
 }
 
 #[tokio::test]
+async fn followers_that_are_still_syncing_keep_nothing_of_a_failed_upload() {
+    let (data, three) = (bytes(300_000, 1), ThreeNodes::new().await);
+    three.own.faults.fail_sync.store(true, Ordering::Relaxed);
+    *three.own.faults.sync_delay.lock() = Duration::from_millis(300);
+    three.followers.iter().for_each(|node| *node.rig.faults.sync_delay.lock() = Duration::from_millis(900));
+    assert!(three.receive_as(fragments(data.len()), body(&data, 100_000)).await.is_err());
+    three.nothing_is_kept().await;
+    three.end().await;
+}
+
+#[tokio::test]
 async fn a_body_of_another_length_than_announced_leaves_nothing() {
     let data = bytes(3_000_000, 1);
     for form in [fragments(2_999_999), fragments(3_000_001), UploadForm::Copies { len: Some(3_000_001) }] {

@@ -33,7 +33,7 @@ use holdfast_wire::race::Race;
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use self::feed::{FeedSender, feed};
 use self::form::Distributor;
@@ -51,6 +51,8 @@ use crate::custody::DeletionProof;
 const TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// The timeout for notifying followers that an upload failed.
 const DROP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a failed upload waits for followers that are still storing the blob.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 type FollowerResult = (usize, Result<u64, CallError>);
 
@@ -308,6 +310,24 @@ impl FanoutUpload {
         self.course.answered(index, answer);
     }
 
+    /// Ends the followers' requests. A follower that was sent the whole blob stores it even if its request is cancelled,
+    /// so this waits for its response. Otherwise the request to discard the blob could come first and find nothing.
+    async fn stop_followers(&mut self) {
+        for (feed, cancel) in self.feeds.iter().zip(&self.cancels) {
+            if !feed.is_sent() {
+                feed.abort();
+                cancel.notify_one();
+            }
+        }
+        let mut answers = std::mem::take(&mut self.answers);
+        if self.feeds.iter().any(FeedSender::is_sent) {
+            let all = async { while answers.next().await.is_some() {} };
+            if timeout(STOP_TIMEOUT, all).await.is_err() {
+                tracing::debug!("a follower has not responded to a failed upload; it may keep an unreferenced file");
+            }
+        }
+    }
+
     /// Discards the blob, on this node and on followers that may already have stored it.
     async fn undo(
         &mut self,
@@ -317,8 +337,7 @@ impl FanoutUpload {
         group: GroupId,
         id: BlobId,
     ) {
-        self.feeds.iter().for_each(FeedSender::abort);
-        self.answers = Race::default();
+        self.stop_followers().await;
         // A copy that is finished or finishing may have its final name. A copy still being received does not.
         if let LocalCopy::Finishing(finishing) = &mut self.own {
             self.own = LocalCopy::after(&finishing.await);

@@ -159,6 +159,16 @@ impl SimulatedFiles {
         self.inspect(path, |dir| &dir.current, |inode| inode.pending.is_empty()) == Some(true)
     }
 
+    /// Whether a file exists, and [`corrupt`](Self::corrupt) or [`spoil`](Self::spoil) has damaged it.
+    pub fn is_damaged(&self, path: &Path) -> bool {
+        let Ok((dir, name)) = split(path) else { return false };
+        let disk = self.disk.lock();
+        disk.dirs.get(&dir).and_then(|dir| dir.current.get(&name)).is_some_and(|id| {
+            let inode = &disk.inodes[id];
+            disk.latent.contains(id) || inode.uncorrupted.as_ref().is_some_and(|bytes| *bytes != inode.current)
+        })
+    }
+
     fn inspect<T>(&self, path: &Path, names: fn(&Dir) -> &BTreeMap<String, u64>, read: fn(&Inode) -> T) -> Option<T> {
         let (dir, name) = split(path).ok()?;
         let disk = self.disk.lock();

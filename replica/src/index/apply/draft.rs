@@ -92,6 +92,8 @@ pub struct EntryChanges {
     /// The changes to the small in-memory tables, as decoded values.
     pub resident: ResidentChanges,
     pub effects: Effects,
+    /// The blobs whose shared bytes change, with their rows before and after.
+    pub sharing: Vec<(BlobId, Option<BlobRow>, BlobRow)>,
     /// The split to perform, and the quota round before which all rounds are obsolete.
     pub split: Option<(Split, u64)>,
 }

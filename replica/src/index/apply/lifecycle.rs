@@ -14,13 +14,14 @@ use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::object::{Object, Upload};
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{LIFECYCLE_FORMAT, SiteRole};
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
 use super::{feed, lock, multipart};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, Expired};
+use crate::index::delivery::ExpiryHolds;
 use crate::index::engine::{KeySpace, behind};
 use crate::index::key::{self, ExpiryKey, ExpiryKind, Suffix, Table};
 use crate::index::record::{self, Reindex, UploadPosition};
@@ -43,6 +44,16 @@ pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
         ShardBucketState::of(bucket) == ShardBucketState::Here
             && !matches!(SiteRole::of(bucket), Some(SiteRole::Standby))
     })
+}
+
+/// Whether a bucket's rules may have to wait for replication.
+pub fn awaits_delivery(bucket: &Bucket) -> bool {
+    in_force(bucket).is_some() && SiteRole::of(bucket).is_some()
+}
+
+/// The delay before a version that waits for replication is checked again: an hour, unless tests shorten the day.
+fn undelivered_ms(bucket: &Bucket) -> u64 {
+    (in_force(bucket).map_or(DAY_MS, |lifecycle| lifecycle.day_ms) / 24).max(1000)
 }
 
 /// When a version is due for a lifecycle check, in Unix milliseconds.
@@ -142,6 +153,7 @@ pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, Index
     let rows = draft.before().range(KeySpace::Records, &key::table(Table::Expiry), &to).take(limit as usize);
     let rows = rows.map(|row| Ok(row?.0)).collect::<Result<Vec<_>, IndexError>>()?;
     let mut done = Expired { more: rows.len() == limit as usize, ..Expired::default() };
+    let mut holds = ExpiryHolds::new(draft.before());
     for suffix in rows {
         draft.remove(suffix.to_vec());
         let corrupt = IndexError::Corrupt { table: Table::Expiry as u8 };
@@ -150,6 +162,10 @@ pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, Index
         let is_frozen = home.state == BucketState::Deleting || SiteRole::of(&home).is_some_and(|it| !it.takes_writes());
         if is_frozen || feed::is_paused(draft, bucket) {
             draft.mark(key::expiry(draft.place.now_ms + LATER_MS, bucket, &what));
+            continue;
+        }
+        if draft.form() >= LIFECYCLE_FORMAT && holds.holds(bucket, &what)? {
+            draft.mark(key::expiry(draft.place.now_ms + undelivered_ms(&home), bucket, &what));
             continue;
         }
         match what {

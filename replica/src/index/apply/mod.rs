@@ -43,8 +43,9 @@ use super::command::{Command, CommandOutcome};
 
 pub use draft::{Draft, Effects, EntryChanges, EntryContext};
 pub use erasure::{check_codable, check_replicas};
-pub use lifecycle::due as due_of;
+pub use lifecycle::{awaits_delivery, due as due_of};
 pub use multipart::PART_MIN;
+pub use root::add_node;
 pub use undelete::{BATCH_SIZE, len as kept_len};
 
 /// Applies a command to the draft. If the command is rejected, the only changes move its unused blobs to the trash.
@@ -89,6 +90,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::Seat(seats) => Ok(code::seat(draft, seats)),
         Command::Code { blobs, k } => code::code(draft, &blobs, k),
         Command::CodedWrite(coded) => code::write(draft, *coded),
+        Command::RaiseFormat { .. } => Ok(CommandOutcome::Done),
     }
 }
 

@@ -181,6 +181,9 @@ fn change_bucket(
             let change = FeedChange::Notify { document, targets: BTreeSet::new() };
             feed::settings::change(draft, &mut bucket, change).map_err(RootRefusal::Feed)?;
         }
+        BucketChange::Owner { acl_before, .. } if acl_before.as_deref() != bucket.document(Document::Acl) => {
+            return Err(RootRefusal::Changed);
+        }
         change => make(&mut bucket, change).map_err(RootRefusal::BucketState)?,
     }
     if bucket != *before {
@@ -197,6 +200,10 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
     let configuration = &mut bucket.configuration;
     match change {
         BucketChange::Tags(tags) => bucket.tags = tags,
+        BucketChange::Owner { owner, acl, .. } => {
+            bucket.owner = owner;
+            configuration.documents.extend(acl.map(|acl| (Document::Acl, acl)));
+        }
         BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Lifecycle(_) | BucketChange::Quota(_)
             if elsewhere =>
         {
@@ -254,7 +261,7 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, 
     Ok(CommandOutcome::Done)
 }
 
-fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> CommandOutcome {
+fn join(draft: &mut Draft<'_>, node: NodeInfo) -> CommandOutcome {
     let mut root = draft.root();
     let nodes = &mut root.layout.nodes;
     if let Some(known) = nodes.iter_mut().find(|known| known.id == node.id && known.name == node.name) {
@@ -266,35 +273,36 @@ fn join(draft: &mut Draft<'_>, mut node: NodeInfo) -> CommandOutcome {
         }
         return CommandOutcome::Joined { node: id };
     }
+    // The replication factor can be raised from this format on. Earlier entries must give what older releases computed.
+    let id = add_node(&mut root, node, draft.form() >= ERASURE_FORMAT);
+    change_layout(draft, root, |_| false);
+    CommandOutcome::Joined { node: id }
+}
+
+/// Gives a new node its ID, the votes of the node that had its name, and a vote in groups that have too few voters.
+/// If the `planner_grows` groups, those are only the groups that were short of nodes.
+///
+/// The votes are provisional: the root leader reviews them before the node learns its ID (`task/join.rs`).
+pub fn add_node(root: &mut RootRecord, mut node: NodeInfo, planner_grows: bool) -> NodeId {
     let id = root.next_node;
     root.next_node = NodeId(id.0 + 1);
     node.id = id;
+    let Layout { nodes, draining, map, .. } = &mut root.layout;
     let replaced = nodes.iter().find(|known| known.name == node.name).map(|known| known.id);
     nodes.retain(|known| Some(known.id) != replaced);
-    root.layout.draining.retain(|draining| Some(*draining) != replaced);
-    let Layout { nodes, draining, .. } = &mut root.layout;
+    draining.retain(|draining| Some(*draining) != replaced);
     let others = nodes.iter().filter(|known| !draining.contains(&known.id)).count();
     nodes.push(node);
-    let replicas = usize::from(root.replicas);
-    // The replication factor can be raised from this format on. A join then fills only the groups that were short of
-    // nodes, and the planner grows the others one by one. Earlier entries must give what older releases computed.
-    let planner_grows = draft.form() >= ERASURE_FORMAT;
-    change_layout(draft, root, |group| {
+    for group in &mut map.groups {
         let before = group.voters.len();
-        if let Some(replaced) = replaced
-            && group.voters.contains(&replaced)
-        {
-            group.voters.retain(|voter| *voter != replaced);
+        group.voters.retain(|voter| Some(*voter) != replaced);
+        let fills = before < usize::from(root.replicas) && (!planner_grows || replaced.is_none() && before >= others);
+        if fills || group.voters.len() < before {
             group.voters.push(id);
-            return true;
+            moved(group);
         }
-        let fills = before < replicas && (!planner_grows || replaced.is_none() && before >= others);
-        if fills {
-            group.voters.push(id);
-        }
-        fills
-    });
-    CommandOutcome::Joined { node: id }
+    }
+    id
 }
 
 fn remove_node(draft: &mut Draft<'_>, node: NodeId) -> Result<CommandOutcome, RootRefusal> {
@@ -335,6 +343,9 @@ fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<Comman
 }
 
 /// Replaces a node as a voter in each of its groups with the node that votes in the fewest groups.
+///
+/// The root leader moves the votes beforehand (`task/place.rs`), so this only finds groups that no live node can join,
+/// and those in entries of older releases. It must compute what those releases compute.
 fn unseat(layout: &mut Layout, node: NodeId) -> Result<(), RootRefusal> {
     let open = layout.nodes.iter().filter(|known| known.id != node && !layout.draining.contains(&known.id));
     let mut seats: BTreeMap<NodeId, usize> = open.map(|known| (known.id, 0)).collect();

@@ -92,9 +92,12 @@ impl IndexReader {
         }
         let Some((bucket, feed)) = self.enabled_feed(pull.bucket)? else { return Ok(Some(FeedResponse::NoFeed)) };
         let after = pull.after.unwrap_or(feed.extent.last.max(feed.extent.floor));
-        if after < feed.extent.floor {
-            return Ok(Some(FeedResponse::Expired));
-        }
+        let after = match pull.reader.0.as_ref().map(|name| feed.readers.cursors.get(name)) {
+            Some(Some(cursor)) => after.max(cursor.index),
+            Some(None) => return Ok(Some(FeedResponse::NoFeed)),
+            None if after < feed.extent.floor => return Ok(Some(FeedResponse::Expired)),
+            None => after,
+        };
         let range = HashRange { first: pull.range.first, last: pull.range.last.min(held.last) };
         let wanted = |change: &Change| {
             !change.kind.is_difference()

@@ -27,6 +27,7 @@ use super::leftover::Leftovers;
 use super::record::{self, ApplyProgress, Lineage, QuotaAllowance, RetainedUsage, ShardRecord, Usage};
 use super::resident::Resident;
 use super::rows::{GroupRows, read};
+use super::sharing::SharingCount;
 use super::tally::Tally;
 use super::{Index, IndexError, IndexReader, IndexState, IndexWriter};
 
@@ -385,7 +386,7 @@ impl Index {
             batch.push(child.mutation(KeySpace::Records, &key::table(Table::Lineage), Some(record::encode(&lineage))));
             batch.push(pointer(split.child, state.generation));
             let requests =
-                if PlantedBug::IdsForgotten.is_planted() { Default::default() } else { writer.requests.clone() };
+                if PlantedBug::IdsForgotten.is_planted() { Default::default() } else { inner.requests.read().clone() };
             let index = Self::with(inner.engine.clone(), split.child, state, requests, Leftovers::default());
             newborn = Some(index);
         }
@@ -428,7 +429,7 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         put(&key::table(Table::Coding), record::encode(&coding));
     }
     (resident.usage, resident.kept, resident.coding) = (usage, half.kept, Arc::new(coding));
-    IndexState { generation, resident, ..state }
+    IndexState { generation, resident, sharing: SharingCount::complete(half.shared), ..state }
 }
 
 fn pointer(group: GroupId, generation: u32) -> Mutation {

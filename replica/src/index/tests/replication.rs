@@ -1,5 +1,7 @@
-//! Replication: what a [standby] applies, what a [primary] reports, and how the root group changes [roles].
+//! Replication: what a [standby] applies, what a [primary] reports, how the root group changes [roles], and what that
+//! means for [lifecycle] rules.
 
+mod lifecycle;
 mod primary;
 mod roles;
 mod standby;
@@ -103,7 +105,9 @@ impl Side {
             Some(named) if Some(&named) == view.newest.as_ref() => None,
             Some(named) => Some(ReplicaStep::Older(with_data(named))),
         };
+        let previous = view.previous.0.filter(|it| it.detail.noncurrent_ms.is_some()).map(with_data);
         let steps = [ReplicaStep::Newest(view.newest.map(with_data))].into_iter().chain(named);
+        let steps = steps.chain(previous.map(ReplicaStep::Older));
         let (as_of, read_ms) = (view.as_of, self.now_ms);
         steps.map(|step| ReplicaWrite { bucket: BUCKET, key: key(name), from: EAST, as_of, read_ms, step }).collect()
     }

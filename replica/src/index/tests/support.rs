@@ -84,7 +84,15 @@ pub fn with_feed(mut bucket: Bucket, reader: &str) -> Bucket {
 
 /// A pull of all keys.
 pub fn pull_after(bucket: BucketId, after: Option<u64>) -> Pull {
-    Pull { bucket, range: HashRange::ALL, prefix: String::new(), after, limit: PAGE_MAX, wait_ms: 0 }
+    Pull {
+        bucket,
+        range: HashRange::ALL,
+        prefix: String::new(),
+        after,
+        limit: PAGE_MAX,
+        wait_ms: 0,
+        reader: Default::default(),
+    }
 }
 
 /// The shard's changes after a log index. They must fit in one page.

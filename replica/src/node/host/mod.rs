@@ -15,8 +15,10 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::key_report::KeyReports;
 use holdfast_wire::seam::Seams;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -128,7 +130,7 @@ impl Host {
             scrub: Arc::new(Scrub::new(seams.clock.clone())),
             balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),
             audit: Mutex::default(),
-            key_reports: Mutex::default(),
+            key_reports: Mutex::new(KeyReports::new(Instant::now())),
             member,
             health,
             log,

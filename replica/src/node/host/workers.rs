@@ -65,7 +65,7 @@ impl Host {
         workers.spawn(SplitDriver::new(handler.splitting.clone()));
         workers.spawn(PerGroup::new(groups(), IndexSweeper));
         workers.spawn(RepairWorker(custody()));
-        workers.spawn(LifecycleWorker::new(member(), handler.lifecycle.clone()));
+        workers.spawn(LifecycleWorker::new(handler.coordinator.clone(), handler.lifecycle.clone()));
         workers.spawn(PerGroup::new(groups(), FeedTrimmer { feeds: handler.feeds.clone(), health: health() }));
         workers.spawn(FeedDispatcher(handler.feeds.clone()));
         workers.spawn(GarbageCollector {

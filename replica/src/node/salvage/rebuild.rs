@@ -11,11 +11,11 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::object::NewBody;
 
 use super::{PAGE, READ, Salvage, SalvageError, SalvageMode};
-use crate::blob::{BlobError, BlobForm, StoredBlob, assemble, format, fragment};
+use crate::blob::{BlobError, BlobForm, BlobReader, StoredBlob, assemble, format, fragment};
 use crate::index::command::{Command, Envelope};
 use crate::index::{BlobRow, Index};
 
-/// The blobs of one group of which this node had no copy.
+/// The blobs of one group of which this node had no intact copy.
 #[derive(Debug, Default)]
 pub(super) struct AbsentBlobs {
     /// The referenced ones that no directory can supply.
@@ -28,6 +28,15 @@ pub(super) struct AbsentBlobs {
     pub growth: u64,
     /// The size of the largest replaced file, which exists beside its copy until that is complete.
     pub overlap: u64,
+}
+
+impl AbsentBlobs {
+    /// Counts a new copy of `len` bytes, which frees `replaced` bytes once it is complete.
+    fn count_rebuilt(&mut self, len: u64, replaced: u64) {
+        self.rebuilt += 1;
+        self.growth += (len + format::footer_len(len)).saturating_sub(replaced);
+        self.overlap = self.overlap.max(replaced);
+    }
 }
 
 /// The effects on blobs of the log entries that a preview does not apply.
@@ -101,10 +110,11 @@ impl Salvage {
             Err(error) => return Err(error.into()),
         };
         let replaced = match &own {
-            Some(StoredBlob::Copy(_)) => {
+            Some(StoredBlob::Copy(copy)) => {
                 if mode == SalvageMode::Founding && !self.blobs.holds(group, blob).await? {
                     self.blobs.share(group, vec![blob]).await?;
                 }
+                self.repair_copy(group, blob, copy, mode, absent).await?;
                 return Ok(true);
             }
             Some(StoredBlob::Fragment(own)) if self.has_one_name(group, blob).await? => {
@@ -116,9 +126,7 @@ impl Salvage {
         files.extend(self.files_of_others(group, blob, row.len).await);
         let is_coded = row.k.is_coded() || files.iter().any(|file| file.held().form != BlobForm::Copy);
         if self.rebuild(group, blob, files, mode).await? {
-            absent.rebuilt += 1;
-            absent.growth += (row.len + format::footer_len(row.len)).saturating_sub(replaced);
-            absent.overlap = absent.overlap.max(replaced);
+            absent.count_rebuilt(row.len, replaced);
             return Ok(true);
         }
         if is_coded {
@@ -128,6 +136,32 @@ impl Salvage {
             return Ok(true);
         }
         Ok(false)
+    }
+
+    /// Replaces this node's copy if it has bad blocks, because the new cluster cannot read the other directories later.
+    /// A copy that they cannot repair stays, since its other blocks are still readable.
+    async fn repair_copy(
+        &self,
+        group: GroupId,
+        blob: BlobId,
+        copy: &BlobReader,
+        mode: SalvageMode,
+        absent: &mut AbsentBlobs,
+    ) -> Result<(), BlobError> {
+        if self.others.is_empty() {
+            return Ok(());
+        }
+        match copy.verify().await {
+            Err(error) if error.is_bad_copy() => {}
+            verified => return verified,
+        }
+        let replaced = if self.has_one_name(group, blob).await? { copy.len() } else { 0 };
+        let mut files = self.files_of_others(group, blob, copy.len()).await;
+        files.push(StoredBlob::Copy(copy.clone()));
+        if self.rebuild(group, blob, files, mode).await? {
+            absent.count_rebuilt(copy.len(), replaced);
+        }
+        Ok(())
     }
 
     /// Whether replacing the blob's file frees its space, which it does not while another shard has a hard link.

@@ -77,6 +77,8 @@ pub struct SurvivingData {
     pub nodes: Vec<String>,
     /// The names of the other nodes that are still running.
     pub running: Vec<String>,
+    /// Its replication factor.
+    pub replicas: u8,
     /// Its groups, root first.
     pub groups: Vec<SurvivingGroup>,
     /// The names of its remotes, whose secrets a salvage removes.

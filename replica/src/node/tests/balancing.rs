@@ -2,6 +2,7 @@
 
 use holdfast_wire::id::NodeId;
 
+use super::custody::{SHARD, Stand};
 use super::*;
 use crate::coordinator::propose;
 use crate::index::command::RootCommand;
@@ -35,4 +36,22 @@ async fn a_node_joins_although_the_first_of_its_peers_has_given_root_away() {
     cluster.start_node(4).await;
     cluster.wait_ready().await;
     assert_eq!(cluster.host(4).id(), NodeId(6));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_goes_on_during_a_pause_when_its_target_returns() {
+    // After the longer outage, the move has been cancelled.
+    for (outage, placed) in [(20, [0, 1, 2]), (90, [1, 2, 3])] {
+        let mut stand = Stand::start(4, NodeConfig::default()).await;
+        let (node, placed) = (stand.id(3), Vec::from_iter(stand.ids(&placed)));
+        let drain = RootRequest::DrainNode { request: RequestId(1), node, drain: true };
+        assert_eq!(stand.cluster.ask(Request::Root(drain)).await, Response::Done);
+        stand.cluster.kill(0);
+        sleep(Duration::from_secs(outage)).await;
+        assert_eq!(stand.cluster.host(1).member().layout().map.group(SHARD).unwrap().voters, placed);
+        stand.cluster.start_node(0).await;
+        // The planner runs every 10 s, and sends a node one group at a time.
+        sleep(Duration::from_secs(20)).await;
+        stand.until_voters(&[0, 1, 2]).await;
+    }
 }

@@ -75,19 +75,20 @@ async fn an_upload_survives_the_replacement_of_all_its_holders_before_its_entry(
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_blob_that_no_node_has_stops_the_handover_and_not_the_voter_change() {
+async fn a_blob_that_no_responding_node_has_stops_only_the_handover_of_the_silent_node() {
     let mut stand = Stand::start(5, NodeConfig::default()).await;
     stand.cluster.kill(4);
     drop(stand.deprive(&[1, 2, 3], &[SHARD]).await);
     stand.order_voters(&[0, 1, 2]).await;
-    sleep(A_WHILE).await;
-    assert_eq!(stand.voters(), [1, 2, 3], "the silent node may have it");
-    stand.cluster.start_node(4).await;
     stand.until_voters(&[0, 1, 2]).await;
-    sleep(A_WHILE).await;
-    let pending = stand.handover(3).await.pending.expect("an object has no copy");
+    stand.cluster.until("the former voter has left", || stand.cluster.group(3).is_none()).await;
+    let pending = stand.cluster.host(1).member().router().pending_handovers(holdfast_wire::id::NodeId(5), false).await;
+    let (_, handover) = pending.into_iter().find(|(group, _)| *group == SHARD).expect("the silent node may have it");
+    let pending = handover.unwrap().pending.expect("an object has no copy");
     assert_eq!((pending.member, pending.objects), (false, vec![format!("s3://photos/{}", stand.key)]));
-    assert!(stand.cluster.group(3).is_some());
+    stand.cluster.start_node(4).await;
+    sleep(2 * A_WHILE).await;
+    assert_eq!(stand.handover(4).await.pending, None, "it has responded that it has no file");
 }
 
 #[tokio::test(start_paused = true)]

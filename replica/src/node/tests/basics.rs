@@ -107,7 +107,7 @@ async fn a_wiped_node_comes_back_as_another_and_replaces_itself() {
 async fn groups_begin_although_whoever_should_begin_them_lost_its_disk_after_it_was_stamped() {
     let mut cluster = Cluster::prepare(3, NodeConfig::default());
     let founder = NodeConfig { name: name(0), address: format!("{}:1", name(0)), ..cluster.config.clone() };
-    let mut first = bootstrap::draw(&founder, ClusterId(7));
+    let mut first = bootstrap::draw(&founder, ClusterId(7), &Default::default());
     first.founding.as_mut().unwrap().begun = true;
     let nodes = first.founding.as_ref().unwrap().layout.nodes.clone();
     // n1 should begin one of the groups: its disk is empty again.

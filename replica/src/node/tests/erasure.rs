@@ -12,6 +12,8 @@ use crate::blob::BlobForm;
 use crate::custody::fetch::BlobQuery;
 use crate::custody::share;
 
+mod unreadable;
+
 const VOTERS: [usize; 3] = [1, 2, 3];
 
 /// A [`Stand`] with objects of several stripes in [`SHARD`]. The stand's own object comes first.

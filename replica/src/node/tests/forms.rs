@@ -102,7 +102,7 @@ async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_of_protocol_2_holds_up_feeds_but_not_splits() {
-    let secret = ClusterSecret::new("secret");
+    let secret = ClusterSecret::new("secret").speaking(3);
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
     let gateway = cluster.gateway_speaking(2).await;
     let bucket = cluster.create_bucket("photos").await;
@@ -130,7 +130,7 @@ async fn a_gateway_of_protocol_2_holds_up_feeds_but_not_splits() {
 
 #[tokio::test(start_paused = true)]
 async fn only_turning_erasure_coding_on_raises_the_format() {
-    let secret = ClusterSecret::new("secret");
+    let secret = ClusterSecret::new("secret").speaking(3);
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
     let gateway = cluster.gateway_speaking(2).await;
     let request = || RequestId(OsRandom.next_u128());
@@ -154,7 +154,7 @@ async fn only_turning_erasure_coding_on_raises_the_format() {
 
 #[tokio::test(start_paused = true)]
 async fn uploads_are_aborted_in_batches_only_if_they_are_many_and_every_process_can_read_that() {
-    let secret = ClusterSecret::new("secret");
+    let secret = ClusterSecret::new("secret").speaking(3);
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
     let gateway = cluster.gateway_speaking(2).await;
     cluster.delete_with_parts("too-early", 1000).await;
@@ -169,7 +169,7 @@ async fn uploads_are_aborted_in_batches_only_if_they_are_many_and_every_process_
 
 #[tokio::test(start_paused = true)]
 async fn a_gateway_of_protocol_2_holds_up_kms_writes_and_defaults() {
-    let secret = ClusterSecret::new("secret");
+    let secret = ClusterSecret::new("secret").speaking(3);
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
     let gateway = cluster.gateway_speaking(2).await;
     let bucket = cluster.create_bucket("photos").await;

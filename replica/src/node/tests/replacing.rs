@@ -64,7 +64,7 @@ async fn an_empty_node_replaces_itself_once_the_others_are_a_majority_again() {
 
 fn join(at: usize) -> Request {
     let node = NodeInfo { id: NodeId(0), name: name(at), address: format!("{}:1", name(at)), version: String::new() };
-    Request::Root(RootRequest::Join { request: RequestId(7), node })
+    Request::Root(RootRequest::Join { request: RequestId(7), node, report: TrailingField(None) })
 }
 
 /// For up to a second after a machine falls silent, its last heartbeat says that it is alive.

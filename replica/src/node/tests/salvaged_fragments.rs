@@ -6,7 +6,7 @@ use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat, ShardCoding};
 use holdfast_wire::id::{ClusterId, NodeId};
 
 use super::*;
-use crate::blob::{BlobContent, BlobForm, BlobStore};
+use crate::blob::{BlobContent, BlobForm, BlobStore, assemble};
 use crate::file;
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::{CommittedEntry, Index};
@@ -122,6 +122,29 @@ async fn a_second_directory_rebuilds_a_coded_blob_if_it_is_intact_and_there_is_r
     assert_eq!((preview.rebuild.blobs, preview.rebuild.lost_blobs), (1, 0));
     assert_eq!(salvage.found(&preview, false).await.unwrap(), []);
     assert_eq!(remains.index().reader().blob_row(remains.blob).unwrap().unwrap().k, CodeWidth::COPIES);
+    assert_eq!(remains.get_after_start().await, Some(content()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_with_a_bad_block_is_repaired_from_other_directories_or_else_kept() {
+    let remains = CodedRemains::new().await;
+    let (blobs, mut fragments) = (remains.blobs(0).await, Vec::new());
+    for at in [1, 2] {
+        fragments.extend(remains.blobs(at).await.open_stored(SHARD, remains.blob).await.unwrap());
+    }
+    let whole = assemble::from_files(fragments).unwrap();
+    blobs.claim(SHARD, remains.blob).unwrap().write(BlobForm::Copy, whole).await.unwrap();
+    assert_eq!(remains.open_with(&[1, 2]).await.look().await.unwrap().rebuild.blobs, 0);
+
+    remains.cluster.disks[0].corrupt(&remains.path(), |bytes| bytes[0] ^= 1).unwrap();
+    let alone = remains.open_with(&[0]).await.look().await.unwrap();
+    assert_eq!((alone.rebuild.blobs, alone.rebuild.lost_blobs), (0, 0));
+    assert!(alone.groups.iter().all(|group| group.missing_blobs == 0), "{alone:?}");
+
+    let (salvage, damaged) = (remains.open_with(&[1, 2]).await, remains.read(&remains.path()));
+    let preview = salvage.look().await.unwrap();
+    assert_eq!((preview.rebuild.blobs, remains.read(&remains.path())), (1, damaged));
+    assert_eq!(salvage.found(&preview, false).await.unwrap(), []);
     assert_eq!(remains.get_after_start().await, Some(content()));
 }
 

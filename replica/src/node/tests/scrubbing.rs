@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::*;
 use crate::custody::missing::lost_objects;
+use crate::custody::wanted::RepairOutcome;
 use crate::file::Files;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
@@ -44,7 +45,7 @@ async fn it_begins_by_itself_when_its_time_has_come_and_not_before() {
     let week = holding(3, 1000, NodeConfig::default()).await;
     sleep(TWO_LOOKS).await;
     let state = order(&week, ScrubCommand::Status);
-    assert!(state.running.is_none() && last(&week).blobs == 0, "nothing is due within a week: {state:?}");
+    assert!(state == ScrubState::default(), "nothing is due within a week: {state:?}");
 
     // Real time passes too, some of it.
     let always = holding(3, 1000, NodeConfig { scrub_every: Duration::from_millis(1), ..NodeConfig::default() }).await;
@@ -119,7 +120,9 @@ async fn a_fragment_that_nothing_calls_for_is_damage_and_a_lost_object_is_named(
 
     order(&cluster, ScrubCommand::Start);
     wait(&cluster, "the fragment is found", Duration::from_secs(20), || last(&cluster).corrupt == 1).await;
-    cluster.until("repair has given up", || custody.repair.lost(shard) == [blob]).await;
+    cluster
+        .until("repair has given up", || custody.repair.with_outcome(shard, RepairOutcome::Lost, 9) == [blob].into())
+        .await;
     assert_eq!(lost_objects(custody).await, ["s3://photos/cat"]);
 
     cluster.stop_node(0).await;

@@ -11,12 +11,23 @@ impl Volume {
     pub fn empty() -> Self {
         Self(SimulatedFiles::new(99), Arc::new(MemoryEngine::with_power_cuts()))
     }
+
+    /// An empty volume with this capacity in bytes.
+    pub fn sized(capacity: u64) -> Self {
+        let volume = Self::empty();
+        volume.0.set_capacity(capacity);
+        volume
+    }
 }
 
 impl Cluster {
     /// Starts one more node, which is not in `peers`.
     pub async fn add_outside_peers(&mut self) {
-        let Volume(disk, engine) = Volume::empty();
+        self.add_on(Volume::empty()).await;
+    }
+
+    /// As [`add_outside_peers`](Self::add_outside_peers), on the given volume.
+    pub async fn add_on(&mut self, Volume(disk, engine): Volume) {
         self.nodes.push(None);
         self.disks.push(disk);
         self.engines.push(engine);

@@ -79,6 +79,21 @@ fn a_shard_holds_up_the_next_only_while_it_can_work_on_its_old_code() {
 }
 
 #[test]
+fn growth_waits_for_the_node_that_keeps_the_zones_even() {
+    let mut world = raised(7);
+    world.locate("abcaabc");
+    assert_eq!(world.without(&[7]).grow(&[]), Some((0, GrowthStep::Blocked(PlacementObstacle::Zones))));
+}
+
+#[test]
+fn growth_waits_for_room_in_the_zone_that_keeps_the_zones_even() {
+    let mut world = raised(7);
+    world.locate("abcaabc");
+    world.nodes[6].free = 0.0;
+    assert_eq!(world.grow(&[]), Some((0, GrowthStep::Blocked(PlacementObstacle::NoRoom))));
+}
+
+#[test]
 fn six_voters_are_spread_two_to_a_zone() {
     let mut world = raised(9);
     world.locate("abcaaabbc");
@@ -94,4 +109,15 @@ fn six_voters_are_spread_two_to_a_zone() {
         found.sort_unstable();
         assert_eq!(found, b"aabbcc", "when it began as 4+1+1");
     }
+}
+
+#[test]
+fn a_group_with_one_voter_takes_as_many_as_have_room() {
+    let mut world = World::new(3, &[[1]]);
+    world.layout.copies = 3;
+    world.resize(2, 1.0);
+    assert_eq!(world.grow(&[]), Some((0, GrowthStep::Adding)));
+    assert_eq!(world.layout.map.groups[0].voters, ids(&[1, 3]));
+    world.settle(0);
+    assert_eq!(world.grow(&[]), Some((0, GrowthStep::Blocked(PlacementObstacle::NoRoom))));
 }

@@ -7,7 +7,7 @@ use holdfast_wire::balance::PlacementObstacle::{self, NoQuorum, NoRoom, NoSpareN
 use holdfast_wire::balance::Replacement;
 
 use super::*;
-use crate::plan::replace::{ReplacementPlan, replace, too_many_down};
+use crate::plan::replace::{ReplacementPlan, redirect, replace, too_many_down};
 use crate::plan::silence::SilenceTimers;
 use crate::plan::targets::{PlanInput, VoterChanges};
 
@@ -200,10 +200,88 @@ fn a_target_that_dies_is_followed_by_another() {
 }
 
 #[test]
-fn a_node_that_is_down_and_draining_does_not_wait() {
-    let mut world = World::new(4, &[[1, 2, 3]]);
-    world.locate("abca");
-    world.layout.draining.push(NodeId(3));
-    let plan = watched(world.without(&[3]).input(), 0, Duration::ZERO);
-    assert_eq!(plan.changes[&GroupId::ROOT], ids(&[1, 2, 4]));
+fn a_node_that_is_down_and_draining_waits_only_for_a_safe_zone() {
+    for (zones, expected) in [("abcc", Some(ids(&[1, 2, 4]))), ("abca", None)] {
+        let mut world = World::new(4, &[[1, 2, 3]]);
+        world.locate(zones);
+        world.layout.draining.push(NodeId(3));
+        let mut plan = watched(world.without(&[3]).input(), 0, Duration::ZERO);
+        assert_eq!(plan.changes.remove(&GroupId::ROOT), expected, "{zones}");
+    }
+}
+
+#[test]
+fn a_drain_that_has_lost_its_target_does_not_crowd_another_zone() {
+    for (zones, expected) in [("aabbccc", Some(NodeId(7))), ("aabbcca", None)] {
+        let mut world = World::new(7, &[[1, 2, 3, 4, 5, 6]]);
+        world.locate(zones);
+        world.layout.draining.push(NodeId(6));
+        let moved = world.plan().into_iter().find(|step| step.what == MoveKind::Replica);
+        assert_eq!(moved.map(|step| step.to), expected, "{zones}");
+    }
+}
+
+#[test]
+fn one_of_four_machines_with_twelve_disks_is_replaced_but_not_two_halves() {
+    let zones: String = "abcd".chars().flat_map(|zone| [zone; 12]).collect();
+    let groups: Vec<[u64; 3]> = (1..=12).map(|disk| [disk, disk + 12, disk + 24]).collect();
+    let outcome_without = |down: Vec<u64>| {
+        let mut world = World::new(48, &groups);
+        let last_seen = world.locate(&zones);
+        outcome(PlanInput { zones: &last_seen, ..world.without(&down).input() })
+    };
+    assert_eq!(outcome_without((1..=12).collect()), Ok(vec![13, 25, 37]));
+    let halves = (1..=6).chain(19..=24).collect();
+    assert_eq!(outcome_without(halves), Err(PlacementObstacle::TooManyDown { down: 12, limit: 4 }));
+}
+
+#[test]
+fn a_copy_on_its_way_to_a_disk_without_room_goes_elsewhere() {
+    for (zones, disk, expected) in [("abccc", 1.0, Some(ids(&[1, 2, 5]))), ("abccc", 1.2, None), ("abcca", 1.0, None)] {
+        let mut world = World::new(5, &[[1, 2, 3]]);
+        world.locate(zones);
+        world.layout.draining.push(NodeId(3));
+        world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
+        world.nodes[3].has.disk = disk * GIB;
+        assert_eq!(redirect(world.input()).remove(&GroupId::ROOT), expected, "{zones}, {disk} GiB");
+    }
+}
+
+#[test]
+fn the_first_nodes_that_join_give_way_to_those_in_other_zones() {
+    for (zones, expected) in [("aaabc", [1, 4, 5]), ("aaaaa", [1, 2, 3]), ("abcde", [1, 2, 3]), ("aabbb", [1, 2, 3])] {
+        let mut world = World::new(5, &[[1]]);
+        world.locate(zones);
+        world.layout.map.groups[0].voters = ids(&[1, 2, 3]);
+        for _ in 0..3 {
+            let changes = redirect(world.input());
+            world.apply(&changes);
+        }
+        assert_eq!(world.layout.map.groups[0].voters, ids(&expected), "{zones}");
+    }
+}
+
+#[test]
+fn a_pause_holds_no_step_of_a_drain() {
+    for (hold, moves) in [(PlacementObstacle::Paused, true), (PlacementObstacle::OlderRelease, false)] {
+        let mut world = World::new(5, &[[1, 2, 3]]).without(&[3]);
+        world.layout.draining.push(NodeId(3));
+        let plan = watched(PlanInput { hold: Some(hold), ..world.input() }, 0, AFTER);
+        assert_eq!(!plan.changes.is_empty(), moves, "its node is down, {hold:?}");
+        world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
+        world.nodes[2].has.disk = GIB;
+        let redirected = |world: &World| !redirect(PlanInput { hold: Some(hold), ..world.input() }).is_empty();
+        assert_eq!(redirected(&world), moves, "its target is too small, {hold:?}");
+        world.layout.draining.clear();
+        assert!(!redirected(&world), "it is not a drain, {hold:?}");
+    }
+}
+
+#[test]
+fn a_drain_gets_its_target_before_a_group_whose_copies_share_a_zone() {
+    let mut world = World::new(5, &[[1, 2, 3], [1, 3, 4]]);
+    world.locate("aabcc");
+    world.layout.draining.push(NodeId(4));
+    let moves = world.plan().into_iter().filter(|step| step.to == NodeId(5) && step.what == MoveKind::Replica);
+    assert_eq!(moves.map(|step| step.why).collect::<Vec<_>>(), [MoveReason::Draining]);
 }

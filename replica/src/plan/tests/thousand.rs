@@ -48,6 +48,7 @@ fn world() -> World {
         let zone = if node.node.0 > old { node.node.0 % 3 } else { (node.node.0 - 1) * 3 / old };
         node.zone = format!("zone {zone}");
         node.has = Amounts { cpu: 16_000.0, memory: 64.0 * GIB, disk: DISK };
+        node.free = DISK;
     }
     let mean = OBJECTS as f64 * OBJECT / f64::from(GROUPS);
     for (at, group) in world.groups.iter_mut().enumerate() {

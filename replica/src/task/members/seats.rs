@@ -2,8 +2,8 @@
 //! rebuild every coded blob.
 //!
 //! 1. A node gets its seat before it learns: the lowest one that nobody who stays has. Who has left loses its seat.
-//! 2. A newcomer votes only when it has its share of every blob, by a report that covers the last change of seats and
-//!    codes.
+//! 2. A newcomer votes only when it has its share of every readable blob, by a report that covers the last change of
+//!    seats and codes.
 //! 3. Voters have different seats, and keep them.
 //! 4. Voters never become fewer, nor more than there are seats.
 
@@ -48,34 +48,12 @@ pub fn assign(
     assigned
 }
 
-/// What the reports of the new voters have to show before a change.
-pub struct VoteCondition {
-    index: u64,
-    /// The nodes that are not excused for a blob that nobody can rebuild.
-    strict: BTreeSet<NodeId>,
-}
-
-impl VoteCondition {
-    /// The condition for a change to `wanted` behind the barrier at `barrier`. `listed` tells the nodes of the layout.
-    ///
-    /// A lost blob must not keep all others from regaining their redundancy. But a fragment on a voter that is to leave
-    /// may still help to rebuild it, so only the successor of a node that has left the layout is excused.
-    pub fn new(
-        coding: &ShardCoding,
-        (voters, wanted): (&BTreeSet<NodeId>, &BTreeSet<NodeId>),
-        barrier: u64,
-        listed: impl Fn(NodeId) -> bool,
-    ) -> Self {
-        let seat = |node: &NodeId| coding.seats.get(node).copied();
-        let vacant: Vec<Seat> = voters.difference(wanted).filter(|node| !listed(**node)).filter_map(seat).collect();
-        let excused = |node: &NodeId| coding.seats.is_empty() || seat(node).is_some_and(|seat| vacant.contains(&seat));
-        let strict = wanted.difference(voters).copied().filter(|node| !excused(node)).collect();
-        Self { index: barrier.max(report_index(coding)), strict }
-    }
-
-    pub fn is_met_by(&self, node: NodeId, report: &CustodyReport) -> bool {
-        self.index <= if self.strict.contains(&node) { report.whole_to } else { report.obtainable_to }
-    }
+/// Whether a new voter's report allows a change of voters behind the barrier at `barrier`.
+///
+/// An unreadable blob must not keep all others from regaining their redundancy. Excusing it gives up nothing, because a
+/// voter that leaves keeps its files until it has passed the handover test.
+pub fn allows_change(coding: &ShardCoding, barrier: u64, report: &CustodyReport) -> bool {
+    barrier.max(report_index(coding)) <= report.reachable_to()
 }
 
 /// The log index that a report has to reach to say anything about the current seats and codes.
@@ -145,22 +123,15 @@ mod tests {
     }
 
     #[test]
-    fn a_report_must_cover_the_barrier_and_the_last_change_and_a_lost_blob_excuses_few() {
-        let (voters, wanted) = (set(&[1, 2, 3]), set(&[1, 3, 4, 5]));
-        let moving: SeatRow = &[(1, 0), (2, 1), (3, 2), (4, 1), (5, 3)];
-        for (case, seats, barrier, removed, node, (whole_to, obtainable_to), expected) in [
-            ("whole", moving, 10, 0, 4, (20, 20), true),
-            ("before the last change", moving, 10, 0, 4, (19, 19), false),
-            ("before the barrier", moving, 30, 0, 4, (29, 29), false),
-            ("the successor of a listed node", moving, 10, 0, 4, (0, 20), false),
-            ("the successor of a removed node", moving, 10, 2, 4, (0, 20), true),
-            ("a further voter", moving, 10, 2, 5, (0, 20), false),
-            ("a voter that stays", moving, 10, 0, 1, (0, 20), true),
-            ("no seats", NONE, 10, 0, 4, (0, 20), true),
+    fn a_report_must_cover_the_barrier_and_the_last_change() {
+        for (case, barrier, (whole_to, obtainable_to), expected) in [
+            ("whole", 10, (20, 20), true),
+            ("before the last change", 10, (19, 19), false),
+            ("before the barrier", 30, (29, 29), false),
+            ("a lost blob", 10, (0, 20), true),
         ] {
-            let condition = VoteCondition::new(&coding(seats), (&voters, &wanted), barrier, |node| node.0 != removed);
             let report = CustodyReport { whole_to, obtainable_to, ..CustodyReport::default() };
-            assert_eq!(condition.is_met_by(NodeId(node), &report), expected, "{case}");
+            assert_eq!(allows_change(&coding(THREE), barrier, &report), expected, "{case}");
         }
     }
 }

@@ -57,7 +57,7 @@ impl Scrub {
             checkpoint.at = None;
             self.requested.notify_one();
         }
-        ScrubState { running: checkpoint.running, last: checkpoint.last }
+        ScrubState::new(checkpoint.running, checkpoint.last)
     }
 
     fn is_due(&self, every: Duration) -> bool {
@@ -146,9 +146,10 @@ impl ScrubWorker {
         let found = file::read(&*self.files, &self.path).ok().flatten();
         let mut checkpoint = found.and_then(|bytes| ScrubCheckpoint::decode(&bytes)).unwrap_or_default();
         // The directory is new or the file is damaged. The first scrub is then due after a whole interval.
-        let now = self.scrub.clock.unix_millis();
-        checkpoint.last.get_or_insert(ScrubReport { started_ms: now, finished_ms: now, ..ScrubReport::default() });
-        *self.scrub.checkpoint.lock() = checkpoint;
+        checkpoint.last.get_or_insert(ScrubReport::schedule_start(self.scrub.clock.unix_millis()));
+        let mut current = self.scrub.checkpoint.lock();
+        // A scrub may have been requested already.
+        *current = ScrubCheckpoint { running: checkpoint.running.or(current.running), ..checkpoint };
     }
 
     async fn scrub_all(&self, activity: &Activity) {
@@ -160,6 +161,7 @@ impl ScrubWorker {
             self.scrub.checkpoint.lock().repaired_before = self.repaired();
             self.scrub.note(|report| report.total_bytes = total);
         }
+        let mut index_is_damaged = None;
         for group in &groups {
             let after = match resume_at {
                 Some((of, _)) if group.id() < of => continue,
@@ -167,17 +169,31 @@ impl ScrubWorker {
                 _ => None,
             };
             if let Err(error) = self.scrub_blobs(group, after, activity).await {
-                tracing::warn!(group = %group.id(), error, "failed to scrub a group; skipping it");
+                tracing::warn!(group = %group.id(), error, "failed to read a group's index during a scrub");
                 activity.failed_in(group.id(), error);
+                // The scrub must not end as if all were well. Unless it has damage to report, it resumes here later.
+                if index_is_damaged.is_none() {
+                    index_is_damaged = Some(self.scrub_index(activity).await);
+                }
+                if index_is_damaged == Some(false) {
+                    return self.scrub.note(|report| report.index_files = 0);
+                }
             }
         }
         self.scrub_log(&groups, activity).await;
-        self.scrub_index(activity).await;
+        if index_is_damaged.is_none() {
+            self.scrub_index(activity).await;
+        }
         let report = {
             let mut checkpoint = self.scrub.checkpoint.lock();
             let (finished_ms, repaired) =
                 (self.scrub.clock.unix_millis(), self.repaired() - checkpoint.repaired_before);
-            let report = checkpoint.running.take().map(|report| ScrubReport { finished_ms, repaired, ..report });
+            // A report of no duration could be taken for the start of the schedule.
+            let report = checkpoint.running.take().map(|report| ScrubReport {
+                finished_ms: finished_ms + u64::from(finished_ms == report.started_ms),
+                repaired,
+                ..report
+            });
             (checkpoint.last, checkpoint.at) = (report, None);
             report
         };

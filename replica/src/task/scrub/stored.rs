@@ -38,8 +38,9 @@ impl ScrubWorker {
         }
     }
 
-    /// Verifies the checksum of every index file.
-    pub(super) async fn scrub_index(&self, activity: &Activity) {
+    /// Verifies the checksum of every index file. Returns whether one is damaged.
+    pub(super) async fn scrub_index(&self, activity: &Activity) -> bool {
+        let mut is_damaged = false;
         activity.progress("verifying the index".to_owned());
         for file in self.engine.stored() {
             let (began, len) = (Instant::now(), file.len);
@@ -49,8 +50,10 @@ impl ScrubWorker {
                 tracing::error!(error, "the index is damaged: this node should be replaced");
                 activity.failed(format_args!("the index is damaged: {error}"));
                 self.scrub.note(|report| report.index_damaged += 1);
+                is_damaged = true;
             }
             self.throttle.pause_after(began, len).await;
         }
+        is_damaged
     }
 }

@@ -22,8 +22,18 @@ impl ClusterStatus {
                      `holdfast replicate stop {bucket}`"
                 ));
             }
+            SiteRole::Fenced if observed.is_partner_ahead() => {
+                let cause = format!("it has gone back to an older state, and {other} is ahead of it");
+                self.problem(Health::Degraded, format!("bucket {bucket} is fenced and takes no writes: {cause}"));
+                self.todo(format!(
+                    "to take the newer data back, run `holdfast replicate promote {} --force` at site {}, and then \
+                     `holdfast replicate demote {bucket}` here, which names what only this site has",
+                    other.bucket, other.remote
+                ));
+            }
             SiteRole::Fenced => {
-                let cause = "it was restored or salvaged, or the other site was promoted";
+                let cause =
+                    "it was restored or salvaged, or the other site was promoted or went back to an older state";
                 self.problem(Health::Degraded, format!("bucket {bucket} is fenced and takes no writes: {cause}"));
                 self.todo(format!(
                     "if {other} is the primary, run `holdfast replicate demote {bucket}`; to write here instead, run \

@@ -14,7 +14,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{
-    ProgressSelection, READER, ReplicationBacklog, ReplicationLink, ReplicationProgress, SiteRole,
+    Era, ProgressSelection, READER, ReplicationBacklog, ReplicationLink, ReplicationProgress, SiteRole,
 };
 use holdfast_wire::seam::Clock;
 
@@ -23,6 +23,10 @@ use super::feeds::FeedReports;
 
 /// If a shard takes longer than this to respond, the backlog is reported as unknown.
 const SHARD_TIMEOUT: Duration = Duration::from_secs(3);
+
+const PARTNER_AHEAD: &str = "the other site is ahead, because this one has gone back to an older state. To take the newer \
+                             data back, run `holdfast replicate promote --force` there, and then `holdfast replicate \
+                             demote` here";
 
 /// Reads the status of one bucket or of all, sorted by name. Buckets that are not replicated have none.
 pub async fn statuses(
@@ -129,8 +133,16 @@ impl ObservedReplication {
         pass.map_or(0, |pass| pass.differences.count)
     }
 
+    /// Whether the bucket was fenced because its standby has a later state of it.
+    pub fn is_partner_ahead(&self) -> bool {
+        self.progress.is_partner_ahead(&self.link, Era::of(&self.bucket))
+    }
+
     /// Why sending, the announcement or the pass currently fails. It can quote the destination.
     pub fn error(&self) -> Option<&str> {
+        if self.is_partner_ahead() {
+            return Some(PARTNER_AHEAD);
+        }
         let sending = self.backlog.as_ref().and_then(|backlog| backlog.error.as_deref());
         sending.or(self.progress.error.as_deref()).or(self.progress.waiting.as_deref())
     }

@@ -16,7 +16,22 @@ impl ClusterStatus {
         let Some(storage) = self.storage.clone().filter(|storage| !storage.shards.is_empty()) else { return };
         self.diagnose_spares(&storage);
         self.diagnose_waits(&storage, sample);
-        if let Some(usage) = storage.usage.filter(|_| !storage.erasure) {
+        if !storage.erasure {
+            self.diagnose_decoding(&storage, sample);
+        }
+    }
+
+    fn diagnose_decoding(&mut self, storage: &StorageStatus, sample: &StorageSample) {
+        let decoded = self.shards().filter(|group| self.has_only_lost_fragments(group, &sample.shard(group)));
+        let decoded: Vec<String> = decoded.map(RaftGroupView::title).collect();
+        if !decoded.is_empty() {
+            self.doing(format!(
+                "erasure coding is off: the remaining fragments of lost objects are kept in {}, where a node can \
+                 leave only if another takes its place",
+                decoded.join(", ")
+            ));
+        }
+        if let Some(usage) = storage.usage.filter(|_| decoded.len() < storage.shards.len()) {
             let left = HumanBytes(usage.coded_bytes);
             self.doing(format!("erasure coding is off: fragments are being turned back into copies ({left} left)"));
         }

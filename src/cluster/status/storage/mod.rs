@@ -1,7 +1,7 @@
 //! How the cluster stores its objects: in copies or in fragments, at what cost, and with how many spare fragments.
 //!
-//! Sizes are computed from the objects that the nodes report. They leave out checksums, logs and indexes, and count a
-//! blob once for each object that shares it.
+//! Sizes are computed from the objects that the nodes report. They leave out checksums, logs and indexes. A blob that
+//! several objects share counts in the size of each of them, and once on the disks.
 
 mod diagnosis;
 pub mod room;
@@ -29,7 +29,8 @@ pub struct StorageStatus {
     #[serde(flatten)]
     pub usage: Option<StorageUsage>,
     /// Whether the reports show that nothing is left to code, reduce or decode. It is false if a voter does not report,
-    /// and while a new object waits for `erasure-delay`. Small objects stay in copies, and do not count.
+    /// and while a new object waits for `erasure-delay`. Small objects stay in copies, and do not count. Neither do
+    /// lost objects, whose remaining fragments are kept.
     pub settled: bool,
     /// The shards in which one more lost disk would lose objects.
     pub no_spare: Vec<u32>,
@@ -46,7 +47,7 @@ pub struct StorageUsage {
     pub coded_bytes: u64,
     /// The part of `object_bytes` of which every voter keeps a copy.
     pub copied_bytes: u64,
-    /// The copies and fragments of all voters together.
+    /// The copies and fragments of all voters together. Data that objects share counts once.
     pub disk_bytes: u64,
     /// `disk_bytes` divided by `object_bytes`, or 0 without objects.
     pub disk_per_byte: f64,
@@ -69,13 +70,26 @@ impl ClusterStatus {
         self.diagnose_storage(sample);
     }
 
-    /// Whether a node serves a group and has its share of every coded blob.
+    /// Whether a node serves a group and has its share of every coded blob that is not lost.
     ///
-    /// A member reports a `whole_to` of 0 if it lacks an old blob or has yet to compare its disk. Other missing blobs
-    /// are new, and so not coded, or are being decoded, and then it still has their fragments.
+    /// A member reports an `obtainable_to` of 0 if it lacks an old blob or has yet to compare its disk. Unless they are
+    /// unreachable, other missing blobs are new, and so not coded, or are being decoded, and then it has their fragments.
     pub fn has_fragments(&self, group: &RaftGroupView, id: u64) -> bool {
-        let mut reports = group.members.iter().filter(|member| member.node == id);
-        self.is_alive(id) && reports.any(|member| member.missing_blobs == 0 || member.whole_to > 0)
+        let mut reports = group.members.iter().filter(|member| member.node == id && member.unreachable_blobs == 0);
+        self.is_alive(id) && reports.any(|member| member.obtainable_blobs() == 0 || member.obtainable_to > 0)
+    }
+
+    /// Whether every voter of a shard has copies of all blobs but the lost ones, and there are such blobs.
+    ///
+    /// The shard then keeps its seats, because they let a successor take over what is left of a lost blob. That can last
+    /// for years under Object Lock, but nothing is left to decode.
+    fn has_only_lost_fragments(&self, group: &RaftGroupView, report: &ShardReport<'_>) -> bool {
+        let Some(decoded_at) = report.decoded_at() else { return false };
+        let has_copies = |voter: &u64| {
+            let mut reports = group.members.iter().filter(|member| member.node == *voter);
+            self.is_alive(*voter) && reports.any(|member| member.obtainable_to >= decoded_at)
+        };
+        self.lost_blobs(group) > 0 && group.voters.iter().all(has_copies)
     }
 
     fn shards(&self) -> impl Iterator<Item = &RaftGroupView> {
@@ -123,9 +137,9 @@ impl StorageUsage {
     /// A voter that does not report counts with the share that the others call for.
     fn add(&mut self, group: &RaftGroupView, report: &ShardReport<'_>) {
         let (bytes, coded) = (report.bytes(), report.coded_bytes());
-        self.object_bytes += bytes;
-        self.coded_bytes += coded;
-        self.copied_bytes += bytes - coded;
+        self.object_bytes += bytes + report.shared.coded + report.shared.copied;
+        self.coded_bytes += coded + report.shared.coded;
+        self.copied_bytes += bytes - coded + report.shared.copied;
         self.disk_bytes += group.voters.iter().map(|voter| report.stored_by(*voter)).sum::<u64>();
         if self.object_bytes > 0 {
             self.disk_per_byte = self.disk_bytes as f64 / self.object_bytes as f64;
@@ -141,11 +155,11 @@ fn is_settled(
     setting: Option<ErasureSetting>,
 ) -> bool {
     let Some(setting) = setting else { return false };
-    if !group.voters.iter().all(|voter| report.members.contains_key(voter)) {
+    if !group.voters.iter().all(|voter| report.members.contains_key(voter)) || report.is_counting {
         return false;
     }
     if !setting.enabled {
-        return !report.has_seats();
+        return !report.has_seats() || status.has_only_lost_fragments(group, report);
     }
     let leader = group.leader.and_then(|leader| report.storage_of(leader));
     let Some(leader) = leader.filter(|leader| leader.caught_up && leader.waiting.is_none()) else { return false };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::balance::NodeFigures;
+use holdfast_wire::balance::{NodeFigures, SharedBytes};
 use holdfast_wire::erasure::{CodeWidth, ErasureSetting, ShardStorage};
 
 use crate::cluster::status::RaftGroupView;
@@ -18,8 +18,13 @@ pub struct StorageSample {
 
 /// The reports of one shard's members.
 pub(super) struct ShardReport<'a> {
-    /// By node id: the size of the shard's objects in bytes, and how the member stores them if it uses erasure coding.
+    /// By node id: the size of the shard's data in bytes, without `shared`, and how the member stores it if it uses
+    /// erasure coding.
     pub members: BTreeMap<u64, (u64, Option<&'a ShardStorage>)>,
+    /// What the objects add to that size by sharing data. It is zero if no member has counted it.
+    pub shared: SharedBytes,
+    /// Whether no member has counted the shared data, and one is doing so.
+    pub is_counting: bool,
 }
 
 impl StorageSample {
@@ -31,13 +36,23 @@ impl StorageSample {
 
     /// Former members are left out, because their state no longer follows the shard's.
     pub(super) fn shard(&self, group: &RaftGroupView) -> ShardReport<'_> {
-        let members = group.voters.iter().chain(&group.arriving).filter_map(|id| {
+        let reports = group.voters.iter().chain(&group.arriving).filter_map(|id| {
             let figures = self.nodes.get(id)?;
-            let size = figures.groups.iter().find(|size| size.group.0 == group.id)?;
-            let storage = figures.storage.0.iter().flatten().find(|storage| storage.group.0 == group.id);
-            Some((*id, (size.bytes, storage)))
+            Some((*id, figures.groups.iter().find(|size| size.group.0 == group.id)?.bytes, figures))
         });
-        ShardReport { members: members.collect() }
+        let own_shared = |figures: &NodeFigures| {
+            figures.shared.0.iter().flatten().find(|(shard, _)| shard.0 == group.id).map(|(_, shared)| *shared)
+        };
+        let counted = reports.clone().filter_map(|(_, bytes, figures)| Some((bytes, own_shared(figures)?)));
+        let shared = counted.max_by_key(|(bytes, _)| *bytes).map(|(_, shared)| shared);
+        let is_counting = shared.is_none() && reports.clone().any(|(_, _, figures)| figures.shared.0.is_some());
+        let shared = shared.unwrap_or_default();
+        let members = reports.map(|(id, bytes, figures)| {
+            let storage = figures.storage.0.iter().flatten().find(|storage| storage.group.0 == group.id);
+            let SharedBytes { coded, copied } = own_shared(figures).unwrap_or(shared);
+            (id, (bytes.saturating_sub(coded + copied), storage))
+        });
+        ShardReport { members: members.collect(), shared, is_counting }
     }
 }
 
@@ -50,7 +65,13 @@ impl<'a> ShardReport<'a> {
         self.storages().any(|storage| !storage.coding.seats.is_empty())
     }
 
-    /// The size of the shard's objects in bytes. A member that is catching up reports less than the others.
+    /// The log index of the last change of seats or codes, if the shard has seats but no blob is coded.
+    pub fn decoded_at(&self) -> Option<u64> {
+        let coding = &self.newest()?.coding;
+        (!coding.seats.is_empty() && coding.coded.is_empty()).then_some(coding.changed)
+    }
+
+    /// The size of the shard's data in bytes, with shared data counted once. A member that is catching up reports less than the others.
     pub fn bytes(&self) -> u64 {
         self.members.values().map(|(bytes, _)| *bytes).max().unwrap_or(0)
     }

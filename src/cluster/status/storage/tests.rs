@@ -1,8 +1,8 @@
 //! The storage of clusters in various states.
 
-use holdfast_wire::balance::{GroupFigures, NodeFigures};
+use holdfast_wire::balance::{GroupFigures, NodeFigures, SharedBytes};
 use holdfast_wire::erasure::{CodedUsage, CodingWait, Seat, ShardCoding, ShardStorage};
-use holdfast_wire::heartbeat::{ClusterView, RaftRole};
+use holdfast_wire::heartbeat::{ClusterView, RaftRole, UnreadableBlobs};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::TrailingField;
 
@@ -97,6 +97,21 @@ fn changed(voters: u64, nodes: u64, change: CodedChange) -> CodedCluster {
 }
 
 #[test]
+fn shared_data_counts_for_each_object_and_once_on_the_disks() {
+    // Besides the coded blobs there is one of 2 GiB in copies. Only the first node has counted.
+    let (mut cluster, shared) = (CodedCluster::new(3, 3), SharedBytes { coded: 30 * GIB, copied: 4 * GIB });
+    for figures in cluster.sample.nodes.values_mut() {
+        (figures.groups[0].bytes, figures.shared) = (76 * GIB, TrailingField(Some(Vec::new())));
+    }
+    assert!(!cluster.status().storage.unwrap().settled, "the figures are not known yet");
+    cluster.sample.nodes.get_mut(&1).unwrap().shared = TrailingField(Some(vec![(SHARD, shared)]));
+    let storage = cluster.status().storage.unwrap();
+    let StorageUsage { object_bytes, coded_bytes, copied_bytes, disk_bytes, .. } = storage.usage.unwrap();
+    assert_eq!([object_bytes, coded_bytes, copied_bytes, disk_bytes].map(|bytes| bytes / GIB), [76, 70, 6, 66]);
+    assert!(storage.settled);
+}
+
+#[test]
 fn a_coded_cluster_takes_one_and_a_half_bytes_for_a_byte() {
     for (voters, code) in [(3, "2+1"), (6, "4+2")] {
         let status = CodedCluster::new(voters, voters).status();
@@ -147,6 +162,48 @@ fn disk_usage_and_settling_follow_the_reports() {
     let old = CodedUsage { blobs: 1, bytes: 1 };
     (1..=6).for_each(|node| grown.storage(node).coding.coded.extend([(CodeWidth(2), old)]));
     assert!(!grown.status().storage.unwrap().settled, "a blob has the code of three voters");
+}
+
+#[test]
+fn lost_objects_do_not_keep_decoding_from_finishing() {
+    /// The node lacks a lost blob, and has all others up to `obtainable_to`.
+    fn lose(cluster: &mut CodedCluster, node: usize, obtainable_to: u64) {
+        let heartbeat = &mut cluster.view.heartbeats[node - 1].0;
+        (heartbeat.groups[1].missing_blobs, heartbeat.groups[1].whole_to) = (1, 0);
+        let reachable_to = obtainable_to;
+        heartbeat.unreadable =
+            vec![UnreadableBlobs { group: SHARD, lost: 1, unreachable: 0, obtainable_to, reachable_to }];
+    }
+    let cases: [(&str, CodedChange, bool); 5] = [
+        ("only the lost blob is left", |_| (), true),
+        ("a voter is fetching the last batch", |it| lose(it, 3, 8), false),
+        ("a voter is down", |it| it.stop(3), false),
+        (
+            "a blob is still coded",
+            |it| {
+                (1..=3).for_each(|node| it.storage(node).coding.coded = [(CodeWidth(2), CodedUsage::default())].into())
+            },
+            false,
+        ),
+        (
+            "the blob is not known to be lost",
+            |it| it.view.heartbeats.iter_mut().for_each(|it| it.0.unreadable.clear()),
+            false,
+        ),
+    ];
+    for (case, change, settled) in cases {
+        let mut cluster = CodedCluster::new(3, 3);
+        for node in 1..=3 {
+            cluster.turn_off().storage(node).coding.coded.clear();
+            lose(&mut cluster, node as usize, 9);
+        }
+        change(&mut cluster);
+        let status = cluster.status();
+        let says = |text: &str| status.doing.iter().any(|line| line.contains(text));
+        assert_eq!((says("lost objects are kept in shard 1"), says("turned back")), (settled, !settled), "{case}");
+        let storage = status.storage.as_ref().unwrap();
+        assert_eq!((storage.settled, storage.shards.len()), (settled, 1), "{case}");
+    }
 }
 
 #[test]
@@ -214,20 +271,4 @@ fn copies_must_fit_on_every_disk() {
     assert_eq!(check(&cluster), Ok(()), "no disk grows");
     cluster.sample.nodes.clear();
     assert_eq!(check(&cluster), Err(NoRoom::Unreported("n1".to_owned())), "the shard may have fragments");
-}
-
-#[test]
-fn new_voters_need_room_for_their_share() {
-    let check = |cluster: &CodedCluster, replicas| room::for_replicas(&cluster.status(), &cluster.sample, replicas);
-    let mut cluster = CodedCluster::new(3, 6);
-    cluster.fill(6, 60);
-    assert_eq!(check(&cluster, 6), Ok(()));
-    cluster.fill(6, 61);
-    assert!(matches!(check(&cluster, 6), Err(NoRoom::Disk { percent: 81, .. })), "it gets half of the shard at first");
-    assert_eq!(check(&cluster, 5), Ok(()), "the others have room");
-    cluster.fill(5, 41);
-    cluster.turn_off();
-    assert!(matches!(check(&cluster, 5), Err(NoRoom::Disk { percent: 81, .. })), "it gets a whole copy");
-    let silent = changed(3, 6, |it| it.stop(6));
-    assert_eq!(check(&silent, 6), Err(NoRoom::Unreported("n6".to_owned())));
 }

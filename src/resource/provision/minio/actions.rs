@@ -52,6 +52,15 @@ pub enum MinioTarget {
     BucketOfObject,
 }
 
+/// How a statement covers an action of a service other than S3.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    /// It names the service.
+    Named,
+    /// With `*` or `NotAction`.
+    Wildcard,
+}
+
 /// The `Action` or `NotAction` of a MinIO statement.
 pub struct Actions {
     patterns: Vec<String>,
@@ -75,6 +84,44 @@ impl Actions {
         deciding(action.trim_start_matches("s3:"), denies).iter().any(|name| self.covers(name))
     }
 
+    /// The actions of Holdfast that the statement lists under their own names, each with its own kind of resource. MinIO
+    /// checks other actions for some of them, or ignores them, but a denial has to hold as it is written.
+    pub fn named(&self) -> Vec<(&'static str, MinioTarget)> {
+        let is_listed = |name: &str| !self.negated && self.patterns.iter().any(|pattern| matches(pattern, name));
+        let named = |action: &'static str| {
+            let (name, level) = level(action)?;
+            let synonyms: &[&str] = match name {
+                "PutBucketCORS" => &["DeleteBucketCors"],
+                "ReplicateObject" => &["ReplicateDelete", "ReplicateTags"],
+                _ => &[],
+            };
+            let target = match level {
+                ActionLevel::Account => return None,
+                ActionLevel::Bucket => MinioTarget::Bucket,
+                ActionLevel::Object => MinioTarget::Object,
+            };
+            (is_listed(name) || synonyms.iter().copied().any(is_listed)).then_some((action, target))
+        };
+        enforced_actions().into_iter().filter_map(named).collect()
+    }
+
+    /// How the statement covers `action` of a service other than S3, if it does.
+    pub fn coverage(&self, action: &str) -> Option<Coverage> {
+        let (action, patterns) = (action.to_ascii_lowercase(), self.patterns.iter().map(|it| it.to_ascii_lowercase()));
+        let matches = |pattern: &String| Pattern::new(pattern, false, true).is_ok_and(|it| it.could_match(&action));
+        if self.negated {
+            return (!patterns.clone().any(|pattern| matches(&pattern))).then_some(Coverage::Wildcard);
+        }
+        let service = action.split_inclusive(':').next()?;
+        let (own, others): (Vec<_>, Vec<_>) = patterns.partition(|pattern| pattern.starts_with(service));
+        // Holdfast's two admin actions include all of MinIO's.
+        let is_of_minio = |pattern: &String| service == "admin:" && pattern != "admin:read" && pattern != "admin:write";
+        match own.iter().any(|pattern| matches(pattern) || is_of_minio(pattern)) {
+            true => Some(Coverage::Named),
+            false => others.iter().any(matches).then_some(Coverage::Wildcard),
+        }
+    }
+
     /// The listed actions that have no effect in Holdfast, such as those of MinIO's admin API.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
         let is_known =
@@ -87,10 +134,15 @@ fn matches(pattern: &str, name: &str) -> bool {
     Pattern::new(pattern, false, true).is_ok_and(|pattern| pattern.could_match(&format!("s3:{name}")))
 }
 
+/// The name without `s3:`, and the level, of an action of S3.
+fn level(action: &str) -> Option<(&'static str, ActionLevel)> {
+    action::all().find(|(name, _)| action.strip_prefix("s3:") == Some(*name))
+}
+
 /// Holdfast's actions on buckets and objects.
 pub fn all() -> Vec<(&'static str, MinioTarget)> {
     let target = |action: &'static str| {
-        let (name, level) = action::all().find(|(name, _)| action.strip_prefix("s3:") == Some(*name))?;
+        let (name, level) = level(action)?;
         match level {
             ActionLevel::Account => None,
             ActionLevel::Bucket => Some((action, MinioTarget::Bucket)),

@@ -7,6 +7,7 @@ mod condition;
 pub mod convert;
 mod policy;
 mod resource;
+mod services;
 #[cfg(test)]
 mod tests;
 

@@ -13,6 +13,7 @@ use serde_json::{Map, Value, json};
 use super::actions::{self, Actions, MinioTarget};
 use super::condition::{self, Translated};
 use super::resource::{ResourceElement, Resources};
+use super::services;
 use crate::resource::policy::document::list;
 
 const LIST_BUCKETS: &str = "s3:ListAllMyBuckets";
@@ -25,7 +26,7 @@ pub const ELEMENTS: [&str; 7] = ["Action", "Condition", "Effect", "NotAction", "
 /// A translated policy.
 #[derive(Debug)]
 pub struct Translation {
-    /// The document; `None` if no statement is about S3.
+    /// The document; `None` if it neither concerns S3 nor denies anything.
     pub text: Option<String>,
     /// Predicates about the policy that describe harmless differences.
     pub notes: BTreeSet<String>,
@@ -51,9 +52,11 @@ pub fn translate(document: &Value) -> Result<Translation, String> {
     Ok(Translation { text: Some(text), notes: output.notes })
 }
 
-/// Translates the policy of a bucket. MinIO applies it only to anonymous requests.
+/// Translates the policy of a bucket. MinIO applies it only to anonymous requests, but denials for named principals are
+/// kept.
 pub fn translate_bucket_policy(document: &Value, bucket: &str) -> Result<Translation, String> {
-    let mut output = Output { bucket: Some(bucket.to_owned()), ..Output::default() };
+    let empty = || Output { bucket: Some(bucket.to_owned()), ..Output::default() };
+    let (mut output, mut for_named) = (empty(), Vec::new());
     for (index, statement) in list(&document["Statement"]).iter().enumerate() {
         let mut statement = statement.clone();
         let principal = statement.as_object_mut().and_then(|statement| statement.remove("Principal"));
@@ -61,14 +64,21 @@ pub fn translate_bucket_policy(document: &Value, bucket: &str) -> Result<Transla
         let names = list(principal.get("AWS").unwrap_or(&principal)).iter().filter_map(Value::as_str);
         if names.clone().any(|name| !name.is_empty() && name.bytes().all(|byte| byte == b'*')) {
             output.add(&statement).map_err(|why| format!("statement {index}: {why}"))?;
+        } else if statement["Effect"] == "Deny" {
+            let mut denial = empty();
+            denial.add(&statement).map_err(|why| format!("statement {index}: {why}"))?;
+            denial.statements.iter_mut().for_each(|statement| statement["Principal"] = principal.clone());
+            for_named.extend(denial.statements);
+            output.notes.insert("enforces the denials for named principals, which MinIO ignores".to_owned());
         } else {
-            output.notes.insert("omits the statements for named principals, which MinIO ignores".to_owned());
+            output.notes.insert("omits the grants for named principals, which MinIO ignores".to_owned());
         }
     }
     for statement in &mut output.statements {
         statement["Principal"] = "*".into();
         statement["Condition"]["StringEquals"]["aws:PrincipalType"] = "Anonymous".into();
     }
+    output.statements.extend(for_named);
     let document = json!({ "Version": "2012-10-17", "Statement": output.statements });
     Ok(Translation { text: (!output.statements.is_empty()).then(|| document.to_string()), notes: output.notes })
 }
@@ -86,6 +96,16 @@ struct ActionGroup {
     actions: Vec<&'static str>,
     resources: ResourceElement,
     conditions: Map<String, Value>,
+}
+
+impl ActionGroup {
+    /// Adds its actions to the group with the same resources and conditions, or itself as a new group.
+    fn join(self, groups: &mut Vec<Self>) {
+        match groups.iter_mut().find(|group| group.resources == self.resources && group.conditions == self.conditions) {
+            Some(group) => group.actions.extend(self.actions),
+            None => groups.push(self),
+        }
+    }
 }
 
 impl Output {
@@ -107,16 +127,28 @@ impl Output {
         }
         let decided: Vec<_> =
             actions::all().into_iter().filter(|(action, _)| actions.decides(action, denies)).collect();
-        if decided.is_empty() && !actions.covers("ListAllMyBuckets") {
+        let (arns, negated) = either(statement, "Resource")?.unwrap_or((vec!["*".to_owned()], false));
+        let conditions = &statement["Condition"];
+        if denies && self.bucket.is_none() {
+            self.deny_services(services::denied(&actions, &arns, negated)?, conditions)?;
+        }
+        let mut named = if denies { actions.named() } else { Vec::new() };
+        if decided.is_empty() && named.is_empty() && !actions.covers("ListAllMyBuckets") {
             return Ok(());
         }
-        let (arns, negated) = either(statement, "Resource")?.unwrap_or((vec!["*".to_owned()], false));
-        let (resources, conditions) = (Resources::new(&arns, negated)?, &statement["Condition"]);
+        let resources = Resources::new(&arns, negated)?;
         let groups = self.groups(&decided, &resources, conditions, denies)?;
         let has = |action| groups.iter().any(|group| group.actions.contains(&action));
         let lists_top_level = condition::holds_at_top_level(conditions)?;
         for group in &groups {
-            self.push_group(group, denies);
+            let is_wildcard = self.push_group(group, denies);
+            named.retain(|(action, target)| {
+                let is_pushed = is_wildcard || group.actions.contains(action);
+                !is_pushed || resources.element(*target).as_ref() != Some(&group.resources)
+            });
+        }
+        for group in self.groups(&named, &resources, conditions, denies)? {
+            self.push_group(&group, denies);
         }
         if !denies && (has("s3:PutObject") || has("s3:GetObject") || has("s3:DeleteObject")) {
             let implied = json!({ "Bool": { ActionKey::ImpliedAction.name(): "true" } });
@@ -148,6 +180,24 @@ impl Output {
         Ok(())
     }
 
+    fn deny_services(
+        &mut self,
+        denied: Vec<(&'static str, ResourceElement)>,
+        conditions: &Value,
+    ) -> Result<(), String> {
+        let mut groups = Vec::new();
+        for (action, resources) in denied {
+            if let Translated::When(conditions) = condition::translate(conditions, action)? {
+                ActionGroup { actions: vec![action], resources, conditions }.join(&mut groups);
+            }
+        }
+        for group in groups {
+            self.notes.insert(format!("denies {} in Holdfast", group.actions.join(", ")));
+            self.push(true, &group.actions, &group.resources, group.conditions);
+        }
+        Ok(())
+    }
+
     fn groups(
         &mut self,
         decided: &[(&'static str, MinioTarget)],
@@ -171,15 +221,13 @@ impl Output {
                     condition::global(conditions)
                 }
             };
-            match groups.iter_mut().find(|group| group.resources == resources && group.conditions == conditions) {
-                Some(group) => group.actions.push(action),
-                None => groups.push(ActionGroup { actions: vec![action], resources, conditions }),
-            }
+            ActionGroup { actions: vec![action], resources, conditions }.join(&mut groups);
         }
         Ok(groups)
     }
 
-    fn push_group(&mut self, group: &ActionGroup, denies: bool) {
+    /// Returns whether the statement says `s3:*`.
+    fn push_group(&mut self, group: &ActionGroup, denies: bool) -> bool {
         let mut conditions = group.conditions.clone();
         if denies && IMPLIED.iter().any(|action| group.actions.contains(action)) {
             conditions.entry("BoolIfExists").or_insert(Map::new().into())[ActionKey::ImpliedAction.name()] =
@@ -198,6 +246,7 @@ impl Output {
         let wildcard =
             (complete || everything) && group.conditions == condition::global(&group.conditions.clone().into());
         self.push(denies, if wildcard { &["s3:*"] } else { &group.actions }, &group.resources, conditions);
+        wildcard
     }
 
     fn push(&mut self, denies: bool, actions: &[&str], resources: &ResourceElement, conditions: Map<String, Value>) {

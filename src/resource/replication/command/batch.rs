@@ -40,6 +40,10 @@ impl ReplicateReport {
         self.text.push('\n');
     }
 
+    pub fn warn(&mut self, warnings: &[String]) {
+        warnings.iter().for_each(|warning| self.say(format!("Warning: {warning}.")));
+    }
+
     /// Adds a member to the JSON output.
     pub fn attach(&mut self, name: &str, value: &impl Serialize) {
         self.members.insert(name.to_owned(), serde_json::to_value(value).expect("reports are always serializable"));

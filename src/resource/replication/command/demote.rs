@@ -10,7 +10,6 @@ use crate::command::table::table;
 use crate::command::{CommandError, failed};
 use crate::resource::replication::demotion::{
     DemoteRequest, DemotionKind, DemotionLine, DemotionView, NamedVersion, SILENCE_MAX, VersionDifference,
-    retention_warning,
 };
 use crate::text::printable;
 
@@ -89,8 +88,19 @@ fn conclude(report: &mut ReplicateReport, view: &DemotionView, keep_in: Option<&
     if let Some(time) = view.complete_until.as_ref().filter(|_| view.named > 0) {
         report.say(format!("The last sync, up to which both sites had every write, was at {time}."));
     }
+    report.warn(&view.warnings);
     if view.retained > 0 {
-        report.say(format!("Warning: {}", retention_warning(view.retained)));
+        let next = match view.outcome {
+            DemotionKind::Diverged => "--keep-in moves them to its bucket with their locks, under new version IDs.",
+            _ => {
+                "They were copied but not moved, so their keys stay parked at the primary. Repeat the command when all \
+                 nodes and gateways of this site are upgraded and running."
+            }
+        };
+        report.say(format!(
+            "Versions with a compliance retention that the primary cannot lift: {}. {next}",
+            view.retained
+        ));
     }
     match view.outcome {
         DemotionKind::AlreadyStandby => report.say("The bucket is already a standby."),
@@ -104,6 +114,13 @@ fn conclude(report: &mut ReplicateReport, view: &DemotionView, keep_in: Option<&
                 (0, _) => report.say("The other site has everything that this site has."),
                 (_, Some(target)) => report.say(format!("Object versions kept in bucket {target}: {}", view.kept)),
                 (_, None) => report.say("The listed differences are given up."),
+            }
+            if let Some(target) = keep_in.filter(|_| view.moved > 0) {
+                report.say(format!(
+                    "Versions that were moved there with their compliance retention: {}. {target} is not replicated. \
+                     If the primary has parked their keys, run `holdfast parked BUCKET --retry` there.",
+                    view.moved
+                ));
             }
             if let Some(target) = keep_in.filter(|_| view.kept > 0) {
                 report.say(format!(
@@ -157,6 +174,6 @@ mod tests {
         let locked = DemotionView { locked: 1, retained: 1, ..view };
         let error = conclude(&mut report, &locked, None).unwrap_err().error.to_string();
         assert!(error.contains("--keep-in") && !error.contains("--accept"), "{error}");
-        assert!(report.text.contains("stays parked at the primary"), "{}", report.text);
+        assert!(report.text.contains("--keep-in moves them"), "{}", report.text);
     }
 }

@@ -28,8 +28,8 @@ const PAIRED: [SiteRole; 4] = [SiteRole::Primary, SiteRole::Demoting, SiteRole::
     "holdfast replicate start photos --to west",
     "holdfast replicate status",
     "holdfast replicate demote photos               # planned switch, step 1: at the primary site",
-    "holdfast replicate promote photos-dr           # planned switch, step 2: at the standby site",
-    "holdfast replicate promote photos-dr --force   # failover: the primary site is down",
+    "holdfast replicate promote photos              # planned switch, step 2: at the standby site",
+    "holdfast replicate promote photos --force      # failover: the primary site is down",
 ]))]
 pub struct ReplicateCommand {
     #[command(subcommand)]
@@ -45,8 +45,8 @@ pub struct ReplicateCommand {
 enum ReplicateAction {
     /// Start replicating a whole bucket, or resume after a restore
     ///
-    /// The destination is the bucket that `holdfast remote add --for` offers. After a restore or salvage, the command
-    /// first lists the objects at the destination that it would overwrite. --all selects the buckets to which --to
+    /// The destination is the bucket that `holdfast remote add --for` offers. The command first lists what
+    /// it would overwrite, delete or bring back there, and asks unless nothing can be lost. --all selects the buckets to which --to
     /// offers a destination, or without --to those that are suspended.
     #[command(after_help = examples(&[
         "holdfast replicate start photos --to west",
@@ -59,7 +59,7 @@ enum ReplicateAction {
         /// Remote to replicate to [default: the only one that offers a destination]
         #[arg(long, value_name = "REMOTE")]
         to: Option<String>,
-        /// Resume after a restore or salvage without asking for confirmation
+        /// Overwrite and delete the listed objects, or resume after a restore or salvage, without asking
         #[arg(long, short = 'y')]
         yes: bool,
     },
@@ -84,8 +84,9 @@ enum ReplicateAction {
     },
     /// Make this site the standby: for a planned switch, or when it returns after a failover
     ///
-    /// At a primary, writes get 503 while the rest is sent, and 403 afterwards. Nothing is lost. If that fails or takes
-    /// 30 seconds, the bucket takes writes again. Then run `holdfast replicate promote` at the other site.
+    /// At a primary, the standby first tests its remote, credentials and permissions for the way back; nothing changes
+    /// if that fails. Writes then get 503 while the rest is sent, and 403 afterwards. Nothing is lost. If that fails or
+    /// takes 30 seconds, the bucket takes writes again. Then run `holdfast replicate promote` at the other site.
     ///
     /// If the other site was promoted by force, the command lists every version in which the sites differ. Unless there
     /// are none, it continues only with --keep-in or --accept. The two sites are never merged.
@@ -97,8 +98,8 @@ enum ReplicateAction {
         #[command(flatten)]
         buckets: BucketChoice,
         /// First copy the listed object versions, with tags and locks, to this new bucket, which only the root user
-        /// can use until its policy is lifted. Delete markers are only listed. With --all, the name is a
-        /// prefix: BUCKET-NAME for each bucket
+        /// can use until its policy is lifted. Versions with a compliance retention are moved there, also from a
+        /// standby. Delete markers are only listed. With --all, the name is a prefix: BUCKET-NAME for each bucket
         #[arg(long, value_name = "BUCKET")]
         keep_in: Option<BucketName>,
         /// Give up the listed versions; refused if one has a legal hold or an active retention
@@ -111,7 +112,7 @@ enum ReplicateAction {
     /// site is complete, and changes nothing without --force.
     #[command(after_help = examples(&[
         "holdfast replicate promote --all",
-        "holdfast replicate promote photos-dr --force",
+        "holdfast replicate promote photos --force",
     ]))]
     Promote {
         #[command(flatten)]
@@ -230,7 +231,8 @@ async fn promote(client: &AdminClient, report: &mut ReplicateReport, force: bool
             report.say("At the other site, `holdfast replicate demote` lists the writes that only it has.");
         }
     }
-    view.warning.iter().for_each(|warning| report.say(format!("Warning: {warning}.")));
+    report.warn(view.warning.as_slice());
+    report.warn(&view.warnings);
     report.attach("promotion", &view);
     Ok(())
 }

@@ -60,7 +60,13 @@ fn list(ids: &[&str], at: (u64, u64)) -> Versioned {
 }
 
 fn result(records: &[Versioned]) -> CheckResult {
-    check(&History { versioned: records.to_vec(), ..History::default() }, 100_000)
+    check(&History { versioned: records.to_vec(), ..History::default() }, search::STEPS)
+}
+
+#[test]
+fn a_true_stack_with_many_possible_orders_passes() {
+    let result = result(&simulate(5_241_518_986_338_341_355, 5, 60));
+    assert!(result.passed(), "{result:?}");
 }
 
 #[test]

@@ -86,7 +86,7 @@ impl Cluster {
             host: Host::default(),
             disk: disk.with_clock(Arc::new(clock.clone())),
             engine: MemoryEngine::with_power_cuts(),
-            device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }),
+            device: Device::new(if self.slow { self.setup.blob_ms(at) } else { 0 }, self.setup.disk_size(at)),
             id: None,
             run_state: RunState::Enabled,
             node: Arc::default(),
@@ -110,7 +110,7 @@ impl Cluster {
     /// The configuration of replica number `at`.
     pub fn node_config(&self, at: usize) -> NodeConfig {
         let (name, address) = peer(at);
-        let zone = format!("zone-{}", at % 3);
+        let zone = format!("zone-{}", self.setup.zone(at));
         NodeConfig { name, data: "/data".into(), zone, listen: address.clone(), address, ..self.config.clone() }
     }
 

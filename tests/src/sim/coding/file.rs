@@ -61,13 +61,18 @@ impl SimBlobFile {
     /// Deletions are not synced, and new files may not be, so the file must exist both now and after a power cut. If
     /// the two differ, the lesser one counts.
     fn under(disk: &SimulatedFiles, under: GroupId, blob: BlobId) -> Option<Self> {
-        let name = blob.to_string();
-        let path = PathBuf::from(format!("/data/blobs/{under}/{}/{name}", &name[..2]));
+        let path = Self::path(under, blob);
         let (now, durable) = (Self::parse(disk.bytes_of(&path)?)?, Self::parse(disk.durable_bytes_of(&path)?)?);
         match now.form {
             BlobForm::Copy => Some(durable),
             form => (durable.form == form || durable.form == BlobForm::Copy).then_some(now),
         }
+    }
+
+    /// Where a node keeps a blob in the directory of the shard `under`.
+    pub fn path(under: GroupId, blob: BlobId) -> PathBuf {
+        let name = blob.to_string();
+        PathBuf::from(format!("/data/blobs/{under}/{}/{name}", &name[..2]))
     }
 
     /// Which fragment this is; `None` for a copy.

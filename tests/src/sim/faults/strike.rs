@@ -27,7 +27,12 @@ impl Adversary {
             return None;
         }
         match scenario {
-            Scenario::Mixed | Scenario::Collect | Scenario::Election | Scenario::Calm | Scenario::Undelete => None,
+            Scenario::Mixed
+            | Scenario::Collect
+            | Scenario::Election
+            | Scenario::Calm
+            | Scenario::Undelete
+            | Scenario::Zones => None,
             Scenario::Migrate => self.disturb_migration(cluster, now),
             Scenario::Feed => Some(self.disturb_delivery(cluster, now)),
             Scenario::Sites => Some(self.kill_gateway(cluster)),

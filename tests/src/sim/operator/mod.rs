@@ -10,6 +10,7 @@ mod shards;
 mod uploads;
 mod volumes;
 mod windows;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -172,6 +173,9 @@ impl JobContext {
     async fn work(self, options: Options, span: Duration) {
         if options.scenario == Scenario::Recode {
             let outcome = self.recode(options.seed).await;
+            self.shared.lock().report(outcome);
+        } else if options.scenario == Scenario::Zones {
+            let outcome = self.rearrange(options.seed).await;
             self.shared.lock().report(outcome);
         } else {
             self.draw_jobs(options, span).await;

@@ -6,6 +6,7 @@ use futures::future::join_all;
 use holdfast::cluster::OperationError;
 use holdfast::cluster::status::drain::DrainProgress;
 use holdfast::node::{self, RemovalOptions};
+use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::id::NodeId;
 use holdfast_wire::request::RootRefusal;
 use tokio::time::{Instant, sleep};
@@ -20,6 +21,10 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(2);
 
 /// The maximum delay until the queried process learns of a drain.
 const HEARD_WITHIN: Duration = Duration::from_secs(10);
+
+/// `--yes --allow-shared-zones`.
+const ACCEPTED: RemovalOptions =
+    RemovalOptions { last_spare: true, lose_data: false, shared_zones: SharedZones::Allowed };
 
 /// How a node is decommissioned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +120,7 @@ impl JobContext {
     }
 
     /// Cancels a node's removal, and returns whether the node is still in the cluster.
-    async fn release(&self, subject: &str, at: usize, id: NodeId) -> bool {
+    pub(super) async fn release(&self, subject: &str, at: usize, id: NodeId) -> bool {
         self.with_cluster(move |site| site.cluster.resume(at)).await;
         if !self.drain(subject, id, false).await {
             return false;
@@ -177,11 +182,16 @@ impl JobContext {
     async fn drain(&self, subject: &str, id: NodeId, drain: bool) -> bool {
         let began = Instant::now();
         loop {
-            match node::set_draining(&self.admin, &id.to_string(), drain).await {
+            let result = match drain {
+                true => node::drain(&self.admin, &[id.to_string()], SharedZones::Allowed).await,
+                false => node::cancel_drain(&self.admin, &id.to_string()).await,
+            };
+            match result {
                 Ok(()) => return true,
                 Err(
                     refusal @ (OperationError::Refused(_)
                     | OperationError::RemovalRisk(_)
+                    | OperationError::NoHome(_)
                     | OperationError::NoSuchNode(_)),
                 ) if began.elapsed() > GIVE_UP_AFTER => {
                     self.note(format!("{subject}: refused: {refusal}"));
@@ -203,6 +213,13 @@ impl JobContext {
                 Ok(progress) => self.wait(subject, progress).await,
                 Err(error) => self.wait(subject, error).await,
             }
+            // As the runbook says, a drain that has lost its target is started again.
+            let has_lost_target = self.admin.view().is_some_and(|view| {
+                view.layout.draining.contains(&id) && view.layout.map.groups.iter().any(|it| it.voters.contains(&id))
+            });
+            if has_lost_target {
+                let _ = Box::pin(node::drain(&self.admin, &[id.to_string()], SharedZones::Allowed)).await;
+            }
         }
     }
 
@@ -212,10 +229,7 @@ impl JobContext {
         let (began, mut listed) = (Instant::now(), true);
         loop {
             let progress = match listed {
-                true => {
-                    node::remove(&self.admin, &id.to_string(), RemovalOptions { last_spare: true, lose_data: false })
-                        .await
-                }
+                true => node::remove(&self.admin, &id.to_string(), ACCEPTED).await,
                 false => node::removed(&self.admin, id.0).await,
             };
             match progress {
@@ -227,9 +241,9 @@ impl JobContext {
                 {
                     listed = false;
                 }
-                Err(error @ (OperationError::Refused(_) | OperationError::RemovalRisk(_)))
-                    if give_up_after.is_some_and(|limit| began.elapsed() > limit) =>
-                {
+                Err(
+                    error @ (OperationError::Refused(_) | OperationError::RemovalRisk(_) | OperationError::NoHome(_)),
+                ) if give_up_after.is_some_and(|limit| began.elapsed() > limit) => {
                     self.note(format!("{subject}: refused: {error}"));
                     return false;
                 }

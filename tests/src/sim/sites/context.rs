@@ -30,7 +30,7 @@ use crate::sim::stats::SitesStats;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// A run writes far fewer versions, so that one page shows every key at one moment.
-const RECORDS_MAX: u32 = 1000;
+pub const RECORDS_MAX: u32 = 1000;
 
 /// The phases of a run, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

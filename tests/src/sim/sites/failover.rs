@@ -129,6 +129,6 @@ impl SitesOperator {
     }
 }
 
-fn contains(records: &[ListedRecord], key: &str, version: &ModelVersion) -> bool {
+pub(super) fn contains(records: &[ListedRecord], key: &str, version: &ModelVersion) -> bool {
     records.iter().any(|record| record.key.as_str() == key && ModelVersion::from(&record.summary).is(version))
 }

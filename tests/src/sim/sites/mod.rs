@@ -12,12 +12,14 @@
 
 mod context;
 mod failover;
+mod lifecycle;
 mod model;
 mod observer;
 mod operator;
 mod plan;
 mod recovery;
 mod relay;
+mod rollback;
 mod site;
 mod writer;
 
@@ -116,6 +118,7 @@ impl SitesSimulation {
         }
         for site in &mut self.sites {
             site.uploads.check(&site.cluster)?;
+            site.status.check(&site.cluster)?;
         }
         self.clients.step(self.tick);
         let (actions, events, violation) = {

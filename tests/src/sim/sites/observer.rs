@@ -125,11 +125,12 @@ impl SitesContext {
                 self.check_data(standby, &copy, record).await?;
             }
         }
+        let times = self.compare_times().await?;
         if self.inspect(primary).await? != ours {
             return Err("a write without a response has just taken effect".to_owned());
         }
         let differs = || format!("{FOLLOWS}: at a lag of 0, the standby {}", differences(&ours, &theirs));
-        Ok((theirs == ours).then(|| ours.clone()).ok_or_else(differs))
+        Ok((theirs == ours).then(|| ours.clone()).ok_or_else(differs).and_then(|records| times.map(|()| records)))
     }
 
     /// Reads and checks the bytes of a version. An error says why they could not be read.

@@ -72,6 +72,7 @@ impl SitesOperator {
             .until("create the standby", || self.create_bucket(West, vec![(Document::Link, link.to_string())]))
             .await;
         context.with_log(|log| log.close(West));
+        self.raise_formats().await;
         writer.fill().await;
         let changes = match context.plan.versioning {
             Versioning::Off => &[][..],
@@ -124,6 +125,8 @@ impl SitesOperator {
                 SitesAct::Switch => self.switch().await?,
                 SitesAct::Force => self.force().await?,
                 SitesAct::Recover(method) => self.recover(*method).await?,
+                SitesAct::Lifecycle => self.outlive_rules().await?,
+                SitesAct::RollBack => self.roll_back().await?,
                 SitesAct::Verify => self.verify(context.primary()).await,
             }
         }

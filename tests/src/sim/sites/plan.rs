@@ -43,7 +43,11 @@ pub enum SitesAct {
     Force,
     /// The primary is replaced by an older state of itself, and one of the sites is then promoted by force.
     Recover(RecoveryMethod),
+    /// The primary's only node starts from an older copy of its volume, under the same identity.
+    RollBack,
     Verify,
+    /// The sites are cut apart for longer than a lifecycle rule keeps objects.
+    Lifecycle,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +83,12 @@ impl SitesPlan {
             _ => &[(Recover(method), 100), (Switch, 20)],
         };
         plan.acts = script.iter().filter(|(_, percent)| rng.percent(*percent)).map(|(act, _)| *act).collect();
+        if seed.is_multiple_of(3) && rng.percent(60) {
+            plan.acts.insert(rng.below(plan.acts.len() as u64) as usize, SitesAct::Lifecycle);
+        }
+        if seed % 3 == 2 && plan.nodes[0] == 1 && rng.percent(70) {
+            plan.acts[0] = SitesAct::RollBack;
+        }
         plan
     }
 

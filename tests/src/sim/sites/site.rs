@@ -11,6 +11,7 @@ use crate::sim::coding::contents::UploadedBlobs;
 use crate::sim::faults::{self, Adversary, Event};
 use crate::sim::run::Options;
 use crate::sim::setup::Setup;
+use crate::sim::status::StatusChecker;
 
 /// The interval at which shards are counted and a drain is followed up, in milliseconds.
 const LOOK_INTERVAL: u64 = 500;
@@ -27,6 +28,7 @@ enum SiteDrain {
 pub struct SimSite {
     pub cluster: Cluster,
     pub uploads: UploadedBlobs,
+    pub status: StatusChecker,
     adversary: Adversary,
     rng: Rng,
     /// The time of the first fault and split, once faults have begun.
@@ -48,6 +50,7 @@ impl SimSite {
         Self {
             cluster: Cluster::new(seed, setup, options.scenario, options.erasure),
             uploads: UploadedBlobs::default(),
+            status: StatusChecker::default(),
             adversary: Adversary::new(options.scenario, seed),
             rng,
             first_fault_ms: None,

@@ -1,5 +1,5 @@
-//! The planned switch of the disaster recovery page, there and back, while clients write. Run it with `--nocapture` to
-//! see the commands' output, the write pauses and the lag.
+//! The planned switch of the disaster recovery page, there and back, while an application writes with its own key and
+//! changes only its endpoint. Run it with `--nocapture` to see the commands' output, the write pauses and the lag.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,15 +8,17 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use holdfast_tests::body;
 use holdfast_tests::client::raw::Raw;
+use holdfast_tests::client::sign::Keys;
 use holdfast_tests::cluster::Options;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Site, Sites};
 use holdfast_tests::wait;
 use serde_json::Value;
 
-use super::page::{RECOVERY, SECOND_SITE, follow};
-use super::{PRIMARY, STANDBY, create_versioned, equal_versions, get, on_sites, put};
+use super::page::{RECOVERY, SECOND_SITE, follow, write_users_file};
+use super::{PRIMARY, equal_versions, get, on_sites, put};
 use crate::elsewhere::{Test, done, must, refused};
+use crate::migrate::versioning;
 
 const NODES: usize = 3;
 /// The pause between the requests of a client.
@@ -33,7 +35,7 @@ struct AcknowledgedWrite {
     at: Instant,
 }
 
-/// One client for each pair of gateways. Each has its own keys, and tries the other site after a 403.
+/// One client for each pair of gateways. Each has its own objects, and tries the other site after a 403.
 #[derive(Default)]
 struct DrillLoad {
     writes: RefCell<Vec<AcknowledgedWrite>>,
@@ -41,18 +43,18 @@ struct DrillLoad {
 }
 
 impl DrillLoad {
-    async fn client(&self, sites: &Sites, number: usize) -> Test {
-        let mut targets = [(&sites.east, PRIMARY), (&sites.west, STANDBY)].map(|(site, bucket)| {
-            let s3 = Raw::new(&site.cluster.gateways()[number], site.cluster.keys().clone(), SETTLES_WITHIN);
-            (site.name, bucket, s3)
+    async fn client(&self, sites: &Sites, keys: &Keys, number: usize) -> Test {
+        let mut targets = [&sites.east, &sites.west].map(|site| {
+            let s3 = Raw::new(&site.cluster.gateways()[number], keys.clone(), SETTLES_WITHIN);
+            (site.name, s3)
         });
         let mut id = number as u64;
         // A write is repeated until it is acknowledged, because one that got a 503 may have taken effect.
         let mut is_repeat = false;
         while is_repeat || !self.is_over.get() {
-            let (site, bucket, s3) = &mut targets[0];
+            let (site, s3) = &mut targets[0];
             let key = format!("d{}/client-{number}", id % 8);
-            let reply = s3.call(put(bucket, &key, body::make(id, BODY_BYTES))).await?;
+            let reply = s3.call(put(PRIMARY, &key, body::make(id, BODY_BYTES))).await?;
             is_repeat = !reply.status.is_success();
             match reply.status.as_u16() {
                 200 => {
@@ -70,13 +72,13 @@ impl DrillLoad {
     }
 
     /// Waits until `site` has acknowledged more writes and its standby keeps up.
-    async fn runs_at(&self, site: &Site, bucket: &str) -> Test {
+    async fn runs_at(&self, site: &Site) -> Test {
         let count = || self.writes.borrow().iter().filter(|write| write.site == site.name).count();
         let wanted = count() + WRITES_PER_PHASE;
         let probe = async || if count() >= wanted { Ok(()) } else { Err(format!("{} of {wanted}", count())) };
         wait::until(&format!("writes at {}", site.name), SETTLES_WITHIN, probe).await?;
         let keeps_up = |status: &Value| status["complete"] == true && status["lag_seconds"].as_f64() < Some(2.0);
-        let status = site.until(bucket, "a small lag", keeps_up).await?;
+        let status = site.until(PRIMARY, "a small lag", keeps_up).await?;
         println!(
             "--- {} is the primary of era {}, with a lag of {} s",
             site.name, status["era"], status["lag_seconds"]
@@ -90,35 +92,39 @@ async fn the_documented_switch_there_and_back_loses_no_write() {
     let options = Options { nodes: NODES, shards: 2, ..Options::default() };
     on_sites(options.clone(), options, async |sites| -> Test {
         let (sites, load) = (&*sites, DrillLoad::default());
-        create_versioned(&mut sites.east.client(), PRIMARY).await?;
+        let (keys, _) = (write_users_file(&sites.east)?, write_users_file(&sites.west)?);
+        sites.east.run("provision users.toml").await?;
+        sites.east.run("bucket create photos --owner ann").await?;
+        done(&mut sites.east.client(), versioning(PRIMARY, "Enabled")).await?;
         let operator = async {
-            follow(sites, SECOND_SITE, "Replication and a second site").await?;
-            load.runs_at(&sites.east, PRIMARY).await?;
+            let outputs = follow(sites, SECOND_SITE, "Replication and a second site").await?.concat();
+            must(!outputs.to_lowercase().contains("warning"), outputs)?;
+            load.runs_at(&sites.east).await?;
             follow(sites, RECOVERY, "Planned failover").await?;
-            load.runs_at(&sites.west, STANDBY).await?;
+            load.runs_at(&sites.west).await?;
             refused(&mut sites.east.client(), put(PRIMARY, "late", ""), 403, "AccessDenied").await?;
             follow(sites, RECOVERY, "Failback").await?;
-            load.runs_at(&sites.east, PRIMARY).await?;
+            load.runs_at(&sites.east).await?;
             load.is_over.set(true);
             Ok::<_, Failure>(())
         };
-        tokio::try_join!(operator, try_join_all((0..NODES).map(|number| load.client(sites, number))))?;
+        tokio::try_join!(operator, try_join_all((0..NODES).map(|number| load.client(sites, &keys, number))))?;
         assert_eq!(sites.east.drained(PRIMARY).await?["era"], 2);
         follow(sites, RECOVERY, "Verify the standby").await?;
-        check(sites, &load.writes.take()).await
+        check(sites, &keys, &load.writes.take()).await
     })
     .await;
 }
 
-async fn check(sites: &Sites, writes: &[AcknowledgedWrite]) -> Test {
-    let listed = equal_versions(sites, PRIMARY, STANDBY).await?;
+async fn check(sites: &Sites, keys: &Keys, writes: &[AcknowledgedWrite]) -> Test {
+    let listed = equal_versions(sites, PRIMARY, PRIMARY).await?;
     let lost = writes.iter().filter(|write| !listed.iter().any(|it| it.key == write.key && it.id == write.version));
     let lost: Vec<_> = lost.map(|write| (&write.key, &write.version, write.site)).collect();
     must(lost.is_empty(), format!("acknowledged writes are lost: {lost:?}"))?;
     let last: BTreeMap<_, _> = writes.iter().map(|write| (&write.key, write.body)).collect();
-    for (mut s3, bucket) in [(sites.east.client(), PRIMARY), (sites.west.client(), STANDBY)] {
+    for mut s3 in [sites.east.client_with(keys), sites.west.client_with(keys)] {
         for (key, id) in &last {
-            body::verify(*id, &done(&mut s3, get(bucket, key)).await?.body)?;
+            body::verify(*id, &done(&mut s3, get(PRIMARY, key)).await?.body)?;
         }
     }
     // The first three digits of a version ID are its era.

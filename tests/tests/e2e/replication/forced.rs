@@ -1,16 +1,17 @@
 //! A promotion while the link is cut, and the return of the old site, by the commands of the disaster recovery page.
 
 use holdfast_tests::client::raw::Call;
+use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
 use holdfast_tests::wait;
 use http::Method;
 
 use super::page::{RECOVERY, follow};
-use super::{
-    FOR, PRIMARY, STANDBY, create_versioned, delete, equal_versions, get, on_sites, put, reads, small, versions, write,
-};
+use super::{PRIMARY, create_versioned, delete, equal_versions, get, on_sites, put, reads, small, versions, write};
 use crate::elsewhere::{Test, done, must, refused};
 
+/// The page gives the bucket the same name at both sites.
+const STANDBY: &str = PRIMARY;
 const KEPT: &str = "photos-kept";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -21,7 +22,7 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
         for key in ["contested", "untouched"] {
             done(&mut east, put(PRIMARY, key, "before")).await?;
         }
-        sites.connect(FOR).await?;
+        sites.connect(PRIMARY).await?;
         sites.pair(PRIMARY, STANDBY).await?;
         sites.east.drained(PRIMARY).await?;
         sites.west.until(STANDBY, "a known recovery point", |status| status["complete_until"].is_string()).await?;
@@ -43,9 +44,10 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
         sites.east.cluster.node(0).start()?;
         sites.east.cluster.node_ready(0).await?;
         let mut east = sites.east.client();
-        sites.east.until(PRIMARY, "the fence", |status| status["role"] == "fenced").await?;
-        refused(&mut east, put(PRIMARY, "late", ""), 403, "AccessDenied").await?;
+        // Not even the first write is taken, although east has not announced itself yet.
         refused(&mut east, delete(PRIMARY, "untouched"), 403, "AccessDenied").await?;
+        refused(&mut east, put(PRIMARY, "late", ""), 403, "AccessDenied").await?;
+        assert_eq!(sites.east.replication(PRIMARY).await.map_err(Failure::new)?["role"], "fenced");
         reads(&mut east, get(PRIMARY, "contested"), "east").await?;
 
         let mut reports = follow(sites, RECOVERY, "Return of the old site").await?;
@@ -81,7 +83,7 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
 
 /// Checks that west is not promoted without `--force`.
 async fn needs_force(sites: &Sites) -> Test {
-    let (code, output) = sites.west.attempt("replicate promote photos-dr").await?;
+    let (code, output) = sites.west.attempt("replicate promote photos").await?;
     must(code == Some(1) && output.contains("--force"), format!("{code:?}: {output}"))?;
     refused(&mut sites.west.client(), put(STANDBY, "early", ""), 403, "AccessDenied").await
 }

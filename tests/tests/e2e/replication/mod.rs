@@ -1,12 +1,19 @@
 //! Replication between two real clusters: to a standby, to an ordinary bucket, and the switch of sites.
 
 mod access;
+mod destination;
 mod drill;
 mod forced;
 pub mod kms;
+mod locked;
 mod outage;
 mod page;
+mod rehearsal;
 mod restore;
+mod rollback;
+mod rollback_hidden;
+mod rollback_standby;
+mod snapshot;
 mod standby;
 mod store;
 
@@ -23,7 +30,7 @@ use crate::elsewhere::{Test, done, must};
 use crate::events::single;
 use crate::migrate::{pages, versioning};
 
-/// The names that the documentation uses for the bucket at east and for its standby at west.
+/// A bucket at east, and a standby of another name at west. The documentation uses the first name at both sites.
 const PRIMARY: &str = "photos";
 const STANDBY: &str = "photos-dr";
 const FOR: &str = "photos=photos-dr";

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use holdfast_tests::client::sign::Keys;
 use holdfast_tests::failure::Failure;
-use holdfast_tests::sites::Sites;
+use holdfast_tests::sites::{Site, Sites};
 
 use crate::elsewhere::must;
 
@@ -12,6 +13,16 @@ pub const RECOVERY: &str = include_str!("../../../../docs/disaster-recovery.md")
 
 /// The comment after a command that is expected to exit with an error begins with this.
 const FAILS: &str = "fails";
+
+/// Puts the guide's `users.toml` and the secret that it names into a site's directory. Returns the application's key.
+pub fn write_users_file(site: &Site) -> Result<Keys, Failure> {
+    let block = SECOND_SITE.split("```").find(|block| block.starts_with("toml\n# users.toml"));
+    let file = block.and_then(|block| block.strip_prefix("toml\n")).ok_or_else(|| Failure::new("no users.toml"))?;
+    let keys = Keys { access: "AKIAEXAMPLEEXAMPLE01".to_owned(), secret: "the-secret-of-the-application".to_owned() };
+    std::fs::write(site.cluster.dir().join("users.toml"), file)?;
+    std::fs::write(site.cluster.dir().join("ann.secret"), &keys.secret)?;
+    Ok(keys)
+}
 
 /// Runs the commands under a heading, prints them with their output, and returns the outputs.
 pub async fn follow(sites: &Sites, page: &str, heading: &str) -> Result<Vec<String>, Failure> {

@@ -7,8 +7,7 @@ use http::Method;
 
 use super::page::{RECOVERY, follow};
 use super::{
-    PRIMARY, STANDBY, configuration, create_versioned, equal_versions, get, on_sites, put, reads, rule, small, under,
-    versions,
+    PRIMARY, configuration, create_versioned, equal_versions, get, on_sites, put, reads, rule, small, under, versions,
 };
 use crate::backup::holdfast;
 use crate::elsewhere::{Test, done, must, refused};
@@ -18,7 +17,9 @@ use crate::events::single;
 const SOURCE: &str = "logs";
 /// It begins to replicate after the restore, and so shows that the senders are at work.
 const WITNESS: &str = "witness";
-const FOR: &str = "photos=photos-dr,logs,witness";
+/// The page gives the bucket the same name at both sites.
+const STANDBY: &str = PRIMARY;
+const FOR: &str = "photos,logs,witness";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_sends_nothing_until_an_operator_says_so() {
@@ -95,13 +96,10 @@ async fn provisioning_harms_no_destination(sites: &Sites) -> Test {
         done(s3, put(bucket, "k", "data")).await?;
     }
     let buckets = ["rebuilt", "filled", "fresh"];
-    let file = provision_file(sites, "other", "rebuilt=photos-dr,filled,fresh", &buckets);
+    let file = provision_file(sites, "other", "rebuilt=photos,filled,fresh", &buckets);
     std::fs::write(sites.east.cluster.dir().join("other.toml"), file)?;
     let (code, output) = sites.east.attempt("provision other.toml").await?;
-    must(
-        code != Some(0) && output.contains("role primary") && output.contains("--standby-of other/photos-dr"),
-        output,
-    )?;
+    must(code != Some(0) && output.contains("role primary") && output.contains("--standby-of other/photos"), output)?;
     refused(&mut east, Call::bucket(Method::GET, "rebuilt"), 404, "NoSuchBucket").await?;
     done(&mut east, rules("filled")).await?;
     done(&mut east, rules("fresh")).await.map(drop)

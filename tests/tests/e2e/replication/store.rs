@@ -137,6 +137,12 @@ async fn verification(sites: &Sites) -> Test {
     }
     let (code, output) = sites.east.attempt("replicate verify docs").await?;
     must(code == Some(1) && output.contains("new/k") && output.contains("all/described"), output)?;
+    // The tampered object is newer, so it stays until an operator has seen it named.
+    sites.east.until(SOURCE, "a parked change", |status| status["parked"] == 1).await?;
+    let (code, output) = sites.east.attempt("replicate start docs").await?;
+    must(code == Some(1) && output.contains("new/k") && !output.contains("all/foreign"), output)?;
+    reads(&mut west, get(COPY, "new/k"), "tampered").await?;
+    sites.east.run("replicate start docs --yes").await?;
     let status = sites.east.drained(SOURCE).await?;
     must(status["last_pass"]["cause"] == "verify" && status["last_pass"]["differences"] == 2, status.to_string())?;
     reads(&mut west, get(COPY, "new/k"), "second").await?;

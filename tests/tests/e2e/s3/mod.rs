@@ -3,6 +3,7 @@
 mod listings;
 mod multipart;
 mod objects;
+mod repeats;
 mod requests;
 
 use aws_sdk_s3::Client;

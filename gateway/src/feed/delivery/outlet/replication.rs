@@ -5,6 +5,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::Change;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::replication::{PassCause, ReplicaRefusal, ReplicationChange, ReplicationLink, SiteRole};
+use s3s::S3ErrorCode;
 
 use super::{Outlet, OutletLimits};
 use crate::body::IntakeError;
@@ -14,7 +15,7 @@ use crate::feed::delivery::window::Load;
 use crate::feed::target::TargetLimits;
 use crate::replicate::rules::ReplicationRules;
 use crate::replicate::{PartnerRefusal, ReplicationError, Replicator};
-use crate::store::{RemoteError, RemoteRequestError, StoreError};
+use crate::store::{RemoteError, RemoteRequestError, SOURCE_MARK, StoreError};
 
 /// The most small objects that a gateway sends to one remote at a time. With three round trips of 50 ms for each, that
 /// is about 1,500 a second, in at most 32 MiB.
@@ -112,11 +113,18 @@ impl From<ReplicationError> for SendError {
     fn from(error: ReplicationError) -> Self {
         let fault = match &error {
             ReplicationError::Unsendable(_) => SendFault::Change,
-            ReplicationError::Refused(_) => SendFault::Outage,
+            ReplicationError::Refused(_) | ReplicationError::PartnerAhead => SendFault::Outage,
             ReplicationError::Partner(refusal) => partner_fault(refusal),
             ReplicationError::Store(error) => store_fault(error),
         };
-        Self { fault, message: error.to_string() }
+        let mut message = error.to_string();
+        if let ReplicationError::Store(StoreError::Remote(rejection)) = &error {
+            message.extend(rejection.remote_message().map(|text| format!(": {text}")));
+            if rejection.has_code(&S3ErrorCode::MetadataTooLarge) {
+                message += &format!(" (the copy's metadata includes x-amz-meta-{SOURCE_MARK})");
+            }
+        }
+        Self { fault, message }
     }
 }
 
@@ -127,7 +135,7 @@ fn partner_fault(refusal: &PartnerRefusal) -> SendFault {
         PartnerRefusal::Replica(NotStandby | NotSending | Unannounced | EraOver) => SendFault::Outage,
         PartnerRefusal::NotPaired | PartnerRefusal::Site(_) => SendFault::Outage,
         PartnerRefusal::Replica(Stale | NeedsContent | NeedsKey) | PartnerRefusal::NotStaged => SendFault::Rejected,
-        PartnerRefusal::Denied | PartnerRefusal::Other(_) => SendFault::Rejected,
+        PartnerRefusal::Denied | PartnerRefusal::Other(_) | PartnerRefusal::Unproven => SendFault::Rejected,
     }
 }
 
@@ -153,7 +161,7 @@ fn store_fault(error: &StoreError) -> SendFault {
 mod tests {
     use holdfast_wire::elsewhere::RemoteBucket;
     use http::StatusCode;
-    use s3s::{S3Error, S3ErrorCode};
+    use s3s::S3Error;
 
     use super::*;
     use crate::feed::fixtures::bucket;
@@ -181,6 +189,14 @@ mod tests {
         assert!(primary == route(SiteRole::Primary, |link| link.complete = true));
         assert!(primary != route(SiteRole::Primary, |link| link.round = 7));
         assert!(primary != route(SiteRole::Demoting, |_| {}));
+    }
+
+    #[test]
+    fn a_failure_has_the_message_of_the_store() {
+        let mut error = S3Error::new(S3ErrorCode::InvalidRequest);
+        error.set_source(Box::new(crate::store::RemoteMessage("Bucket is missing\nObjectLock".to_owned())));
+        let error = SendError::from(ReplicationError::from(RemoteRequestError::Rejected(Box::new(error))));
+        assert_eq!(error.message, "the remote responded with InvalidRequest: Bucket is missing ObjectLock");
     }
 
     #[test]

@@ -1,11 +1,13 @@
 //! Copies the versions that a rejoining bucket would lose into another bucket.
 //!
-//! Every copy names its original in its user metadata, so a repeated command skips what is already there.
+//! Every copy names its original in its user metadata, so a repeated command skips what is already there. An original
+//! that the primary could never remove is then [removed here](original), or its parked key would block failback.
 
+mod original;
 mod sealed;
 mod target;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -15,12 +17,12 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::id::{BucketName, ObjectKey};
 use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::replication::ListedRecord;
+use holdfast_wire::replication::{ListedRecord, ReplicationChange, ReplicationRefusal};
 use holdfast_wire::request::{ListFrom, ListVersions};
 use tokio_util::sync::CancellationToken;
 
 pub use self::target::UnsuitableBucket;
-use super::{ControlError, STRONG};
+use super::{ControlError, DivergentVersion, STRONG};
 use crate::replicate::Replicator;
 use crate::store::local::{KeyUser, LocalBucket, LocalSink};
 use crate::store::transfer::Transfer;
@@ -40,8 +42,11 @@ pub(super) struct VersionKeeper<'a> {
     /// `None` until there is something to copy.
     target: Option<Arc<Bucket>>,
     /// The versions that are yet to be copied, newest first.
-    waiting: BTreeMap<ObjectKey, Vec<ListedRecord>>,
+    waiting: BTreeMap<ObjectKey, Vec<DivergentVersion>>,
+    /// Whether the cluster can move versions; `None` until there is one to move.
+    may_move: Option<bool>,
     kept: u64,
+    moved: u64,
 }
 
 impl<'a> VersionKeeper<'a> {
@@ -52,16 +57,20 @@ impl<'a> VersionKeeper<'a> {
             Err(RouteError::NoSuchBucket) => {}
             Err(error) => return Err(error.into()),
         }
-        Ok(Self { replicator, source, name, target: None, waiting: BTreeMap::new(), kept: 0 })
+        Ok(Self { replicator, source, name, target: None, waiting: BTreeMap::new(), may_move: None, kept: 0, moved: 0 })
     }
 
     /// Adds a version. Those of one key must be added newest first.
-    pub fn add(&mut self, record: ListedRecord) {
-        self.waiting.entry(record.key.clone()).or_default().push(record);
+    pub fn add(&mut self, version: DivergentVersion) {
+        self.waiting.entry(version.record.key.clone()).or_default().push(version);
     }
 
     pub fn kept(&self) -> u64 {
         self.kept
+    }
+
+    pub fn moved(&self) -> u64 {
+        self.moved
     }
 
     /// Copies the versions of all keys but `unfinished`, of which older ones may follow.
@@ -76,38 +85,72 @@ impl<'a> VersionKeeper<'a> {
             Some(target) => target,
             None => target::open(self.replicator.router(), &self.source, &self.name).await?,
         };
-        let count = due.values().map(|records| records.len() as u64).sum::<u64>();
-        let copies: Vec<_> = due.iter().map(|(key, records)| self.copy_key(&target, key, records)).collect();
+        if self.may_move.is_none() && due.values().flatten().any(|version| version.retained_until_ms.is_some()) {
+            self.may_move = Some(self.prepare_moves().await?);
+        }
+        let copies: Vec<_> = due.iter().map(|(key, versions)| self.copy_key(&target, key, versions)).collect();
         stream::iter(copies).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
-        (self.target, self.kept) = (Some(target), self.kept + count);
+        self.kept += due.values().flatten().count() as u64;
+        self.moved += due.values().flatten().filter(|version| self.moves(version)).count() as u64;
+        self.target = Some(target);
         Ok(())
+    }
+
+    /// Returns false while a process of the cluster may be too old. The command can be repeated at the standby.
+    async fn prepare_moves(&self) -> Result<bool, ControlError> {
+        match self.replicator.transition(&self.source, ReplicationChange::PrepareMoves).await {
+            Ok(_) => Ok(true),
+            Err(ControlError::Refused(ReplicationRefusal::TooEarly(reason))) => {
+                tracing::warn!(bucket = %self.source.name, reason, "cannot move locked versions; they are only copied");
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn moves(&self, version: &DivergentVersion) -> bool {
+        self.may_move == Some(true) && version.retained_until_ms.is_some()
     }
 
     async fn copy_key(
         &self,
         target: &Arc<Bucket>,
         key: &ObjectKey,
-        records: &[ListedRecord],
+        versions: &[DivergentVersion],
     ) -> Result<(), ControlError> {
         let failed = |record: &ListedRecord, cause| ControlError::NotKept {
             key: key.clone(),
             version: record.summary.version(),
             cause: Box::new(cause),
         };
-        let Some(newest) = records.first() else { return Ok(()) };
-        let present = self.marks(target, key).await.map_err(|cause| failed(newest, cause))?;
-        for record in records.iter().rev() {
-            let mark = mark(&self.source.name, record);
-            if !present.contains(&(mark.clone(), record.summary.size)) {
-                Box::pin(self.copy(target, record, mark)).await.map_err(|cause| failed(record, cause))?;
+        let Some(DivergentVersion { record: newest, .. }) = versions.first() else { return Ok(()) };
+        let identity = |record: &ListedRecord| (mark(&self.source.name, record), record.summary.size);
+        let present = self.copies(target, key).await.map_err(|cause| failed(newest, cause))?;
+        for DivergentVersion { record, .. } in versions.iter().rev() {
+            let identity = identity(record);
+            if !present.contains_key(&identity) {
+                Box::pin(self.copy(target, record, identity.0)).await.map_err(|cause| failed(record, cause))?;
             }
+        }
+        if !versions.iter().any(|version| self.moves(version)) {
+            return Ok(());
+        }
+        // Only a copy that is read back justifies a removal.
+        let present = self.copies(target, key).await.map_err(|cause| failed(newest, cause))?;
+        for DivergentVersion { record, .. } in versions.iter().rev().filter(|version| self.moves(version)) {
+            let copy = present.get(&identity(record)).ok_or_else(|| failed(record, StoreError::Replaced))?;
+            Box::pin(self.remove_original(target, record, copy)).await.map_err(|cause| failed(record, cause))?;
         }
         Ok(())
     }
 
-    /// The marks and sizes of the copies that a key already has.
-    async fn marks(&self, target: &Arc<Bucket>, key: &ObjectKey) -> Result<BTreeSet<(String, u64)>, StoreError> {
-        let (copies, mut marks) = (self.reader(target), BTreeSet::new());
+    /// The copies that a key already has, by their marks and sizes.
+    async fn copies(
+        &self,
+        target: &Arc<Bucket>,
+        key: &ObjectKey,
+    ) -> Result<BTreeMap<(String, u64), ObjectHead>, StoreError> {
+        let (copies, mut marks) = (self.reader(target), BTreeMap::new());
         let mut list = ListVersions {
             bucket: target.id,
             prefix: key.to_string(),
@@ -124,9 +167,9 @@ impl<'a> VersionKeeper<'a> {
                 }
                 let id = version.summary.version();
                 if !version.summary.marker {
-                    let metadata = copies.head(key.as_str(), Some(&id.to_string())).await?.object.detail.metadata;
-                    let found = metadata.into_iter().find(|(name, _)| name == MARK);
-                    marks.extend(found.map(|(_, mark)| (mark, version.summary.size)));
+                    let head = copies.head(key.as_str(), Some(&id.to_string())).await?;
+                    let found = head.object.detail.metadata.iter().find(|(name, _)| name == MARK).cloned();
+                    marks.extend(found.map(|(_, mark)| ((mark, version.summary.size), head)));
                 }
                 (list.after, list.after_version) = (ListFrom::After(version.key), Some(id));
             }

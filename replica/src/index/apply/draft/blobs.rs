@@ -9,7 +9,7 @@ use holdfast_wire::object::{Piece, PieceSource};
 use super::Draft;
 use crate::index::key::{self, Table};
 use crate::index::record::{self, BlobRow};
-use crate::index::{IndexError, coding};
+use crate::index::{IndexError, coding, sharing};
 
 impl Draft<'_> {
     /// Registers a blob that a write has uploaded. Unless the blob gains a reference, it goes to the trash.
@@ -127,6 +127,9 @@ impl Draft<'_> {
             }
             if coding::counted_as(before) != coding::counted_as(Some(row)) {
                 coding::recount(&mut self.coding_mut().coded, before, Some(row));
+            }
+            if sharing::shared_by(before) != sharing::shared_by(Some(row)) {
+                self.changes.sharing.push((blob, before, row));
             }
             if before != Some(row) {
                 self.put(key::blob(blob), &row);

@@ -134,6 +134,8 @@ pub fn may_record(write: &Write) -> bool {
         Write::CreateUpload { .. } | Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } => false,
         // A pass has its own limit.
         Write::Differs(_) => false,
+        // A fenced bucket sends nothing, so its backlog could never make room.
+        Write::Replicate(step) if step.is_move() => false,
         // Each swap that records a change checks the feed itself.
         Write::Rewrap(_) => false,
         Write::Bring(bring) => matches!(bring.rank, VersionRank::Newest { .. }),

@@ -77,6 +77,7 @@ fn decide(
         ReplicationChange::Grant { to, era } => linked.grant(to, era),
         ReplicationChange::Promote { from, to, granted } => linked.promote(from, to, granted),
         ReplicationChange::Fence => linked.fence(),
+        ReplicationChange::PrepareMoves => linked.require(&[SiteRole::Fenced]),
         ReplicationChange::Rejoin(report) => linked.rejoin(report),
     }
     .map_err(RootRefusal::Replication)?;

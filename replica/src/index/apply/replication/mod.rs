@@ -3,6 +3,7 @@
 
 pub mod link;
 pub mod marks;
+mod moved;
 pub mod standby;
 mod switch;
 
@@ -19,6 +20,8 @@ use super::{ApplyError, feed, held, multipart};
 pub(super) fn admit(draft: &Draft<'_>, bucket: &Bucket, write: &Write) -> Result<(), ApplyError> {
     let role = SiteRole::of(bucket);
     let refusal = match (write, role) {
+        (Write::Replicate(step), Some(SiteRole::Fenced)) if step.is_move() => return Ok(()),
+        (Write::Replicate(step), _) if step.is_move() => Refusal::Locked,
         (Write::Replicate(_), Some(SiteRole::Standby)) | (Write::AbortUpload { .. }, _) => return Ok(()),
         (Write::Replicate(_), _) => Refusal::Replica(ReplicaRefusal::NotStandby),
         (Write::Differs(_), _) if role.is_some_and(SiteRole::sends) => return Ok(()),

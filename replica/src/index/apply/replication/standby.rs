@@ -12,7 +12,7 @@ use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, Piece};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    Era, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
+    Era, LIFECYCLE_FORMAT, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
 };
 use holdfast_wire::request::{Refusal, WriteOutcome};
 use holdfast_wire::sealed::{KmsChoice, SealedBy};
@@ -40,6 +40,9 @@ pub(in crate::index::apply) fn apply(
     write: ReplicaWrite,
 ) -> Result<WriteOutcome, ApplyError> {
     held(draft, bucket, &write.key)?;
+    if let ReplicaStep::Moved { seq, lock } = &write.step {
+        return super::moved::remove(draft, bucket, &write.key, *seq, lock);
+    }
     check_sender(bucket, &write)?;
     marks::advance(draft, &write)?;
     let mut key = StandbyKey { draft, bucket, key: &write.key };
@@ -57,6 +60,7 @@ pub(in crate::index::apply) fn apply(
             }
             return Ok(done(draft));
         }
+        ReplicaStep::Moved { .. } => unreachable!("a move is applied before the checks of the sender"),
     };
     Ok(match key.remove_above(newest.as_ref().map(|object| object.summary.seq))? {
         true => newest.map_or_else(|| done(draft), |object| stored(bucket, object)),
@@ -122,9 +126,9 @@ impl StandbyKey<'_, '_> {
         Ok(object)
     }
 
-    /// Gives a version that is stored already its present tags, ACL, lock and SSE-KMS key.
+    /// Gives a version that is stored already its present tags, ACL, lock, SSE-KMS key and noncurrent time.
     fn amend(&mut self, known: &LocatedVersion, next: Detail, content: &ReplicaContent) -> Result<Object, ApplyError> {
-        let (before, Detail { tags, acl, lock, seal, .. }) = (&known.object.detail, next);
+        let (before, Detail { tags, acl, lock, seal, noncurrent_ms, .. }) = (&known.object.detail, next);
         if !before.lock.may_become(lock.retention, self.draft.place.now_ms, true) {
             return Err(Refusal::Locked.into());
         }
@@ -147,7 +151,10 @@ impl StandbyKey<'_, '_> {
             (lock.retention != before.lock.retention, ChangeKind::RetentionChanged),
             (lock.legal_hold != before.lock.legal_hold, ChangeKind::LegalHoldChanged),
         ];
-        let detail = Detail { tags, acl, lock, seal, ..before.clone() };
+        // Whether the version is noncurrent at all follows from the other versions that the key has here.
+        let takes_time = self.draft.form() >= LIFECYCLE_FORMAT && !PlantedBug::NoncurrentTimeDerived.is_planted();
+        let noncurrent_ms = before.noncurrent_ms.map(|own_ms| noncurrent_ms.filter(|_| takes_time).unwrap_or(own_ms));
+        let detail = Detail { tags, acl, lock, seal, noncurrent_ms, ..before.clone() };
         let object = Object { summary: known.object.summary.clone(), detail };
         if object != known.object {
             version::replace(self.draft, self.bucket.id, self.key, &known.object, &object, known.current);

@@ -15,7 +15,7 @@ use super::link::LinkedBucket;
 type Decision = Result<(), ReplicationRefusal>;
 
 impl LinkedBucket {
-    fn require(&self, roles: &[SiteRole]) -> Decision {
+    pub(super) fn require(&self, roles: &[SiteRole]) -> Decision {
         if roles.contains(&self.link.role) { Ok(()) } else { Err(ReplicationRefusal::Role(self.link.role)) }
     }
 

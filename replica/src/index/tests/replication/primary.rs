@@ -17,13 +17,13 @@ use crate::index::command::{Command, FeedCommand};
 use crate::index::tests::support::{SHARD, inline, key, pull_all, put_object};
 
 impl Side {
-    fn state(&self, name: &str) -> DeliveryState {
-        let seq = self.index.object(BUCKET, &key(name)).unwrap().unwrap().summary.seq;
-        self.index.reader().delivery(BUCKET, &key(name), seq).unwrap().unwrap().state
+    pub(super) fn state(&self, name: &str) -> DeliveryState {
+        let object = self.index.object(BUCKET, &key(name)).unwrap().unwrap();
+        self.index.reader().delivery(BUCKET, &key(name), &object).unwrap().unwrap().state
     }
 
     /// Confirms the whole backlog, or parks it with an error.
-    fn pass(&mut self, error: Option<&str>) {
+    pub(super) fn pass(&mut self, error: Option<&str>) {
         let page = self.index.reader().backlog(BUCKET, READER, 0, 1000).unwrap().unwrap();
         let park = page
             .changes

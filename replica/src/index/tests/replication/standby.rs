@@ -269,3 +269,34 @@ fn many_newer_versions_are_removed_without_any_becoming_current() {
     assert!(matches!(west.write(step()), Ok(WriteOutcome::Stored { .. })));
     assert_eq!(west.records(), east.records());
 }
+
+#[test]
+fn a_locked_version_is_moved_only_out_of_a_fenced_bucket_and_only_under_an_equal_lock() {
+    let (mut east, mut west) = Side::pair(Versioning::Enabled);
+    for side in [&mut east, &mut west] {
+        side.install(|home| home.configuration.lock = Some(BucketLock::default()));
+    }
+    let lock =
+        |mode, until_ms, held| ObjectLock { retention: Some(Retention { mode, until_ms }), legal_hold: Some(held) };
+    let (version, own) = (east.put("k", "kept"), lock(LockMode::Compliance, 9000, true));
+    let steps = east.steps("k", version);
+    west.receive(changed(steps.clone(), |version| version.object.detail.lock = own)).unwrap();
+    let seq = west.records()[0].summary.seq;
+    let moved = |lock| ReplicaWrite { step: ReplicaStep::Moved { seq, lock }, ..steps[0].clone() };
+    assert_eq!(Command::Write(Write::Replicate(Box::new(moved(own)))).form(), 4);
+
+    for (role, copy) in [
+        (SiteRole::Standby, own),
+        (SiteRole::Primary, own),
+        (SiteRole::Fenced, ObjectLock::default()),
+        (SiteRole::Fenced, lock(LockMode::Compliance, 8999, true)),
+        (SiteRole::Fenced, lock(LockMode::Governance, 9000, true)),
+        (SiteRole::Fenced, lock(LockMode::Compliance, 9000, false)),
+    ] {
+        west.relink(|link| link.role = role);
+        let refused = (Err(Refusal::Locked), Some("kept".to_owned()));
+        assert_eq!((west.receive(vec![moved(copy)]), west.current("k")), refused, "{role}, {copy:?}");
+    }
+    west.receive(vec![moved(own), moved(own)]).unwrap();
+    assert!(west.records().is_empty());
+}

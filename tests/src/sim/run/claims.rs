@@ -1,0 +1,124 @@
+//! The checks of *honest status* that need a quiet cluster: the sizes and spare fragments, and the report of a loss.
+
+use holdfast::cluster::Cluster as Admin;
+use holdfast::cluster::status::ClusterStatus;
+use holdfast_replica::file::Files;
+use holdfast_wire::id::{BlobId, GroupId};
+
+use super::{Simulation, Slot, WHOLE_WITHIN};
+use crate::sim::cluster::name;
+use crate::sim::coding::file::SimBlobFile;
+use crate::sim::status::directories;
+
+/// The pause between two requests for the status, in milliseconds.
+const POLL_MS: u64 = 200;
+
+type Tick = fn(&mut Simulation) -> Result<(), String>;
+
+impl Simulation {
+    /// The coded bytes and the spare fragments are those of the committed state, which the files are known to match.
+    pub(super) fn storage_is_as_reported(&mut self, admin: &Admin) -> Result<(), String> {
+        if !self.cluster.erasure {
+            return Ok(());
+        }
+        self.until_status(admin, "the status reports the coded bytes and spare fragments", Self::tick, |run, status| {
+            let Some(storage) = &status.storage else { return false };
+            let mut bytes = 0;
+            let spares_agree = run.custody.groups.iter().all(|(group, shard)| {
+                let coded = || shard.blobs.values().filter(|row| row.k.is_coded());
+                bytes += coded().map(|row| row.references * row.len).sum::<u64>();
+                let voters = shard.voters.last().map_or(0, |voters| voters.len() as i64);
+                let spare = coded().map(|row| voters - i64::from(row.k.0)).min();
+                storage.shard(group.0).and_then(|shard| shard.spare) == spare
+            });
+            spares_agree && storage.usage.unwrap_or_default().coded_bytes == bytes
+        })
+    }
+
+    /// Destroys files of an object while all nodes are stopped, until it depends on a voter that stays down. The status
+    /// must name the object, but call it lost only when that voter has returned without its file.
+    pub(super) fn lose_an_object(&mut self, admin: &Admin) -> Result<(), String> {
+        let shards = self.custody.groups.iter().filter(|(_, shard)| shard.voters.iter().all(|set| set.len() > 2));
+        let rows = shards.flat_map(|(group, shard)| shard.blobs.iter().map(move |(blob, row)| (*group, *blob, *row)));
+        let objects = rows.filter_map(|(group, blob, row)| Some((self.archive.object_of(blob)?, group, blob, row)));
+        let (object, group, blob, row) =
+            objects.max_by_key(|(.., row)| row.len).ok_or("inconclusive: the archive has no object to lose")?;
+        let machines: Vec<usize> = self.cluster.enabled_machines().collect();
+        let votes =
+            |at: &usize| self.cluster.machines[*at].id.is_some_and(|id| self.custody.groups[&group].is_voter(id));
+        let keepers: Vec<usize> = machines.iter().copied().filter(votes).take(row.k.0.into()).collect();
+        let down = keepers[0];
+        for &at in &machines {
+            if !keepers.contains(&at) {
+                self.destroy(at, group, blob);
+            }
+            if at != down {
+                self.cluster.start(at);
+            }
+        }
+        self.note(format!("{object} depends on {}, which is down", name(down)));
+        // The other invariants do not hold any more.
+        let tick: Tick = |run| {
+            run.cluster.tick();
+            run.status.check(&run.cluster)
+        };
+        let names = |status: &ClusterStatus, lost: bool| {
+            matches!(&status.unreadable[..], [one] if one.object == object && one.lost == lost)
+                && status.problems.iter().any(|problem| problem.ends_with(&object))
+                && status.doing.iter().all(|doing| !doing.contains("fetching"))
+        };
+        self.until_status(admin, "the status names it as unreadable", tick, |_, status| names(status, false))?;
+        self.destroy(down, group, blob);
+        self.cluster.start(down);
+        // A node that was replaced, but is silent and still in the cluster, may have kept a file.
+        let running: Vec<String> = machines.into_iter().map(name).collect();
+        self.until_status(admin, "the status names it as lost, unless a node stays down", tick, |_, status| {
+            let have_returned = status.nodes.iter().all(|node| node.alive == running.contains(&node.name));
+            have_returned && names(status, status.nodes.iter().all(|node| node.alive))
+        })
+    }
+
+    fn destroy(&self, at: usize, group: GroupId, blob: BlobId) {
+        let files = self.cluster.machines[at].disk.process();
+        // Most of these directories do not have the file.
+        directories(group).for_each(|under| drop(files.remove_file(&SimBlobFile::path(under, blob))));
+    }
+
+    /// Requests the status as an operator does, until it `agrees`.
+    fn until_status(
+        &mut self,
+        admin: &Admin,
+        what: &str,
+        tick: Tick,
+        agrees: impl Fn(&Self, &ClusterStatus) -> bool,
+    ) -> Result<(), String> {
+        let deadline = self.cluster.now_ms() + WHOLE_WITHIN;
+        loop {
+            let response: Slot<Option<ClusterStatus>> = Slot::default();
+            let (slot, admin, next_ms) = (response.clone(), admin.clone(), self.cluster.now_ms() + POLL_MS);
+            self.cluster.clients.spawn(async move {
+                admin.refresh_storage().await;
+                let mut status = admin.status();
+                if let Some(status) = &mut status {
+                    admin.name_unreadable(status).await;
+                }
+                *slot.lock() = Some(status);
+            });
+            while response.lock().is_none() {
+                tick(self)?;
+            }
+            let status = response.lock().take().flatten();
+            if status.as_ref().is_some_and(|status| agrees(self, status)) {
+                self.note(what.to_owned());
+                return Ok(());
+            }
+            if self.cluster.now_ms() > deadline {
+                let said = status.map(|status| (status.problems, status.doing, status.storage));
+                return Err(format!("honest status: timed out waiting until {what}: {said:?}"));
+            }
+            while self.cluster.now_ms() < next_ms {
+                tick(self)?;
+            }
+        }
+    }
+}

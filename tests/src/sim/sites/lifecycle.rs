@@ -1,0 +1,114 @@
+//! Lifecycle rules in a paired bucket: they wait for replication, and both sites count from the same times.
+
+use std::time::Duration;
+
+use holdfast_wire::configuration::{BucketChange, Versioning};
+use holdfast_wire::id::GroupId;
+use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule, RuleFilter};
+use holdfast_wire::replication::{DatedRecords, LIFECYCLE_FORMAT};
+use holdfast_wire::request::{Request, Response, RootRequest};
+use http::Method;
+use tokio::time::Instant;
+
+use super::context::{RECORDS_MAX, SitesContext, text};
+use super::observer::differences;
+use super::operator::SitesOperator;
+use super::plan::SimSide;
+use super::writer::{SimOutcome, put};
+use crate::client::raw::Call;
+
+/// The length of a lifecycle day, in milliseconds.
+const DAY_MS: u64 = 200;
+/// The prefix of the keys that expire. The model knows none of them.
+const BRIEF: &str = "brief/";
+
+impl SitesOperator {
+    /// Lets a standby take noncurrent times from the start. It could not raise its format while a node is down, and
+    /// only a later pass would then correct them.
+    pub(super) async fn raise_formats(&self) {
+        let context = &self.context;
+        for side in SimSide::BOTH.into_iter().filter(|_| context.plan.versioning != Versioning::Off) {
+            let raise = || async {
+                let request = Request::Root(RootRequest::RaiseFormat { form: LIFECYCLE_FORMAT });
+                let (site, deadline) = (context.site(side), Instant::now() + Duration::from_secs(3));
+                match site.router.ask_leader(GroupId::ROOT, &request, deadline).await.map_err(text)? {
+                    Response::Done => Ok(()),
+                    other => Err(format!("{other:?}")),
+                }
+            };
+            context.until(&format!("raise the format at {side:?}"), raise).await;
+        }
+    }
+
+    /// Cuts the sites apart for longer than new objects live, and checks that they expire only afterwards.
+    pub(super) async fn outlive_rules(&self) -> Result<(), String> {
+        let (context, side) = (&self.context, self.context.primary());
+        let filter = RuleFilter { prefix: Some(BRIEF.to_owned()), ..RuleFilter::default() };
+        let (expiration, noncurrent) = (Some(Expiration::Days(1)), Some(Noncurrent { days: 1, newer: 0 }));
+        let rules =
+            vec![Rule { id: "brief".to_owned(), enabled: true, filter, expiration, noncurrent, ..Rule::default() }];
+        self.set_rules(Some(Lifecycle { rules, day_ms: DAY_MS, size_varies: false })).await;
+
+        context.with_log(|log| log.severed = true);
+        let unsent = self.write_new(BRIEF).await;
+        // The standby cannot derive from a renamed object when the one under it became noncurrent.
+        let (source, target) = (self.write_new("renamed/").await, self.write_new("renamed/").await);
+        self.rest(2000, 3000).await;
+        let listed = context.until("list the primary", || context.inspect(side)).await;
+        if !listed.iter().find(|record| record.key.as_str() == unsent).is_some_and(|newest| !newest.summary.marker) {
+            return Err(format!("expiry waits: {unsent} has expired at {side:?}, although it cannot have been sent"));
+        }
+        context.with_log(|log| log.severed = false);
+
+        let expired = || async {
+            let left = context.inspect(side).await?.into_iter().find(|record| record.key.as_str().starts_with(BRIEF));
+            left.map_or(Ok(()), |record| Err(format!("{} is still there", record.key)))
+        };
+        context.until("wait until the sent objects have expired", expired).await;
+        let rename = Call::object(Method::PUT, side.bucket(), &target).query("renameObject", "");
+        let rename = rename.header("x-amz-rename-source", format!("/{}/{source}", side.bucket()));
+        let renamed = context.client(side, 0).call(rename).await.ok().map(|reply| reply.status);
+        context.note(format!("operator: rename {source} to {target}: {renamed:?}"));
+        self.set_rules(None).await;
+        Ok(())
+    }
+
+    async fn set_rules(&self, rules: Option<Lifecycle>) {
+        let (context, side) = (&self.context, self.context.primary());
+        let set = || async {
+            let change = BucketChange::Lifecycle(rules.clone());
+            context.site(side).router.change_bucket(side.bucket_name(), change).await.map_err(text)
+        };
+        context.until("set the lifecycle rules", set).await;
+    }
+
+    /// Writes new keys with this prefix at the primary, and returns the first that it acknowledges.
+    async fn write_new(&self, prefix: &str) -> String {
+        let (context, side) = (&self.context, self.context.primary());
+        let write = || async {
+            let size = context.with_log(|log| log.model.new_size(0));
+            let key = format!("{prefix}{size}");
+            match SimOutcome::of(context.client(side, 0).call(put(side, &key, size)).await)? {
+                SimOutcome::Acknowledged(_) => Ok(key),
+                SimOutcome::Refused | SimOutcome::NotSent | SimOutcome::Unknown => Err("it is unavailable".to_owned()),
+            }
+        };
+        context.until(&format!("write under {prefix}"), write).await
+    }
+}
+
+impl SitesContext {
+    /// Checks that every version became noncurrent at the same time at both sites. The outer error says why there is no
+    /// verdict yet.
+    pub(super) async fn compare_times(&self) -> Result<Result<(), String>, String> {
+        let list = |side| async move {
+            let bucket = self.bucket(side).await?.0;
+            self.site(side).router.dated_records(&bucket, None, RECORDS_MAX).await.map_err(text)
+        };
+        let primary = self.primary();
+        let [ours, theirs] = DatedRecords::comparable([list(primary).await?, list(primary.other()).await?]);
+        let differs =
+            || format!("same times: at a lag of 0, the standby {}", differences(&ours.records, &theirs.records));
+        Ok((ours == theirs).then_some(()).ok_or_else(differs))
+    }
+}

@@ -1,0 +1,139 @@
+//! Checks the invariant *honest status*: what `cluster status` says about blobs agrees with the files on the disks.
+//!
+//! The nodes take turns at computing the status from their own heartbeats, which sends no message. A status is older
+//! than the disks, so most claims may be false for a while. The claim that a blob is lost may never be.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast::cluster::status::{ClusterStatus, MemberView, RaftGroupView};
+use holdfast_replica::blob::BlobForm;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::cluster::{Cluster, Machine};
+use super::coding::file::SimBlobFile;
+
+/// The interval between two checks, in milliseconds.
+const INTERVAL_MS: u64 = 1000;
+/// How long a claim about a missing file may be out of date.
+const STALE_MS: u64 = 5000;
+/// How long a blob may still be called unreachable. The next attempt may run into timeouts.
+const RETRIED_MS: u64 = 20_000;
+
+/// Compares the status of one cluster with its disks.
+#[derive(Default)]
+pub struct StatusChecker {
+    due_ms: u64,
+    computed: Arc<Mutex<Option<ClusterStatus>>>,
+    /// The claims that the last check has found false, and since when they are.
+    false_since: BTreeMap<String, u64>,
+}
+
+impl StatusChecker {
+    /// Call it after every tick.
+    pub fn check(&mut self, cluster: &Cluster) -> Result<(), String> {
+        let now = cluster.now_ms();
+        if now >= self.due_ms {
+            self.due_ms = now + INTERVAL_MS;
+            self.request(cluster);
+        }
+        let Some(status) = self.computed.lock().take() else { return Ok(()) };
+        let earlier = std::mem::take(&mut self.false_since);
+        for group in &status.groups {
+            let is_current = |member: &&MemberView| {
+                status.serves(group, member.node)
+                    && (group.voters.contains(&member.node) || group.arriving.contains(&member.node))
+            };
+            for member in group.members.iter().filter(is_current) {
+                for (claim, tolerated_ms) in false_claims(cluster, &status, group, member) {
+                    let claim = format!("in group {}, node {} {claim}", group.id, member.node);
+                    let since = earlier.get(&claim).copied().unwrap_or(now);
+                    if now - since >= tolerated_ms {
+                        return Err(format!(
+                            "honest status: {claim}; it says {:?} {:?}",
+                            status.problems, status.doing
+                        ));
+                    }
+                    self.false_since.insert(claim, since);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The ages of heartbeats can only be read in the runtime of their receiver.
+    fn request(&self, cluster: &Cluster) {
+        let running = cluster.machines.iter().filter(|machine| !machine.host.is_paused());
+        let running: Vec<&Machine> = running.filter(|machine| machine.node.lock().is_some()).collect();
+        let Some(machine) = running.get((cluster.now_ms() / INTERVAL_MS) as usize % running.len().max(1)) else {
+            return;
+        };
+        let Some(membership) = machine.node.lock().as_ref().map(|node| node.membership().clone()) else { return };
+        let computed = self.computed.clone();
+        machine.host.spawn(async move {
+            *computed.lock() = membership.view().report(Instant::now()).map(|view| ClusterStatus::of(&view));
+        });
+    }
+}
+
+/// What the status wrongly says about one member, each with the time for which that is tolerated.
+fn false_claims(
+    cluster: &Cluster,
+    status: &ClusterStatus,
+    view: &RaftGroupView,
+    member: &MemberView,
+) -> Vec<(String, u64)> {
+    let machine_of = |node: u64| cluster.machines.iter().find(|machine| machine.id == Some(NodeId(node)));
+    let (group, Some(machine)) = (GroupId(view.id), machine_of(member.node)) else { return Vec::new() };
+    let Some(rows) = machine.node.lock().as_ref().and_then(|node| node.named_blobs(group).ok()) else {
+        return Vec::new();
+    };
+    let blobs = || rows.iter().map(|(blob, _)| *blob);
+    let rebuilt_by = |blob: BlobId, only_live: bool| {
+        let nodes = status.nodes.iter().filter(|node| node.alive || !only_live);
+        rebuilds(nodes.filter_map(|node| machine_of(node.id)).flat_map(|it| intact_files(it, group, blob)).collect())
+    };
+    let mut claims = Vec::new();
+    if member.lost_blobs > 0 && blobs().all(|blob| rebuilt_by(blob, false)) {
+        claims.push(("is said to lack a lost blob, but the disks rebuild every blob".to_owned(), 0));
+    }
+    if member.unreachable_blobs > 0 && blobs().all(|blob| rebuilt_by(blob, true)) {
+        claims.push((
+            "is said to lack an unreachable blob, but the live nodes rebuild every blob".to_owned(),
+            RETRIED_MS,
+        ));
+    }
+    let has_file =
+        |blob| directories(group).any(|under| machine.disk.len_of(&SimBlobFile::path(under, blob)).is_some());
+    let can_know = view.leader.is_some() && status.has_majority(view);
+    for blob in blobs().filter(|blob| !has_file(*blob)) {
+        if member.missing_blobs == 0 {
+            claims.push((format!("is said to lack nothing, but has no file of blob {blob}"), STALE_MS));
+        } else if member.fetching_blobs() == member.missing_blobs && can_know && !rebuilt_by(blob, true) {
+            claims.push((format!("is said to be fetching blob {blob}, which the live nodes cannot rebuild"), STALE_MS));
+        }
+    }
+    claims
+}
+
+/// After a split, a file may still be in the directory of an older shard.
+pub fn directories(group: GroupId) -> impl Iterator<Item = GroupId> {
+    (1..=group.0).rev().map(GroupId)
+}
+
+fn intact_files(machine: &Machine, group: GroupId, blob: BlobId) -> Vec<BlobForm> {
+    let paths = directories(group).map(|under| SimBlobFile::path(under, blob));
+    let intact = paths.filter(|path| !machine.disk.is_damaged(path));
+    intact.filter_map(|path| Some(SimBlobFile::parse(machine.disk.bytes_of(&path)?)?.form)).collect()
+}
+
+fn rebuilds(files: Vec<BlobForm>) -> bool {
+    let mut seats: BTreeMap<u8, BTreeSet<u8>> = BTreeMap::new();
+    for file in files {
+        let BlobForm::Fragment(kind) = file else { return true };
+        seats.entry(kind.k.0).or_default().insert(kind.seat.0);
+    }
+    seats.iter().any(|(k, seats)| seats.len() >= usize::from(*k))
+}
