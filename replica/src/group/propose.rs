@@ -62,6 +62,7 @@ impl RaftGroup {
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
         self.timers.wake().await;
+        self.propose_resumption().await?;
         let now_ms = self.clock.unix_millis();
         let early = match (command.write(), request, ack) {
             // `apply` may refuse a coded write, and its blob needs a majority of the disks anyway.
@@ -100,6 +101,21 @@ impl RaftGroup {
             return Ok(Proposed { ack: AckMode::All, ..proposed });
         }
         Ok(proposed)
+    }
+
+    /// Lets [`Command::Resume`] precede the first command of each leadership. The log's order makes waiting unnecessary.
+    async fn propose_resumption(&self) -> Result<(), CallError> {
+        if !self.index.has_feeds() || !self.index.records_resumptions() {
+            return Ok(());
+        }
+        let Ok(leadership) = self.leadership() else { return Ok(()) };
+        let mut resumed_in = self.resumed_in.lock().await;
+        if *resumed_in != Some(leadership) {
+            let envelope = Envelope { request: None, now_ms: self.clock.unix_millis(), command: Command::Resume };
+            self.raft.write(Proposal(envelope.encode())).with_leader(leadership).await.map_err(|_| stopped())?;
+            *resumed_in = Some(leadership);
+        }
+        Ok(())
     }
 
     /// The id of this member's current leadership. Fails if it is not the leader.

@@ -25,7 +25,7 @@ use holdfast_wire::kms_format::{self, is_kms_default};
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
-use holdfast_wire::replication::{Era, ReplicationChange};
+use holdfast_wire::replication::{Era, HISTORY_FORMAT, ReplicationChange};
 use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
@@ -180,6 +180,8 @@ pub enum Command {
     CodedWrite(Box<CodedWrite>),
     /// Changes nothing but the group's format version, which is at least 4. Later entries follow that version's rules.
     RaiseFormat { form: u8 },
+    /// Precedes a leader's first command, and records where and when the changes of primary buckets continue (shards).
+    Resume,
 }
 
 /// A write, and the fragments of its blob that all voters have confirmed.
@@ -253,6 +255,7 @@ impl Command {
                 | RootCommand::ChangeReplication { change: ReplicationChange::PrepareMoves, .. },
             ) => 4,
             _ if self.needs_kms_format() => kms_format::FORMAT,
+            Self::Resume => HISTORY_FORMAT,
             Self::RaiseFormat { form } => (*form).clamp(4, NEWEST as u8),
             Self::AbortUploads { .. }
             | Self::ClearMarks

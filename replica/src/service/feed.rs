@@ -61,6 +61,10 @@ pub async fn handle(handler: &Handler, request: FeedRequest) -> Result<FeedRespo
             propose(&group, reader.bucket, drop).await
         }
         FeedRequest::Pull { group, pull } => self::pull(&*confirmed(handler, group).await?, &pull, until).await,
+        FeedRequest::History { group, bucket } => {
+            let history = confirmed(handler, group).await?.index().reader().history(bucket);
+            Ok(history.map_err(CallError::unavailable)?.map_or(FeedResponse::NoFeed, FeedResponse::History))
+        }
         FeedRequest::Status { group, bucket } => {
             feeds.status(&*confirmed(handler, group).await?, bucket).map(FeedResponse::Status)
         }

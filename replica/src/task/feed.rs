@@ -1,15 +1,17 @@
-//! Keeps the feeds of the shards that this node leads within their [bound](crate::feed::bound), and finds senders for
-//! readers that have none.
+//! Keeps the feeds of the shards that this node leads within their [bound](crate::feed::bound), finds senders for
+//! readers that have none, and prepares the shards of primary buckets to record their history.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::bucket::AckMode;
+use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedSettings, FeedStatus};
 use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::{HISTORY_FORMAT, SiteRole};
 use tokio::time::Instant;
 
+use crate::coordinator::{Coordinator, format};
 use crate::feed::Feeds;
 use crate::feed::bound::{self, StrictBacklog};
 use crate::group::RaftGroup;
@@ -94,6 +96,28 @@ impl GroupWorker for FeedTrimmer {
         if let Err(error) = self.round(group).await {
             tracing::debug!(group = %group.id(), %error, "failed to trim change feeds; will retry");
             activity.failed_in(group.id(), error);
+        }
+    }
+}
+
+/// Raises the format version of shards with a primary bucket, so that they record what exposes a rollback.
+pub struct HistoryUpgrader(pub Arc<Coordinator>);
+
+impl GroupWorker for HistoryUpgrader {
+    const NAME: &'static str = "feed-history";
+    const INTERVAL: Duration = INTERVAL;
+
+    fn is_due(&self, group: &RaftGroup) -> bool {
+        let is_primary = |bucket: &Arc<Bucket>| SiteRole::of(bucket).is_some_and(SiteRole::sends_to_standby);
+        let index = group.index();
+        index.has_feeds() && !index.records_resumptions() && group.leads() && index.buckets().iter().any(is_primary)
+    }
+
+    async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
+        match format::raise_shard(&self.0, group, HISTORY_FORMAT, Instant::now() + TIMEOUT).await {
+            Ok(None) => {}
+            Ok(Some(reason)) => tracing::debug!(group = %group.id(), reason, "the shard cannot record its history yet"),
+            Err(error) => activity.failed_in(group.id(), error),
         }
     }
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{Change, ChangeId, Gap, ShardFeeds};
 use crate::id::{BucketId, BucketName, GroupId, ObjectKey};
 use crate::placement::HashRange;
+use crate::replication::ShardHistory;
 use crate::trailing::TrailingField;
 
 /// How long a lease lasts without being renewed.
@@ -91,6 +92,8 @@ pub enum FeedRequest {
     Pull { group: GroupId, pull: Pull },
     /// Reads the state of one bucket's feed in the shard, or of all feeds.
     Status { group: GroupId, bucket: Option<BucketId> },
+    /// Reads what the shard knows about the positions and times of a bucket's versions. Since protocol version 4.
+    History { group: GroupId, bucket: BucketId },
 }
 
 impl FeedRequest {
@@ -100,7 +103,7 @@ impl FeedRequest {
             Self::Claim { wait_ms, .. } | Self::Backlog { wait_ms, .. } => *wait_ms,
             Self::Pull { pull, .. } => pull.wait_ms,
             Self::Parked { .. } | Self::Advance { .. } | Self::Release { .. } => 0,
-            Self::RetryParked { .. } | Self::DropParked { .. } | Self::Status { .. } => 0,
+            Self::RetryParked { .. } | Self::DropParked { .. } | Self::Status { .. } | Self::History { .. } => 0,
         };
         Duration::from_millis(ms.into()).min(WAIT_MAX)
     }
@@ -177,6 +180,8 @@ pub enum FeedResponse {
     NoFeed,
     /// To `Pull`: changes after the cursor are no longer stored.
     Expired,
+    /// To `History`.
+    History(ShardHistory),
 }
 
 /// A reader that has been leased to a sender.

@@ -69,6 +69,10 @@ impl SiteRole {
         matches!(self, Self::Source | Self::Primary | Self::Demoting)
     }
 
+    pub fn sends_to_standby(self) -> bool {
+        self.sends() && self.is_paired()
+    }
+
     /// Whether clients may change the bucket's objects.
     pub fn takes_writes(self) -> bool {
         matches!(self, Self::Source | Self::Suspended | Self::Primary)

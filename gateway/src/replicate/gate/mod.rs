@@ -8,11 +8,12 @@
 //! ```
 //!
 //! A standby tries the first proof itself, which saves a round trip. [`history`] notices most rollbacks of a primary
-//! before anything is at stake.
+//! before anything is at stake, and a [`repair`] spares what a shorter one has lost.
 
 pub mod history;
 pub mod pending;
 pub mod proof;
+pub mod repair;
 mod search;
 pub mod stamp;
 
@@ -23,9 +24,10 @@ use holdfast_wire::feed::{Change, PAGE_MAX};
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
 use holdfast_wire::object::Summary;
 use holdfast_wire::placement::{self, HashRange};
-use holdfast_wire::replication::{Era, ListedRecord, RecordPage, ReplicationLink};
+use holdfast_wire::replication::{ListedRecord, RecordPage, ReplicationLink};
 
 use self::proof::{Loss, Proof};
+use self::repair::Repair;
 use self::search::{ProofSearch, Unread};
 use super::partner::Partner;
 use super::protocol::{SentStep, StepRequest};
@@ -165,12 +167,11 @@ impl Replicator {
             return Ok(losses);
         }
         // A gap is in the backlog until its pass has been requested.
-        let before_ms = match unread == Unread::Parked || self.backlog_now(bucket).await?.gap {
-            true => Some(u64::MAX),
-            false => self.progress_now(bucket).await?.pass.filter(|it| it.cause.is_repair()).map(|it| it.began_ms),
-        };
-        if let Some(before_ms) = before_ms {
-            losses.retain(|loss| !loss.is_proven_by(Proof::Repair { before_ms, era: Era::of(bucket) }));
+        let lacks_changes = unread == Unread::Parked || self.backlog_now(bucket).await?.gap;
+        let progress = self.progress_now(bucket).await?;
+        let began_ms = progress.pass.filter(|it| it.cause.is_repair()).map(|it| it.began_ms);
+        if let Some(before_ms) = lacks_changes.then_some(u64::MAX).or(began_ms) {
+            Repair::new(self, bucket, before_ms, progress.started_ms).prove(key, &mut losses).await?;
         }
         if unread == Unread::Backlog && !losses.is_empty() {
             return Err(ReplicationError::Unsendable(PROOF_NOT_REACHED));

@@ -7,7 +7,7 @@ use holdfast_wire::feed::{Change, ChangeKind};
 use holdfast_wire::id::{GroupId, Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::Summary;
-use holdfast_wire::replication::Era;
+use holdfast_wire::replication::{Era, ShardHistory};
 
 use crate::replicate::protocol::SentStep;
 
@@ -38,8 +38,8 @@ pub enum Proof<'a> {
     /// The version that is sent to an ordinary bucket.
     Replacement(&'a Summary),
     /// A standby is being repaired because changes were lost before this time, or because it has joined in this era
-    /// after its differences were named.
-    Repair { before_ms: u64, era: Era },
+    /// after its differences were named. What was written since `started_ms` must fit the history of its shard.
+    Repair { before_ms: u64, started_ms: u64, era: Era, history: &'a ShardHistory },
     /// An operator has seen the list of an ordinary bucket's objects up to this time, by the store's clock.
     Named { until_ms: u64 },
 }
@@ -83,8 +83,9 @@ impl Loss {
     pub fn is_proven_by(&self, proof: Proof<'_>) -> bool {
         match (self, proof) {
             (_, Proof::Change(change)) => self.is_caused_by(change),
-            (Self::Version(it) | Self::Lock(it, _), Proof::Repair { before_ms, era }) => {
-                it.seq.era() < era || it.modified_ms <= before_ms
+            (Self::Version(it) | Self::Lock(it, _), Proof::Repair { before_ms, started_ms, era, history }) => {
+                let is_known = it.modified_ms <= started_ms || !history.contradicts(it);
+                it.seq.era() < era || it.modified_ms <= before_ms && is_known
             }
             (Self::Object { source: Some(seq), .. }, Proof::Replacement(sent)) => *seq < sent.seq,
             (Self::Object { source: None, modified_ms }, Proof::Replacement(sent)) => {
@@ -135,6 +136,8 @@ fn precedes(seq: Seq, change: &Change) -> bool {
 #[cfg(test)]
 mod tests {
     use holdfast_wire::object::Object;
+    use holdfast_wire::placement::HashRange;
+    use holdfast_wire::replication::Resumptions;
 
     use super::*;
     use crate::replicate::compare::tests::{null, record};
@@ -199,9 +202,13 @@ mod tests {
 
     #[test]
     fn a_repair_covers_only_what_is_older_than_its_cause() {
-        let covers =
-            |before_ms, era| Loss::Version(version(5)).is_proven_by(Proof::Repair { before_ms, era: Era(era) });
-        assert_eq!([covers(5, 0), covers(4, 0), covers(4, 1)], [true, false, true]);
+        let covers = |before_ms, started_ms, era, last| {
+            let history = &ShardHistory { range: HashRange::ALL, last, resumptions: Resumptions::default() };
+            Loss::Version(version(5)).is_proven_by(Proof::Repair { before_ms, started_ms, era: Era(era), history })
+        };
+        assert_eq!([covers(5, 0, 0, 9), covers(4, 0, 0, 9), covers(4, 0, 1, 9)], [true, false, true]);
+        // The shard has never reached the version's position.
+        assert_eq!([covers(5, 4, 0, 4), covers(5, 5, 0, 4), covers(5, 4, 1, 4)], [false, true, true]);
     }
 
     #[test]

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::id::ObjectKey;
-use holdfast_wire::replication::{DatedRecords, Era, ListedRecord};
+use holdfast_wire::replication::{DatedRecords, ListedRecord};
 
 use super::findings::{self, PassFinding, PassPage};
 use super::pass::{PassError, PassStep};
 use crate::replicate::ReplicationError;
 use crate::replicate::compare::{Compared, merge};
-use crate::replicate::gate::proof::{Loss, Proof};
+use crate::replicate::gate::proof::Loss;
+use crate::replicate::gate::repair::Repair;
 use crate::replicate::partner::Partner;
 
 /// The most versions that are listed at a time on each side.
@@ -41,14 +42,21 @@ impl PassStep {
     /// Demands a proof for whatever repairing the findings would destroy.
     async fn pass_gate(&self, partner: &Partner, compared: &Compared, found: &[PassFinding]) -> Result<(), PassError> {
         let keys: BTreeSet<&ObjectKey> = found.iter().map(|finding| &finding.key).collect();
-        let repair = Proof::Repair { before_ms: self.pass.began_ms, era: Era::of(&self.bucket) };
         let mut losses = BTreeMap::<&ObjectKey, Vec<Loss>>::new();
         for (ours, theirs) in &compared.pairs {
             let Some(theirs) = theirs.as_ref().filter(|theirs| keys.contains(&theirs.key)) else { continue };
             let ours = ours.as_ref().map(|ours| (&ours.summary, &ours.lock));
             let loss = Loss::between(ours, (&theirs.summary, &theirs.lock), self.replicator.now_ms());
-            if let Some(loss) = loss.filter(|loss| !(self.pass.cause.is_repair() && loss.is_proven_by(repair))) {
+            if let Some(loss) = loss {
                 losses.entry(&theirs.key).or_default().push(loss);
+            }
+        }
+        if self.pass.cause.is_repair() && !losses.is_empty() {
+            let started_ms =
+                self.replicator.progress_now(&self.bucket).await.map_err(ReplicationError::from)?.started_ms;
+            let mut repair = Repair::new(&self.replicator, &self.bucket, self.pass.began_ms, started_ms);
+            for (key, losses) in &mut losses {
+                repair.prove(key, losses).await.map_err(ReplicationError::from)?;
             }
         }
         for (key, losses) in losses {

@@ -47,6 +47,7 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, Ind
     multipart::abandon_in(draft, id, usize::MAX)?;
     quota::forget(draft, id)?;
     feed::disable(draft, id);
+    super::replication::history::forget(draft, id)?;
     let gone = key::bucket(Table::Gone, id);
     match draft.bucket(id) {
         // A shard split needs the placement to assign the deleted objects that are still retained.

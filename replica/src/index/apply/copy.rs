@@ -88,6 +88,7 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
         detail: Detail { pieces, lock, noncurrent_ms: None, ..source.detail.clone() },
     };
     let object = version::put(draft, bucket, &rename.key, object, current)?;
+    super::replication::history::allow_time(draft, bucket.id, object.summary.modified_ms)?;
     feed::record(draft, bucket, ChangeKind::Copied, &rename.key, &object.summary);
     match bucket.versioning() {
         Versioning::Off => {

@@ -90,6 +90,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::Seat(seats) => Ok(code::seat(draft, seats)),
         Command::Code { blobs, k } => code::code(draft, &blobs, k),
         Command::CodedWrite(coded) => code::write(draft, *coded),
+        Command::Resume => replication::history::resume(draft),
         Command::RaiseFormat { .. } => Ok(CommandOutcome::Done),
     }
 }

@@ -8,6 +8,7 @@ mod status;
 use std::sync::Arc;
 
 use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::HISTORY_FORMAT;
 
 use super::Index;
 
@@ -22,6 +23,11 @@ impl Index {
     /// All feeds of the shard.
     pub fn feeds(&self) -> Vec<(BucketId, Feed)> {
         self.0.state.read().resident.feeds.iter().map(|(bucket, feed)| (*bucket, feed.clone())).collect()
+    }
+
+    /// Whether the shard's format version lets its leaders record where they resume.
+    pub fn records_resumptions(&self) -> bool {
+        self.0.state.read().resident.form >= HISTORY_FORMAT
     }
 
     pub fn has_feeds(&self) -> bool {

@@ -6,6 +6,7 @@ use holdfast_wire::feed::{
 };
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::placement::{self, HashRange};
+use holdfast_wire::replication::ShardHistory;
 
 use super::{Amount, Cursor, Feed, StoredChange};
 use crate::index::engine::{KeySpace, behind};
@@ -84,6 +85,13 @@ impl IndexReader {
         Ok(Some(page))
     }
 
+    /// `None` if the bucket has no feed.
+    pub fn history(&self, id: BucketId) -> Result<Option<ShardHistory>, IndexError> {
+        let Some((_, feed)) = self.enabled_feed(id)? else { return Ok(None) };
+        let resumptions = self.rows().record(&key::bucket(Table::Resumptions, id))?.unwrap_or_default();
+        Ok(Some(ShardHistory { range: self.range().unwrap_or(HashRange::ALL), last: feed.extent.end(), resumptions }))
+    }
+
     /// Answers a client's pull. Returns `None` if the shard does not hold the first point of the range.
     pub fn pull(&self, pull: &Pull) -> Result<Option<FeedResponse>, IndexError> {
         let held = self.range().unwrap_or(HashRange::ALL);
@@ -91,7 +99,7 @@ impl IndexReader {
             return Ok(None);
         }
         let Some((bucket, feed)) = self.enabled_feed(pull.bucket)? else { return Ok(Some(FeedResponse::NoFeed)) };
-        let after = pull.after.unwrap_or(feed.extent.last.max(feed.extent.floor));
+        let after = pull.after.unwrap_or(feed.extent.end());
         let after = match pull.reader.0.as_ref().map(|name| feed.readers.cursors.get(name)) {
             Some(Some(cursor)) => after.max(cursor.index),
             Some(None) => return Ok(Some(FeedResponse::NoFeed)),

@@ -46,6 +46,11 @@ pub struct FeedExtent {
 }
 
 impl FeedExtent {
+    /// The position after which the next change will come.
+    pub fn end(&self) -> u64 {
+        self.last.max(self.floor)
+    }
+
     /// A time that no finding of a pass beyond the cursor precedes; `None` if there is no such finding.
     pub fn oldest_difference_after(&self, cursor: &Cursor) -> Option<u64> {
         (cursor.index < self.last_difference).then_some(self.difference_ms)

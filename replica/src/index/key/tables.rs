@@ -87,10 +87,12 @@ pub enum Table {
     MarksAt = 0x65,
     /// The progress of each replicated bucket.
     Replications = 0x66,
+    /// Where and when new leaders have continued the changes of each primary bucket.
+    Resumptions = 0x67,
 }
 
 impl Table {
-    const ALL: [Self; 42] = [
+    const ALL: [Self; 43] = [
         Self::Applied,
         Self::Membership,
         Self::Shard,
@@ -133,6 +135,7 @@ impl Table {
         Self::Marks,
         Self::MarksAt,
         Self::Replications,
+        Self::Resumptions,
     ];
 
     /// The table of a key without group and generation.

@@ -57,6 +57,7 @@ impl Placements {
             | Table::Requests
             | Table::Form
             | Table::Reindex
+            | Table::Resumptions
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
             Table::Trash

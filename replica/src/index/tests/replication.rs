@@ -1,6 +1,7 @@
 //! Replication: what a [standby] applies, what a [primary] reports, how the root group changes [roles], and what that
 //! means for [lifecycle] rules.
 
+mod history;
 mod lifecycle;
 mod primary;
 mod roles;

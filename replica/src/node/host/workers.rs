@@ -8,7 +8,7 @@ use crate::task::divergence::DivergenceCheck;
 use crate::task::encode::EncodingWorker;
 use crate::task::engine::EngineMonitor;
 use crate::task::erasure_switch::ErasureSwitchReader;
-use crate::task::feed::{FeedDispatcher, FeedTrimmer};
+use crate::task::feed::{FeedDispatcher, FeedTrimmer, HistoryUpgrader};
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
 use crate::task::lifecycle::LifecycleWorker;
@@ -66,6 +66,7 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), IndexSweeper));
         workers.spawn(RepairWorker(custody()));
         workers.spawn(LifecycleWorker::new(handler.coordinator.clone(), handler.lifecycle.clone()));
+        workers.spawn(PerGroup::new(groups(), HistoryUpgrader(handler.coordinator.clone())));
         workers.spawn(PerGroup::new(groups(), FeedTrimmer { feeds: handler.feeds.clone(), health: health() }));
         workers.spawn(FeedDispatcher(handler.feeds.clone()));
         workers.spawn(GarbageCollector {

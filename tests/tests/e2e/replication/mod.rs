@@ -11,6 +11,7 @@ mod page;
 mod rehearsal;
 mod restore;
 mod rollback;
+mod rollback_brief;
 mod rollback_hidden;
 mod rollback_standby;
 mod snapshot;

@@ -18,6 +18,19 @@ impl DiskSnapshot {
         Ok(Self(copy))
     }
 
+    /// Copies the directory of a node that is only paused meanwhile, as a volume snapshot does. It replaces an earlier copy.
+    pub fn take_live(site: &mut Site) -> Result<Self, Failure> {
+        let copy = site.cluster.dir().join("older");
+        if copy.exists() {
+            std::fs::remove_dir_all(&copy)?;
+        }
+        let node = site.cluster.node(0);
+        node.pause()?;
+        let copied = copy_tree(&node.data, &copy);
+        node.resume()?;
+        Ok(copied.map(|()| Self(copy))?)
+    }
+
     pub async fn restore(self, site: &mut Site) -> Test {
         restart(site, |data| std::fs::remove_dir_all(data).and_then(|()| std::fs::rename(&self.0, data))).await
     }

@@ -1,6 +1,7 @@
 //! Replication. This file enforces a bucket's role in a shard, [`standby`] applies a primary's versions, and [`marks`]
-//! rejects late ones. [`link`] and [`switch`] are the root group's part.
+//! rejects late ones. [`history`] exposes rollbacks. [`link`] and [`switch`] are the root group's part.
 
+pub mod history;
 pub mod link;
 pub mod marks;
 mod moved;

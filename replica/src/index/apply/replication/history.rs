@@ -1,0 +1,39 @@
+//! Keeps the [`Resumptions`] of the buckets that send to a standby.
+
+use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::{Resumptions, SiteRole};
+
+use crate::index::IndexError;
+use crate::index::apply::Draft;
+use crate::index::command::CommandOutcome;
+use crate::index::key::{self, Table};
+
+pub fn resume(draft: &mut Draft<'_>) -> Result<CommandOutcome, IndexError> {
+    for bucket in draft.buckets().filter(|bucket| SiteRole::of(bucket).is_some_and(SiteRole::sends_to_standby)) {
+        let Some(feed) = draft.feed(bucket.id) else { continue };
+        let row = key::bucket(Table::Resumptions, bucket.id);
+        let mut resumptions: Resumptions = draft.record(&row)?.unwrap_or_default();
+        resumptions.resume(feed.extent.end(), draft.place.now_ms);
+        draft.put(row, &resumptions);
+    }
+    Ok(CommandOutcome::Done)
+}
+
+/// Must be called for a new version that keeps an older version's time.
+pub fn allow_time(draft: &mut Draft<'_>, bucket: BucketId, modified_ms: u64) -> Result<(), IndexError> {
+    let row = key::bucket(Table::Resumptions, bucket);
+    if let Some(mut resumptions) = draft.record::<Resumptions>(&row)?
+        && resumptions.allow_time(modified_ms)
+    {
+        draft.put(row, &resumptions);
+    }
+    Ok(())
+}
+
+pub fn forget(draft: &mut Draft<'_>, bucket: BucketId) -> Result<(), IndexError> {
+    let row = key::bucket(Table::Resumptions, bucket);
+    if draft.has(&row)? {
+        draft.remove(row);
+    }
+    Ok(())
+}
