@@ -16,16 +16,15 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::Remote;
-use holdfast_wire::erasure::{self, CodeWidth, Seat};
-use holdfast_wire::feed::{self, Actor, GapCause, Progress};
+use holdfast_wire::erasure::{CodeWidth, Seat};
+use holdfast_wire::feed::{Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
 use holdfast_wire::identity::IdentityChange;
-use holdfast_wire::kms_format::{self, is_kms_default};
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
-use holdfast_wire::replication::{Era, HISTORY_FORMAT, ReplicationChange};
+use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
@@ -241,76 +240,6 @@ pub enum QuotaStep {
 }
 
 impl Command {
-    /// The oldest format version that has this command.
-    pub fn form(&self) -> u8 {
-        let newest = |placement: &Placement, elsewhere: bool| match placement {
-            Placement::RootDirectory | Placement::WholeKey => 1 + u8::from(elsewhere),
-            Placement::Nested { .. } => 2,
-        };
-        match self {
-            Self::Write(Write::Replicate(write)) if write.is_move() => 4,
-            Self::AttributedWrite(Write::Replicate(write), _) if write.is_move() => 4,
-            Self::Root(
-                RootCommand::ChangeBucket { change: BucketChange::Owner { .. }, .. }
-                | RootCommand::ChangeReplication { change: ReplicationChange::PrepareMoves, .. },
-            ) => 4,
-            _ if self.needs_kms_format() => kms_format::FORMAT,
-            Self::Resume => HISTORY_FORMAT,
-            Self::RaiseFormat { form } => (*form).clamp(4, NEWEST as u8),
-            Self::AbortUploads { .. }
-            | Self::ClearMarks
-            | Self::Write(Write::Replicate(_) | Write::Differs(_))
-            | Self::Root(RootCommand::ChangeReplication { .. }) => 3,
-            Self::Seat(_)
-            | Self::Code { .. }
-            | Self::CodedWrite(_)
-            | Self::Root(RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. }) => erasure::FORMAT,
-            Self::InstallBucket(bucket) if Era::is_used_by(bucket) || bucket.document(Document::KeyMap).is_some() => 3,
-            Self::Root(RootCommand::ChangeBucket { change: BucketChange::Document(Document::KeyMap, _), .. }) => 3,
-            Self::Root(RootCommand::CreateBucket { documents, .. })
-                if documents.iter().any(|(kind, _)| *kind == Document::Link) =>
-            {
-                3
-            }
-            Self::AttributedWrite(..)
-            | Self::Feed(..)
-            | Self::Root(RootCommand::ChangeBucket { change: BucketChange::Feed(_), .. }) => feed::FORMAT,
-            Self::InstallBucket(bucket) if bucket.document(Document::Feed).is_some() => feed::FORMAT,
-            Self::Root(RootCommand::ChangeRemote { remote: Some(remote), .. }) => remote.form(),
-            Self::InstallBucket(bucket) if bucket.document(Document::Origin).is_some() => 2,
-            Self::Write(Write::Bring(_)) | Self::ClearMove { .. } | Self::Root(RootCommand::ChangeMove(_)) => 2,
-            Self::InstallBucket(bucket) => newest(&bucket.placement, bucket.document(Document::Elsewhere).is_some()),
-            Self::Root(RootCommand::CreateBucket { placement, documents, .. }) => {
-                newest(placement, documents.iter().any(|(kind, _)| *kind == Document::Elsewhere))
-            }
-            Self::Root(
-                RootCommand::ChangeRemote { .. }
-                | RootCommand::PlanSplit { .. }
-                | RootCommand::CutSplit { .. }
-                | RootCommand::DropSplit { .. }
-                | RootCommand::EndSplit { .. },
-            )
-            | Self::PlanSplit(_)
-            | Self::DropSplit { .. }
-            | Self::Split { .. } => 2,
-            _ => 1,
-        }
-    }
-
-    fn needs_kms_format(&self) -> bool {
-        match self {
-            Self::Write(write) => write.needs_kms_format(),
-            Self::InstallBucket(bucket) => is_kms_default(Document::Encryption, bucket.document(Document::Encryption)),
-            Self::Root(RootCommand::CreateBucket { documents, .. }) => {
-                documents.iter().any(|(kind, text)| is_kms_default(*kind, Some(text)))
-            }
-            Self::Root(RootCommand::ChangeBucket { change, .. }) => change.needs_kms_format(),
-            Self::Root(RootCommand::ChangeMove(change)) => change.needs_kms_format(),
-            Self::Root(RootCommand::RaiseKmsFormat) => true,
-            _ => false,
-        }
-    }
-
     /// The client's write, if the command is one.
     pub fn write(&self) -> Option<&Write> {
         match self {

@@ -10,6 +10,7 @@ mod checkpoints;
 mod chunk;
 mod coding;
 pub mod command;
+mod command_format;
 mod consistency;
 mod decide;
 mod deleted;

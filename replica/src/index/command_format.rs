@@ -1,0 +1,180 @@
+//! The table of the oldest [format version](crate::format) that has each command. It has no wildcard, so a new command
+//! does not compile until it has a row.
+//!
+//! `apply` stores this version, so a released row must never change: replicas of two releases would diverge.
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::elsewhere::Remote;
+use holdfast_wire::kms_format::{self, is_kms_default};
+use holdfast_wire::placement::Placement;
+use holdfast_wire::replication::{HISTORY_FORMAT, ReplicationChange};
+use holdfast_wire::request::Write;
+
+use super::command::{Command, FeedCommand, RootCommand};
+use crate::format::NEWEST;
+
+impl Command {
+    /// The oldest format version that has this command.
+    pub fn form(&self) -> u8 {
+        match self {
+            Self::Write(write) => of_write(write),
+            Self::AttributedWrite(write, _) => of_write(write).max(3),
+            Self::CodedWrite(coded) => of_write(&coded.write).max(3),
+            Self::InstallBucket(bucket) => of_bucket(bucket),
+            Self::Root(command) => of_root(command),
+            Self::RemoveBucket { .. }
+            | Self::SetRange { .. }
+            | Self::Expire { .. }
+            | Self::Reindex { .. }
+            | Self::Collect { .. }
+            | Self::Quota { .. }
+            | Self::Forget { .. } => 1,
+            Self::PlanSplit(_) | Self::DropSplit { .. } | Self::Split { .. } | Self::ClearMove { .. } => 2,
+            Self::Feed(
+                _,
+                FeedCommand::Advance { .. }
+                | FeedCommand::Retry { .. }
+                | FeedCommand::Trim { .. }
+                | FeedCommand::DropParked { .. }
+                | FeedCommand::Pause(_),
+            )
+            | Self::AbortUploads { .. }
+            | Self::ClearMarks
+            | Self::Seat(_)
+            | Self::Code { .. } => 3,
+            Self::Resume => HISTORY_FORMAT,
+            Self::RaiseFormat { form } => (*form).clamp(4, NEWEST as u8),
+        }
+    }
+}
+
+fn of_write(write: &Write) -> u8 {
+    let kind = match write {
+        Write::Put(_)
+        | Write::Delete { .. }
+        | Write::Copy(_)
+        | Write::CopyPart(_)
+        | Write::Rename(_)
+        | Write::Amend(_)
+        | Write::CreateUpload { .. }
+        | Write::PutPart(_)
+        | Write::CompleteUpload(_)
+        | Write::AbortUpload { .. }
+        | Write::Undelete(_) => 1,
+        Write::Bring(_) => 2,
+        Write::Replicate(step) if step.is_move() => 4,
+        Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => 3,
+    };
+    kind.max(of_kms(write.needs_kms_format()))
+}
+
+fn of_root(command: &RootCommand) -> u8 {
+    match command {
+        RootCommand::CreateBucket { placement, documents, .. } => {
+            let documents = documents.iter().map(|(kind, text)| of_document(*kind, Some(text)).created);
+            documents.fold(of_placement(placement), u8::max)
+        }
+        RootCommand::ChangeBucket { change, .. } => of_bucket_change(change),
+        RootCommand::ChangeRemote { remote, .. } => remote.as_ref().map_or(2, Remote::form),
+        RootCommand::ChangeMove(change) => of_kms(change.needs_kms_format()).max(2),
+        RootCommand::ChangeReplication { change, .. } => of_replication_change(change),
+        RootCommand::Genesis { .. }
+        | RootCommand::ActivateBucket { .. }
+        | RootCommand::BeginDeleteBucket { .. }
+        | RootCommand::AbandonDeleteBucket { .. }
+        | RootCommand::RemoveBucket { .. }
+        | RootCommand::Join { .. }
+        | RootCommand::RemoveNode { .. }
+        | RootCommand::SetVoters { .. }
+        | RootCommand::UpdateNode { .. }
+        | RootCommand::DrainNode { .. }
+        | RootCommand::ChangeIdentities { .. }
+        | RootCommand::BeginRound => 1,
+        RootCommand::PlanSplit { .. }
+        | RootCommand::CutSplit { .. }
+        | RootCommand::DropSplit { .. }
+        | RootCommand::EndSplit { .. } => 2,
+        RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
+    }
+}
+
+fn of_bucket_change(change: &BucketChange) -> u8 {
+    match change {
+        BucketChange::Document(kind, text) => of_document(*kind, text.as_deref()).changed,
+        BucketChange::Tags(_)
+        | BucketChange::Versioning(_)
+        | BucketChange::Lock(_)
+        | BucketChange::Lifecycle(_)
+        | BucketChange::Quota(_) => 1,
+        BucketChange::Feed(_) => 3,
+        BucketChange::Owner { .. } => 4,
+    }
+}
+
+fn of_replication_change(change: &ReplicationChange) -> u8 {
+    match change {
+        ReplicationChange::Start { .. }
+        | ReplicationChange::Stop { .. }
+        | ReplicationChange::Allow { .. }
+        | ReplicationChange::RequestPass { .. }
+        | ReplicationChange::Save(_)
+        | ReplicationChange::Hear(_)
+        | ReplicationChange::Meet(_)
+        | ReplicationChange::BeginDemote
+        | ReplicationChange::CancelDemote { .. }
+        | ReplicationChange::EndDemote { .. }
+        | ReplicationChange::Grant { .. }
+        | ReplicationChange::Promote { .. }
+        | ReplicationChange::Fence
+        | ReplicationChange::Rejoin(_) => 3,
+        ReplicationChange::PrepareMoves => 4,
+    }
+}
+
+fn of_bucket(bucket: &Bucket) -> u8 {
+    let documents = bucket.configuration.documents.iter().map(|(kind, text)| of_document(*kind, Some(text)).installed);
+    documents.fold(of_placement(&bucket.placement), u8::max)
+}
+
+/// The format versions of the commands that can carry a document.
+struct DocumentFormats {
+    created: u8,
+    changed: u8,
+    installed: u8,
+}
+
+/// `text` is `None` if the document is removed. A row's 1 may mean that such a command never stores the document, or
+/// only together with one of a later format.
+fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
+    let [created, changed, installed] = match kind {
+        Document::Encryption => [of_kms(is_kms_default(kind, text)); 3],
+        Document::Policy
+        | Document::Cors
+        | Document::Website
+        | Document::PublicAccessBlock
+        | Document::OwnershipControls
+        | Document::Notification
+        | Document::Logging
+        | Document::Acl
+        | Document::Replication => [1, 1, 1],
+        Document::Elsewhere => [2, 1, 2],
+        Document::Origin => [1, 1, 2],
+        Document::Feed | Document::Era => [1, 1, 3],
+        Document::Link => [3, 1, 1],
+        Document::KeyMap => [1, 3, 3],
+    };
+    DocumentFormats { created, changed, installed }
+}
+
+fn of_placement(placement: &Placement) -> u8 {
+    match placement {
+        Placement::RootDirectory | Placement::WholeKey => 1,
+        Placement::Nested { .. } => 2,
+    }
+}
+
+fn of_kms(is_needed: bool) -> u8 {
+    if is_needed { kms_format::FORMAT } else { 1 }
+}
