@@ -282,11 +282,9 @@ impl<'a> Board<'a> {
         self.in_zone_of(group, to) + 1 < self.in_zone_of(group, from)
     }
 
-    /// Whether the voters would be spread at least as evenly. For a node that must give up its replica, it is enough
-    /// that its zone keeps a voter.
-    fn keeps_spread(&self, group: usize, from: usize, to: usize) -> bool {
-        let (leaves, joins) = (self.in_zone_of(group, from), self.in_zone_of(group, to));
-        self.share_a_zone(from, to) || joins < leaves || !self.nodes[from].open && leaves > 1
+    /// Whether the voters would be spread at least as evenly.
+    pub fn keeps_spread(&self, group: usize, from: usize, to: usize) -> bool {
+        self.share_a_zone(from, to) || self.in_zone_of(group, to) < self.in_zone_of(group, from)
     }
 
     /// Whether a node can accept another replica or leadership now.
@@ -319,7 +317,7 @@ impl<'a> Board<'a> {
         concerned(what).iter().any(|resource| source.used[*resource] - target.used[*resource] > self.least)
     }
 
-    /// Whether moving a replica is allowed, regardless of its benefit.
+    /// Whether moving a replica is allowed, regardless of its benefit and of zones.
     pub fn may_move(&self, group: usize, from: usize, to: usize) -> bool {
         let (moved, target) = (&self.groups[group], &self.nodes[to]);
         let Some(report) = moved.report else { return false };
@@ -334,7 +332,6 @@ impl<'a> Board<'a> {
             && !moved.voters.contains(&to)
             && self.takes_more(MoveKind::Replica, to)
             && self.gives_more(from)
-            && self.keeps_spread(group, from, to)
             && self.targets.has_room(target.id, report.takes.disk)
     }
 

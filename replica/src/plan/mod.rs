@@ -234,7 +234,7 @@ fn choose(board: &Board<'_>, order: &[usize], what: MoveKind, to: usize) -> Opti
             for from in sources().take(SOURCES).chain(near).filter(|from| board.differ(what, *from, to)) {
                 board
                     .held_by(from)
-                    .filter(|group| board.may_move(*group, from, to))
+                    .filter(|group| board.may_move(*group, from, to) && board.keeps_spread(*group, from, to))
                     .for_each(|group| consider(group, from));
             }
         }

@@ -292,3 +292,17 @@ fn five_voters_are_spread_evenly_over_the_zones_and_stay_so() {
         }
     }
 }
+
+#[test]
+fn a_drain_shares_a_zone_only_as_far_as_the_group_can_lose_it() {
+    fn target<const N: usize>(voters: [u64; N], zones: &str) -> Option<NodeId> {
+        let mut world = World::new(zones.len() as u64, &[voters]);
+        world.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.to_string());
+        world.layout.draining.push(NodeId(2));
+        world.plan().iter().find(|step| step.why == MoveReason::Draining).map(|step| step.to)
+    }
+    assert_eq!(target([1, 2, 3, 4, 5], "abcdea"), Some(NodeId(6)));
+    assert_eq!(target([1, 2, 3, 4, 5], "abcdeab"), Some(NodeId(7)));
+    assert_eq!(target([1, 2, 3, 4, 5], "abcdaa"), None);
+    assert_eq!(target([1, 2, 3], "abca"), None);
+}
