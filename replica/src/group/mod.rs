@@ -85,8 +85,8 @@ pub struct RaftGroup {
     heard: Mutex<Instant>,
     /// The highest term in which a leader has sent this process an `AppendEntries` request.
     reached_in: Mutex<Option<u64>>,
-    /// The leadership in which this process has last proposed a resumption.
-    resumed_in: tokio::sync::Mutex<Option<crate::raft::types::LeaderId>>,
+    /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
+    resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,
     clock: Arc<dyn Clock>,
     reads: AtomicU64,
     stopping: AtomicBool,
@@ -242,7 +242,7 @@ impl RaftGroup {
             past,
             heard: Mutex::new(Instant::now()),
             reached_in: Mutex::default(),
-            resumed_in: tokio::sync::Mutex::default(),
+            resumed: tokio::sync::Mutex::default(),
             clock,
             reads: AtomicU64::new(0),
             stopping: AtomicBool::new(false),

@@ -62,8 +62,7 @@ impl RaftGroup {
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
         self.timers.wake().await;
-        self.propose_resumption().await?;
-        let now_ms = self.clock.unix_millis();
+        let (resumed_in, now_ms) = self.propose_resumption().await?;
         let early = match (command.write(), request, ack) {
             // `apply` may refuse a coded write, and its blob needs a majority of the disks anyway.
             _ if matches!(command, Command::CodedWrite(_)) => None,
@@ -73,8 +72,8 @@ impl RaftGroup {
         let envelope = Envelope { request, now_ms, command };
         let (responder, completed) = ProgressResponder::complete_only();
         let proposal = Proposal(envelope.encode());
-        let submitted = match &permit {
-            Some(permit) => self.raft.write(proposal).with_leader(permit.leadership).responder(responder).await,
+        let submitted = match permit.as_ref().map(|permit| permit.leadership).or(resumed_in) {
+            Some(leadership) => self.raft.write(proposal).with_leader(leadership).responder(responder).await,
             None => self.raft.client_write_ff(proposal, Some(responder)).await,
         };
         drop(permit);
@@ -103,19 +102,21 @@ impl RaftGroup {
         Ok(proposed)
     }
 
-    /// Lets [`Command::Resume`] precede the first command of each leadership. The log's order makes waiting unnecessary.
-    async fn propose_resumption(&self) -> Result<(), CallError> {
+    /// Lets [`Command::Resume`] precede the first command of each leadership, and any command whose time is before that
+    /// of the last resumption. The log's order makes waiting unnecessary. Returns the leadership in which the next
+    /// command must be proposed, if the shard records resumptions, and the command's time.
+    async fn propose_resumption(&self) -> Result<(Option<LeaderId>, u64), CallError> {
         if !self.index.has_feeds() || !self.index.records_resumptions() {
-            return Ok(());
+            return Ok((None, self.clock.unix_millis()));
         }
-        let Ok(leadership) = self.leadership() else { return Ok(()) };
-        let mut resumed_in = self.resumed_in.lock().await;
-        if *resumed_in != Some(leadership) {
-            let envelope = Envelope { request: None, now_ms: self.clock.unix_millis(), command: Command::Resume };
+        let mut resumed = self.resumed.lock().await;
+        let (leadership, now_ms) = (self.leadership()?, self.clock.unix_millis());
+        if resumed.is_none_or(|(resumed_in, resumed_ms)| resumed_in != leadership || now_ms < resumed_ms) {
+            let envelope = Envelope { request: None, now_ms, command: Command::Resume };
             self.raft.write(Proposal(envelope.encode())).with_leader(leadership).await.map_err(|_| stopped())?;
-            *resumed_in = Some(leadership);
+            *resumed = Some((leadership, now_ms));
         }
-        Ok(())
+        Ok((Some(leadership), now_ms))
     }
 
     /// The id of this member's current leadership. Fails if it is not the leader.

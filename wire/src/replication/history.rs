@@ -29,8 +29,10 @@ struct Resumption {
 pub struct Resumptions(Vec<Resumption>);
 
 impl Resumptions {
-    /// Records that every change above the log index `index` is made at `now_ms` or later.
+    /// Records that every change above the log index `index` is made at `now_ms` or later. Earlier records
+    /// from a clock that was ahead are narrowed, or they would deny those changes.
     pub fn resume(&mut self, index: u64, now_ms: u64) {
+        self.0.iter_mut().for_each(|earlier| earlier.before_ms = earlier.before_ms.min(now_ms));
         match self.0.last_mut().filter(|last| last.index == index) {
             Some(last) => last.before_ms = now_ms,
             None => self.0.push(Resumption { index, after_ms: 0, before_ms: now_ms }),

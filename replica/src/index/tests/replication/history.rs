@@ -47,3 +47,16 @@ fn new_writes_and_renames_do_not_hide_a_lost_version() {
     after.apply(Command::Resume);
     assert_eq!([&old, &new, &renamed, &lost].map(|version| after.contradicts(version)), [false, false, false, true]);
 }
+
+#[test]
+fn a_clock_that_was_ahead_does_not_deny_later_versions() {
+    let mut side = Side::new(SiteRole::Primary, Versioning::Off);
+    side.now_ms = 9000;
+    side.apply(Command::Resume);
+    let ahead = side.put_at(9000, "ahead");
+    side.now_ms = 3000;
+    side.apply(Command::Resume);
+    let corrected = side.put_at(3000, "corrected");
+    let lost = Summary { modified_ms: 2999, ..corrected.clone() };
+    assert_eq!([&ahead, &corrected, &lost].map(|version| side.contradicts(version)), [false, false, true]);
+}
