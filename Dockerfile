@@ -2,7 +2,7 @@
 # `--target minio` builds the drop-in replacement for MinIO's images (docs/minio.md), which adds a shell, curl and mc.
 # `make image` builds the default image and that one with the local compiler, without pulling anything.
 #
-#   docker build -t holdfast:dev --build-arg VERSION=0.1.0 --build-arg REVISION="$(git rev-parse HEAD)" .
+#   docker build -t holdfast:dev --build-arg VERSION=0.2.0 --build-arg REVISION="$(git rev-parse HEAD)" .
 #   docker run -p 9000:9000 holdfast:dev dev
 #   docker run --read-only --user 123456:0 --cap-drop ALL -v holdfast:/data -p 9000:9000 \
 #     -e HOLDFAST_ROOT_ACCESS_KEY=root -e HOLDFAST_ROOT_SECRET_KEY="$(openssl rand -hex 24)" holdfast:dev
@@ -18,7 +18,7 @@ FROM ${RUST_IMAGE} AS build
 # jemalloc is built with configure and make; the base image has a C compiler but not make.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates make && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
-COPY rust-toolchain.toml Cargo.toml Cargo.lock LICENSE ./
+COPY rust-toolchain.toml Cargo.toml Cargo.lock build.rs LICENSE ./
 COPY src src
 COPY wire wire
 COPY cluster cluster
@@ -30,8 +30,9 @@ COPY fuzz fuzz
 COPY docs/configuration.md docs/configuration.md
 COPY packaging packaging
 ARG PROFILE=dist
+ARG REVISION=unknown
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/target \
-    CARGO_TARGET_DIR=/target packaging/image root /out
+    HOLDFAST_COMMIT="$REVISION" CARGO_TARGET_DIR=/target packaging/image root /out
 
 FROM ${DEBIAN_IMAGE} AS minio-tools
 WORKDIR /src

@@ -10,7 +10,8 @@ fn main() -> ExitCode {
     let later = std::env::var("RELEASES_LATER").ok().and_then(|number| number.parse().ok()).unwrap_or(1);
     let Release { protocol, .. } = Release::CURRENT;
     holdfast::main(Release {
-        version: if later == 1 { "0.2.0" } else { "0.3.0" },
+        version: if later == 1 { "0.3.0" } else { "0.4.0" },
+        commit: None,
         protocol: protocol + later,
         format: NEWEST + u32::from(later),
     })

@@ -46,7 +46,7 @@ pub fn main(release: Release) -> ExitCode {
     if minio::is_selected(arguments.first()) {
         return minio::main(release, &arguments[1..]);
     }
-    let command = match Cli::parse(arguments) {
+    let command = match Cli::parse(release, arguments) {
         Ok(command) => command,
         Err(error) if error.exit_code() == 0 || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             error.exit()

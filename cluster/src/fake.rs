@@ -260,6 +260,7 @@ impl FakeNode {
             quiescent: Vec::new(),
             takes_fragments: false,
             unreadable: Vec::new(),
+            build: None,
         }
     }
 

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: backup
 spec:
@@ -32,7 +32,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -79,7 +79,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -98,7 +98,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -111,7 +111,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -125,7 +125,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -138,7 +138,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -161,7 +161,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -182,7 +182,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -205,7 +205,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -235,7 +235,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -364,7 +364,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: backup
 spec:
@@ -387,7 +387,7 @@ spec:
             app.kubernetes.io/managed-by: Helm
             app.kubernetes.io/name: holdfast
             app.kubernetes.io/part-of: holdfast
-            app.kubernetes.io/version: 0.1.0
+            app.kubernetes.io/version: 0.2.0
         spec:
           restartPolicy: Never
           serviceAccountName: holdfast
@@ -398,7 +398,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: gateway
-              image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
               imagePullPolicy: IfNotPresent
               restartPolicy: Always
               args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
@@ -462,7 +462,7 @@ spec:
                 - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
                 - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
             - name: create
-              image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
               imagePullPolicy: IfNotPresent
               args: [backup, create, "s3://holdfast-backups/objects"]
               env: &place
@@ -482,7 +482,7 @@ spec:
                 limits: {memory: 512Mi}
           containers:
             - name: prune
-              image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
+              image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
               imagePullPolicy: IfNotPresent
               args: [backup, prune, "s3://holdfast-backups/objects", --keep, "14"]
               env: *place
@@ -515,7 +515,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m

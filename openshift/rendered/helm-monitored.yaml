@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -101,7 +101,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -1524,7 +1524,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -1537,7 +1537,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -1560,7 +1560,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -1581,7 +1581,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -1604,7 +1604,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.1.0
+        app.kubernetes.io/version: 0.2.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -1634,7 +1634,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.1.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -1763,7 +1763,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:
@@ -2044,7 +2044,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m
@@ -2065,7 +2065,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:

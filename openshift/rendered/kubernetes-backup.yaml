@@ -157,7 +157,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.1.0
+        image: ghcr.io/holdfast-s3/holdfast:0.2.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6
@@ -325,7 +325,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.1.0
+        image: ghcr.io/holdfast-s3/holdfast:0.2.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:
@@ -468,7 +468,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.1.0
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: prune
             ports: []
@@ -518,7 +518,7 @@ spec:
               value: /etc/holdfast/peer-tls/tls.crt
             - name: HOLDFAST_PEER_KEY
               value: /etc/holdfast/peer-tls/tls.key
-            image: ghcr.io/holdfast-s3/holdfast:0.1.0
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: gateway
             ports:
@@ -569,7 +569,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.1.0
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: create
             ports: []

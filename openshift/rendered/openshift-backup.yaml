@@ -180,7 +180,7 @@ spec:
         envFrom:
         - configMapRef:
             name: holdfast
-        image: ghcr.io/holdfast-s3/holdfast:0.1.0
+        image: ghcr.io/holdfast-s3/holdfast:0.2.0
         imagePullPolicy: IfNotPresent
         lifecycle:
           preStop:
@@ -344,7 +344,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.1.0
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: prune
             ports: []
@@ -394,7 +394,7 @@ spec:
               value: /etc/holdfast/peer-tls/tls.key
             - name: HOLDFAST_PEER_CA
               value: /etc/holdfast/ca/service-ca.crt
-            image: ghcr.io/holdfast-s3/holdfast:0.1.0
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: gateway
             ports:
@@ -448,7 +448,7 @@ spec:
             envFrom:
             - configMapRef:
                 name: holdfast-backup
-            image: ghcr.io/holdfast-s3/holdfast:0.1.0
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: create
             ports: []

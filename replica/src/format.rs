@@ -7,6 +7,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use holdfast_wire::handshake::ClusterSecret;
 use parking_lot::Mutex;
@@ -70,7 +71,9 @@ fn read_stored_version(files: &dyn Files, data: &Path) -> Result<Option<u32>, Fo
 pub struct Format {
     files: Arc<dyn Files>,
     data: PathBuf,
-    form: Mutex<u32>,
+    /// Heartbeats read it, so reading never waits for the disk.
+    form: AtomicU32,
+    raising: Mutex<()>,
     secret: ClusterSecret,
 }
 
@@ -78,23 +81,23 @@ impl Format {
     /// Reads the format version of `data`. If older releases cannot read it, `secret` refuses their protocol versions.
     pub fn open(files: Arc<dyn Files>, data: PathBuf, secret: ClusterSecret) -> Result<Self, FormatError> {
         let form = read_stored_version(&*files, &data)?.unwrap_or(FORMAT);
-        let format = Self { files, data, form: Mutex::new(form), secret };
+        let format = Self { files, data, form: AtomicU32::new(form), raising: Mutex::default(), secret };
         format.speak(form);
         Ok(format)
     }
 
     /// The current format version.
     pub fn form(&self) -> u32 {
-        *self.form.lock()
+        self.form.load(Ordering::Acquire)
     }
 
     /// Raises the format version to at least `form`. The change is durable on return.
     pub fn need(&self, form: u32) -> io::Result<()> {
-        let mut known = self.form.lock();
-        if *known < form {
+        let _raising = self.raising.lock();
+        if self.form() < form {
             stamp(&*self.files, &self.data, form)?;
-            *known = form;
             self.speak(form);
+            self.form.store(form, Ordering::Release);
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use std::ffi::OsString;
 use clap::{CommandFactory, FromArgMatches, Parser};
 
 use crate::command::{CommandResult, Program, Run, examples};
-use crate::{backup, import, process, resource, watch};
+use crate::{Release, backup, import, process, resource, watch};
 
 pub use self::help::in_one_line;
 
@@ -95,8 +95,8 @@ commands! {
 
 impl Cli {
     /// Parses a command line that starts with the program's name.
-    pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
-        Self::from_arg_matches(&definition().try_get_matches_from(arguments)?)
+    pub fn parse(release: Release, arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
+        Self::from_arg_matches(&definition().version(release.describe()).try_get_matches_from(arguments)?)
     }
 }
 

@@ -6,7 +6,7 @@ use super::{Cli, definition};
 use crate::command::flags::Flags;
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
-    Cli::parse(line.split(' ').map(Into::into))
+    Cli::parse(crate::Release::CURRENT, line.split(' ').map(Into::into))
 }
 
 fn help(path: &[&str]) -> String {

@@ -174,6 +174,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         role = config.role.as_str(),
         name = config.name,
         version = config.release.version,
+        commit = config.release.commit,
         admin = config.admin_listen,
         ops = config.ops_listen,
         console = config.console.listen,

@@ -104,9 +104,21 @@ pub struct Heartbeat {
     /// Whether the node can take part in an upload of fragments. Sent next, so it is false for older releases.
     #[serde(skip)]
     pub takes_fragments: bool,
-    /// The groups in which the node lacks blobs that it cannot get. Sent last, so it is empty for older releases.
+    /// The groups in which the node lacks blobs that it cannot get. Sent next, so it is empty for older releases.
     #[serde(skip)]
     pub unreadable: Vec<UnreadableBlobs>,
+    /// Sent last, so it is `None` for older releases.
+    #[serde(skip)]
+    pub build: Option<NodeBuild>,
+}
+
+/// What identifies a node's program and data beyond its version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeBuild {
+    /// The commit that the program was built from, if the build has recorded it.
+    pub commit: Option<String>,
+    /// The format version of the node's data directory.
+    pub format: u32,
 }
 
 impl Heartbeat {

@@ -30,7 +30,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: gateway
-              image: ghcr.io/holdfast-s3/holdfast:0.1.0
+              image: ghcr.io/holdfast-s3/holdfast:0.2.0
               imagePullPolicy: IfNotPresent
               # A sidecar: it runs alongside the commands and stops with them.
               restartPolicy: Always
@@ -71,7 +71,7 @@ spec:
                 - {name: peer-tls, mountPath: /etc/holdfast/peer-tls, readOnly: true}
                 - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
             - name: create
-              image: ghcr.io/holdfast-s3/holdfast:0.1.0
+              image: ghcr.io/holdfast-s3/holdfast:0.2.0
               imagePullPolicy: IfNotPresent
               args: [backup, create, $(PLACE)]
               envFrom: &place
@@ -86,7 +86,7 @@ spec:
               resources: *resources
           containers:
             - name: prune
-              image: ghcr.io/holdfast-s3/holdfast:0.1.0
+              image: ghcr.io/holdfast-s3/holdfast:0.2.0
               imagePullPolicy: IfNotPresent
               args: [backup, prune, $(PLACE), --keep, $(KEEP)]
               envFrom: *place

@@ -2,7 +2,7 @@
 
 image:
   repository: ghcr.io/holdfast-s3/holdfast
-  tag: 0.1.0
+  tag: 0.2.0
   pullPolicy: IfNotPresent
 
 # Deployment mode. `servers`: each pod is both gateway and replica, so three pods are a whole cluster. `apart`: separate

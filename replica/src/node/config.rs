@@ -50,6 +50,8 @@ pub struct NodeConfig {
     pub guards: Guards,
     /// The software version that the node reports.
     pub version: String,
+    /// The commit that the program was built from, if that is known.
+    pub commit: Option<String>,
     pub log: LogOptions,
     /// Log bytes kept for followers that fall behind, over all groups.
     pub log_retain_bytes: u64,
@@ -107,6 +109,7 @@ impl Default for NodeConfig {
             timings: Timings::default(),
             guards: Guards::default(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: None,
             log: LogOptions::default(),
             log_retain_bytes: 256 << 20,
             log_retain_entries: 50_000,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, UnreadableBlobs};
+use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, UnreadableBlobs};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::Clock;
 use holdfast_wire::usage::Usage;
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::custody::coding::CodingState;
 use crate::custody::wanted::Repair;
 use crate::file::Files;
+use crate::format::Format;
 use crate::group::RaftGroup;
 use crate::index::engine::{Engine, EngineOutage};
 use crate::log::Log;
@@ -43,6 +44,7 @@ pub struct Reporter {
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
     pub coding: Arc<CodingState>,
+    pub format: Arc<Format>,
     pub log: Log,
     pub engine: Arc<dyn Engine>,
     pub files: Arc<dyn Files>,
@@ -63,6 +65,7 @@ pub struct ReportedSettings {
     pub data: PathBuf,
     /// Whether `bootstrap` is `auto`.
     pub bootstraps: bool,
+    pub commit: Option<String>,
     pub zone: String,
     pub weight: u32,
     pub cpu_millis: u32,
@@ -120,6 +123,7 @@ impl Reporter {
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
             unreadable: unreadable.into_iter().flatten().collect(),
+            build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.form() }),
             layout,
         }
     }

@@ -26,6 +26,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
         .map(|info| {
             let heard = view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.id == info.id);
             let said = heard.map(|(heartbeat, _)| heartbeat);
+            let build = said.and_then(|said| said.build.as_ref());
             NodeView {
                 id: info.id.0,
                 name: info.name.clone(),
@@ -39,6 +40,8 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 full_since_ms: None,
                 draining: view.layout.draining.contains(&info.id),
                 version: said.map_or(&info.version, |said| &said.node.version).clone(),
+                commit: build.and_then(|build| build.commit.clone()),
+                format: build.map(|build| build.format),
                 custody: said.is_some_and(|said| said.custody),
                 clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
                 load: said.map(|said| said.load.into()),

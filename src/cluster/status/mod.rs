@@ -117,6 +117,12 @@ pub struct NodeView {
     /// Whether its replicas are being moved to other nodes.
     pub draining: bool,
     pub version: String,
+    /// The commit that its program was built from, or absent if the node has not reported one.
+    #[serde(default)]
+    pub commit: Option<String>,
+    /// The format version of its data directory, or absent if the node has not reported it.
+    #[serde(default)]
+    pub format: Option<u32>,
     /// Whether it has reported that it follows the rules that keep objects safe during drains, removals and splits.
     #[serde(default)]
     pub custody: bool,

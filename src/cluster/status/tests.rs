@@ -61,6 +61,7 @@ pub fn healthy() -> ClusterView {
         quiescent: Vec::new(),
         takes_fragments: false,
         unreadable: Vec::new(),
+        build: None,
     };
     let heartbeats = nodes.iter().map(|node| (heartbeat(node), 100)).collect();
     ClusterView { cluster: ClusterId(7), layout: layout.clone(), heartbeats }

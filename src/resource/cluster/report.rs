@@ -52,10 +52,15 @@ fn nodes(status: &ClusterStatus) -> String {
             cells.push(format!("{} MiB", load.memory_bytes >> 20));
             cells.push(format!("{:.1} GiB", load.disk_free_bytes as f64 / f64::from(1 << 30)));
             cells.push(load.in_flight.to_string());
+            cells.push(node.commit.clone().unwrap_or_else(|| "unknown".to_owned()));
+            cells.push(node.format.map_or("unknown".to_owned(), |format| format.to_string()));
         }
         cells
     });
-    table(["NODE", "NAME", "ADDRESS", "ALIVE", "VERSION", "CPU", "MEMORY", "DISK FREE", "IN FLIGHT"], rows)
+    table(
+        ["NODE", "NAME", "ADDRESS", "ALIVE", "VERSION", "CPU", "MEMORY", "DISK FREE", "IN FLIGHT", "COMMIT", "FORMAT"],
+        rows,
+    )
 }
 
 fn groups(status: &ClusterStatus) -> String {

@@ -165,7 +165,7 @@ async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
             settled(cluster, at).await?;
             load.goes_on(20).await?;
             let problems = cluster.status(0).await?.problems.join(" ");
-            assert_eq!(problems.contains("different versions: 0.1.0, 0.2.0"), at < 2, "{problems}");
+            assert_eq!(problems.contains("different versions: 0.2.0, 0.3.0"), at < 2, "{problems}");
         }
         let calls = load.end().await?;
         let again = again.0.load(Ordering::Relaxed);
@@ -173,7 +173,7 @@ async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
             "FIGURE releases beside each other: {calls} calls, {again} of them needed another attempt, none failed"
         );
         let nodes = cluster.status(0).await?.nodes;
-        let replaced = nodes.iter().filter(|node| node.version == "0.2.0").count() as u64;
+        let replaced = nodes.iter().filter(|node| node.version == "0.3.0").count() as u64;
         fault::counted("mixed-versions", "mixed versions", replaced, "nodes replaced by the other release")?;
 
         // The old release leaves the new one's data alone.

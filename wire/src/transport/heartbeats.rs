@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
-//!               | quiescent groups | takes fragments | unreadable blobs
+//!               | quiescent groups | takes fragments | unreadable blobs | build
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -70,6 +70,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             &heartbeat.quiescent,
             heartbeat.takes_fragments,
             &heartbeat.unreadable,
+            &heartbeat.build,
         ));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
@@ -106,7 +107,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         postcard::take_from_bytes(rest).unwrap_or_default();
     let (quiescent, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (takes_fragments, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let unreadable = postcard::from_bytes(rest).unwrap_or_default();
+    let (unreadable, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let build = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -117,6 +119,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         quiescent,
         takes_fragments,
         unreadable,
+        build,
         layout,
         ..heartbeat
     })
@@ -125,7 +128,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::heartbeat::{Load, NodeInfo, UnreadableBlobs};
+    use crate::heartbeat::{Load, NodeBuild, NodeInfo, UnreadableBlobs};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
@@ -153,6 +156,7 @@ mod tests {
             quiescent: Vec::new(),
             takes_fragments: false,
             unreadable: Vec::new(),
+            build: None,
         }
     }
 
@@ -188,10 +192,13 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
+        let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
+        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None).as_ref(), Some(&new));
+        let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 

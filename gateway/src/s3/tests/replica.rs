@@ -503,5 +503,6 @@ fn heartbeat() -> Heartbeat {
         quiescent: Vec::new(),
         takes_fragments: false,
         unreadable: Vec::new(),
+        build: None,
     }
 }

@@ -101,6 +101,7 @@ impl Host {
             periodic: Default::default(),
             repair: custody.repair.clone(),
             coding: custody.coding.clone(),
+            format: format.clone(),
             log: log.clone(),
             engine: engine.clone(),
             files: files.clone(),
@@ -109,6 +110,7 @@ impl Host {
             settings: ReportedSettings {
                 data: config.data.clone(),
                 bootstraps: config.bootstrap == Bootstrap::Auto,
+                commit: config.commit.clone(),
                 zone: config.zone.clone(),
                 weight: config.weight,
                 cpu_millis: config.cpu_millis,
