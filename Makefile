@@ -24,6 +24,7 @@
 # make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 18 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make parsers           print the CPU time and peak memory of every parser at two sizes of input (docs/limits.md)
+# make flood             measure the latency of GETs while each listener is flooded, under a memory cap (docs/limits.md)
 # make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
 # make bench             benchmark a local cluster; ARGS=peers, scale, cache, erasure, events, kms or replication (docs/performance.md)
 #                        peers and kms use the MinIO, SeaweedFS, Garage and Vault that `make interop` installs;
@@ -66,7 +67,7 @@ CARGO_MUTANTS := 27.1.0
 KUBERNETES_VALIDATE := 1.37.0
 HELM := 3.17.3.post1
 
-.PHONY: test-long measure growth fuzz fuzz-corpus parsers mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
+.PHONY: test-long measure growth fuzz fuzz-corpus parsers flood mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
 
 help:
 	@sed -n 's/^# make/make/p' Makefile
@@ -116,6 +117,9 @@ fuzz-corpus: toolchain
 
 parsers: toolchain
 	cargo test --workspace --locked --lib -- --exact --nocapture costs::time_and_memory_are_linear
+
+flood: toolchain build-tests
+	python3 -B tests/front/flood.py "$$CARGO_TARGET_DIR/debug/holdfast" $(ARGS)
 
 mutants: toolchain
 	@command -v cargo-mutants >/dev/null || cargo install cargo-mutants --version $(CARGO_MUTANTS) --locked --root "$(TOOLS)"

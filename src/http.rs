@@ -1,42 +1,27 @@
-//! A small HTTP/1.1 server for JSON and text, used by the admin and the ops listener: bounded bodies, bounded time,
-//! bounded connections.
+//! Requests and responses of JSON and text, as the admin and ops listeners handle them behind their [`Front`].
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use holdfast_wire::seam::{Connection, Listener};
-use holdfast_wire::transport::{Seat, SeatInUse, WaitingRoom};
+use holdfast_gateway::document_limits::ADMIN_BYTES;
+use holdfast_gateway::front::{
+    BodyError, Client, Front, FrontConfig, FrontendBody, Handler, Sender, Traffic, WatchedBody,
+};
+use holdfast_gateway::limits::Limits;
+use holdfast_gateway::policy::value::IpNetwork;
+use holdfast_wire::seam::{Listener, Seams};
 use http::{Request, Response, StatusCode, header};
 use http_body::Frame;
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, Limited, StreamBody};
+use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::{Body as _, Incoming};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use serde::Serialize;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-
-/// The largest request body, bytes.
-const BODY_MAX: usize = 64 << 10;
-/// A request's head must have arrived after this long; an idle connection is closed after it.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// A request's body must have arrived after this long.
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-/// Connections served at once. A further one replaces the idlest, or waits if all have a request in flight.
-const CONNECTIONS_MAX: usize = 64;
-/// How long requests in flight may take to finish at shutdown.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The body of a response.
 pub enum HttpBody {
@@ -49,7 +34,7 @@ pub enum HttpBody {
 
 impl HttpBody {
     /// Aborts a stream when the server stops.
-    pub fn body(self, stop: CancellationToken) -> UnsyncBoxBody<Bytes, io::Error> {
+    pub fn body(self, stop: CancellationToken) -> FrontendBody {
         match self {
             Self::Whole(bytes) => Full::new(bytes).map_err(|never| match never {}).boxed_unsync(),
             Self::Streamed(stream) => {
@@ -58,119 +43,91 @@ impl HttpBody {
                     Poll::Ready(stopped.is_cancelled().then(|| Err(io::ErrorKind::ConnectionAborted.into())))
                 });
                 let stream = stream.take_until(stop.cancelled_owned()).chain(broken.take(1));
-                StreamBody::new(stream.map_ok(Frame::data)).boxed_unsync()
+                StreamBody::new(stream.map_ok(Frame::data).map_err(Into::into)).boxed_unsync()
             }
         }
     }
 }
 
-/// The client's address, stored in the request's extensions.
-#[derive(Clone, Copy, Debug)]
-pub struct HttpPeer(pub SocketAddr);
+/// The decision about a request whose body has not been read.
+pub enum Access {
+    /// The client has valid credentials, so its body is read.
+    Authenticated,
+    /// The request needs no credentials, and its body is ignored.
+    Public,
+    Refused(Box<Response<HttpBody>>),
+}
 
-/// Answers requests.
+/// Answers requests. Their extensions have the [`ClientOrigin`](holdfast_gateway::call::ClientOrigin).
 pub trait HttpHandler: Send + Sync + 'static {
-    /// Answers one request.
+    /// Checks a request whose body is still empty.
+    fn access(&self, request: &Request<Bytes>) -> Access;
+
+    /// Answers a request that [`access`](Self::access) has not refused.
     fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>>;
 }
 
-/// A running server.
-pub struct HttpServer {
-    stop: CancellationToken,
-    tasks: TaskTracker,
-}
-
-impl HttpServer {
-    /// Serves `handler` on `listener` until it is stopped.
-    pub fn start(listener: Box<dyn Listener>, handler: Arc<dyn HttpHandler>) -> HttpServer {
-        let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        tasks.spawn(accept(listener, handler, stop.clone(), tasks.clone()));
-        HttpServer { stop, tasks }
-    }
-
-    /// Stops accepting connections, and waits up to two seconds for requests in flight.
-    pub async fn stop(self) {
-        self.stop.cancel();
-        self.tasks.close();
-        if timeout(DRAIN_TIMEOUT, self.tasks.wait()).await.is_err() {
-            tracing::debug!("the shutdown timeout expired with admin or ops requests still in flight");
-        }
-    }
-}
-
-async fn accept(
+/// Serves `handler` on `listener`, behind a front of its own with the timeouts of `limits`.
+pub fn serve(
     listener: Box<dyn Listener>,
+    secure: bool,
+    handler: Arc<dyn HttpHandler>,
+    (limits, trusted_proxies): (&Limits, &[IpNetwork]),
+    seams: &Seams,
+) -> Front {
+    let (limits, trusted_proxies) = (limits.for_control(), trusted_proxies.to_vec());
+    // The gateway's metrics do not count operators and probes.
+    let front = Front::new(FrontConfig { traffic: Traffic::Control, limits, trusted_proxies }, seams, Arc::default());
+    front.open(listener, secure, Arc::new(ControlHandler { handler, stop: front.stopping() }));
+    front
+}
+
+struct ControlHandler {
     handler: Arc<dyn HttpHandler>,
     stop: CancellationToken,
-    tasks: TaskTracker,
-) {
-    let room = WaitingRoom::new(CONNECTIONS_MAX);
-    while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
-        match accepted {
-            Ok((stream, peer)) => {
-                let Some(seat) = stop.run_until_cancelled(room.enter()).await.map(Arc::new) else { return };
-                let serving = serve(stream, HttpPeer(peer), seat.clone(), handler.clone(), stop.clone());
-                tasks.spawn(async move { seat.unless_evicted(serving).await });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept an admin or ops connection");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
+}
+
+impl ControlHandler {
+    async fn respond(&self, client: &Client, request: Request<Incoming>) -> Response<FrontendBody> {
+        let (parts, body) = request.into_parts();
+        let (version, mut body) = (parts.version, Some(body).filter(|body| !body.is_end_stream()));
+        let mut request = Request::from_parts(parts, Bytes::new());
+        request.extensions_mut().insert(client.origin);
+        let mut response = match self.handler.access(&request) {
+            Access::Refused(refusal) => *refusal,
+            Access::Public => self.handler.handle(request).await,
+            Access::Authenticated => match client.document(&mut body, ADMIN_BYTES, Sender::Authenticated).await {
+                Ok(document) => self.handler.handle(request.map(|_| document)).await,
+                Err(problem) => error(body_status(&problem), &problem.to_string()),
+            },
+        };
+        if body.is_some() {
+            client.leave_unread(version, &mut response);
         }
+        response.map(|content| content.body(self.stop.clone()))
     }
 }
 
-async fn serve(
-    stream: Box<dyn Connection>,
-    peer: HttpPeer,
-    seat: Arc<Seat>,
-    handler: Arc<dyn HttpHandler>,
-    stop: CancellationToken,
-) {
-    let stopped = stop.clone();
-    let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(peer);
-        answer(handler.clone(), stopped.clone(), seat.in_use(), request)
-    });
-    let serving = http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIMEOUT)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut serving = std::pin::pin!(serving);
-    let ended = tokio::select! {
-        ended = serving.as_mut() => ended,
-        () = stop.cancelled() => {
-            serving.as_mut().graceful_shutdown();
-            serving.await
-        }
-    };
-    if let Err(error) = ended {
-        tracing::trace!(%error, "an admin or ops connection ended");
+impl Handler for ControlHandler {
+    type Body = WatchedBody;
+
+    async fn answer(
+        self: Arc<Self>,
+        client: Client,
+        request: Request<Incoming>,
+    ) -> Result<Response<WatchedBody>, Infallible> {
+        Ok(client.watch(self.respond(&client, request)).await)
     }
 }
 
-async fn answer(
-    handler: Arc<dyn HttpHandler>,
-    stop: CancellationToken,
-    in_use: SeatInUse,
-    request: Request<Incoming>,
-) -> Result<Response<UnsyncBoxBody<Bytes, io::Error>>, Infallible> {
-    let (parts, body) = request.into_parts();
-    let response = if body.size_hint().lower() > BODY_MAX as u64 {
-        error(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large")
-    } else {
-        match timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await {
-            Ok(Ok(body)) => handler.handle(Request::from_parts(parts, body.to_bytes())).await,
-            Ok(Err(_)) => error(StatusCode::PAYLOAD_TOO_LARGE, "the body is too large or was truncated"),
-            Err(_) => error(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"),
-        }
-    };
-    // The closure owns the guard, so that a streamed response keeps its connection.
-    let guarded = move |error| {
-        let _ = &in_use;
-        error
-    };
-    Ok(response.map(|content| content.body(stop).map_err(guarded).boxed_unsync()))
+/// The status for a request body that was not received.
+pub fn body_status(error: &BodyError) -> StatusCode {
+    match error {
+        BodyError::TooSlow => StatusCode::REQUEST_TIMEOUT,
+        BodyError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+        BodyError::Busy => StatusCode::SERVICE_UNAVAILABLE,
+        BodyError::Broken(_) => StatusCode::BAD_REQUEST,
+    }
 }
 
 /// A response with a JSON body.
@@ -218,16 +175,22 @@ impl HttpBody {
 #[cfg(test)]
 mod tests {
     use std::net::SocketAddr;
+    use std::time::Duration;
 
     use futures::FutureExt;
     use holdfast_wire::seam::{Net, TcpNet};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::time::timeout;
 
     use super::*;
 
     struct Echo;
 
     impl HttpHandler for Echo {
+        fn access(&self, _: &Request<Bytes>) -> Access {
+            Access::Authenticated
+        }
+
         fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>> {
             if request.uri().path() == "/endless" {
                 let first = futures::stream::once(async { Ok(Bytes::from_static(b"tick")) });
@@ -237,10 +200,10 @@ mod tests {
         }
     }
 
-    async fn start() -> (HttpServer, SocketAddr) {
+    async fn start() -> (Front, SocketAddr) {
         let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        (HttpServer::start(listener, Arc::new(Echo)), address)
+        (serve(listener, false, Arc::new(Echo), (&Limits::default(), &[]), &Seams::real()), address)
     }
 
     async fn say(address: SocketAddr, request: &str) -> String {
@@ -267,11 +230,11 @@ mod tests {
     async fn silent_connections_do_not_lock_out_a_health_check() {
         let (server, address) = start().await;
         let mut silent = Vec::new();
-        for _ in 0..CONNECTIONS_MAX + 10 {
+        for _ in 0..Limits::default().for_control().max_connections + 10 {
             silent.push(TcpNet.connect(&address.to_string()).await.unwrap());
         }
         let check = say(address, "GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
-        assert!(timeout(HEAD_TIMEOUT / 3, check).await.unwrap().starts_with("HTTP/1.1 200"));
+        assert!(timeout(Limits::default().shed_after / 2, check).await.unwrap().starts_with("HTTP/1.1 200"));
         server.stop().await;
     }
 

@@ -139,6 +139,19 @@ limits! {
         // The record of an object with 10,000 parts takes about a third of it.
         REPLICA_HEAD_BYTES = 4 * MIB, "bytes before the object's data";
     }
+    "Admin API request" {
+        ADMIN_BYTES = 64 * KIB, "bytes";
+    }
+    "`mc admin` request" {
+        MC_ADMIN_BYTES = 64 * KIB, "bytes";
+    }
+    "Console sign-in" {
+        SIGN_IN_BYTES = 8 * KIB, "bytes";
+    }
+    "Other console request, unless it goes to S3" {
+        // A request to undelete objects lists their keys.
+        CONSOLE_BYTES = MIB, "bytes";
+    }
     "Response of a remote store" {
         REMOTE_BYTES = 8 * MIB, "bytes";
         REMOTE_ELEMENTS = 500_000, "XML elements";

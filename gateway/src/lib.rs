@@ -13,6 +13,7 @@ pub mod error;
 pub mod feed;
 
 pub mod form;
+pub mod front;
 pub mod guard;
 pub mod header;
 pub mod http;

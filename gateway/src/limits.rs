@@ -75,6 +75,17 @@ impl Limits {
         Self { max_connections: connections as usize, max_in_flight, ..self }
     }
 
+    /// The limits of the admin or the ops listener, which have the same timeouts and a few connections of their own.
+    pub fn for_control(&self) -> Self {
+        Self {
+            max_connections: 64,
+            max_in_flight: 128,
+            max_in_flight_bytes: 64 * self.body_window,
+            drain_timeout: Duration::from_secs(2),
+            ..self.clone()
+        }
+    }
+
     /// How many requests may pull changes or listen for them at a time. They do not count as requests in flight.
     pub fn max_watchers(&self) -> u64 {
         self.max_connections.div_ceil(16) as u64

@@ -219,7 +219,7 @@ mod tests {
     use crate::cluster::status::tests::healthy;
     use crate::cluster::tests::cluster;
     use crate::config::Secret;
-    use crate::http::HttpServer;
+    use crate::http::serve;
 
     fn client(admin: &str, token: Option<&str>) -> Result<AdminClient, ClientError> {
         let config = ClientConfig { admin: admin.to_owned(), token: token.map(Secret::new), ca: None, name: None };
@@ -232,7 +232,8 @@ mod tests {
         let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let api = server(Some(healthy()), Some("sixteen-letters!"));
-        let server = HttpServer::start(listener, Arc::new(api));
+        let server =
+            serve(listener, false, Arc::new(api), (&Default::default(), &[]), &holdfast_wire::seam::Seams::real());
 
         let right = client(&url, Some("sixteen-letters!")).unwrap();
         assert_eq!(right.status().await.unwrap(), ClusterStatus::of(&cluster(Some(healthy())).view().unwrap()));

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_gateway::call::ClientOrigin;
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 
 use super::audit::{self, AdminCaller};
 use super::context::Admin;
 use super::route::{Route, RouteRequest};
 use crate::config::{Secret, peers};
-use crate::http::{HttpBody, HttpHandler, HttpPeer, error};
+use crate::http::{Access, HttpBody, HttpHandler, error};
 
 /// The routes with their context. Callers must have authorized the request. Cheap to clone.
 #[derive(Clone)]
@@ -81,7 +82,7 @@ impl AdminServer {
     }
 
     fn caller(&self, request: &Request<Bytes>) -> AdminCaller {
-        let source = request.extensions().get::<HttpPeer>().map(|peer| peer.0.ip().to_canonical());
+        let source = request.extensions().get::<ClientOrigin>().map(|origin| origin.address);
         let id = format!("{:016X}", self.api.admin.seams.random.next_u64());
         AdminCaller { who: "admin".to_owned(), access_key: None, source, id }
     }
@@ -110,13 +111,16 @@ impl AdminServer {
 }
 
 impl HttpHandler for AdminServer {
+    fn access(&self, request: &Request<Bytes>) -> Access {
+        let Some(refusal) = self.refusal(request) else { return Access::Authenticated };
+        let (method, path) = (request.method().as_str(), request.uri().path());
+        audit::record(&self.api.admin, &self.caller(request), method, path, &refusal);
+        Access::Refused(Box::new(refusal))
+    }
+
     fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>> {
         let path = request.uri().path().to_owned();
         let caller = self.caller(&request);
-        if let Some(refusal) = self.refusal(&request) {
-            audit::record(&self.api.admin, &caller, request.method().as_str(), &path, &refusal);
-            return futures::future::ready(refusal).boxed();
-        }
         match self.api.find(request.method(), &path) {
             Ok((route, parameters)) => {
                 let query = request.uri().query().unwrap_or_default().to_owned();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::seam::Seams;
-use http::{Method, Request};
+use http::{Method, Request, Response};
 
 use super::Admin;
 use super::route::{RouteRequest, RouteSpec};
@@ -12,13 +12,20 @@ use super::server::{AdminServer, Api};
 use crate::cluster::status::tests::healthy;
 use crate::cluster::tests::cluster;
 use crate::config::Secret;
-use crate::http::HttpHandler;
+use crate::http::{Access, HttpBody, HttpHandler};
 use crate::resource::routes;
 
 /// The admin API of a cluster of which only the view exists.
 pub fn server(view: Option<ClusterView>, token: Option<&str>) -> AdminServer {
     let admin = Admin::new(cluster(view), &ClusterSecret::new(""), Seams::real());
     AdminServer::new(Api::new(admin, routes()), token.map(Secret::new))
+}
+
+async fn answer(admin: &AdminServer, request: Request<Bytes>) -> Response<HttpBody> {
+    match admin.access(&request) {
+        Access::Refused(refusal) => *refusal,
+        Access::Authenticated | Access::Public => admin.handle(request).await,
+    }
 }
 
 async fn ask(
@@ -32,7 +39,7 @@ async fn ask(
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let response = admin.handle(request.body(Bytes::from(body.to_owned())).unwrap()).await;
+    let response = answer(admin, request.body(Bytes::from(body.to_owned())).unwrap()).await;
     (response.status().as_u16(), serde_json::from_slice(response.body().whole()).unwrap())
 }
 
@@ -61,9 +68,9 @@ async fn without_a_token_web_pages_are_refused() {
     let open = server(Some(healthy()), None);
     assert_eq!(ask(&open, "GET", "/v1/cluster", &[("origin", "http://evil.example")], "").await.0, 403);
     let rebound = Request::get("/v1/cluster").header("host", "evil.example:9001").body(Bytes::new()).unwrap();
-    assert_eq!(open.handle(rebound).await.status(), 403);
+    assert_eq!(answer(&open, rebound).await.status(), 403);
     let nameless = Request::get("/v1/cluster").body(Bytes::new()).unwrap();
-    assert_eq!(open.handle(nameless).await.status(), 403);
+    assert_eq!(answer(&open, nameless).await.status(), 403);
 }
 
 #[tokio::test]

@@ -17,11 +17,11 @@ mod session;
 mod share;
 mod sign_in;
 mod site;
+mod standing;
 mod ticket;
 mod zip;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -30,6 +30,8 @@ use holdfast_gateway::audit::{AuditRecord, AuditSink};
 use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
 use holdfast_gateway::auth::{BucketSource, Keyring, KeyringSigner, Requester, Rights};
 use holdfast_gateway::call::{CallerIdentity, ClientOrigin};
+use holdfast_gateway::document_limits::{CONSOLE_BYTES, SIGN_IN_BYTES};
+use holdfast_gateway::front::Sender;
 use holdfast_gateway::http::{Frontend, FrontendBody, S3Channel};
 use holdfast_gateway::sts::code::RelyingParty;
 use holdfast_wire::handshake::ClusterSecret;
@@ -37,17 +39,16 @@ use holdfast_wire::replication::SiteRole;
 use holdfast_wire::seal::Seal;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body as _, Incoming};
 use serde::de::DeserializeOwned;
 use serde_json::json as object;
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::assets::Assets;
 use self::reply::{ConsoleError, harden, reply};
 use self::session::{ConsoleSessions, Session, SignInMethod, cookie_name};
 use self::site::Site;
+use self::standing::Needs;
 use self::ticket::{TICKET, Ticket};
 use crate::admin::AdminCaller;
 use crate::admin::route::RouteRequest;
@@ -55,11 +56,6 @@ use crate::admin::server::Api;
 use crate::audit::activity::AuditExchange;
 use crate::config::{ConsoleConfig, WebAddress, WebsiteConfig};
 use crate::http::{HttpBody, json};
-
-/// Maximum size of a request body that is buffered, in bytes.
-const DOCUMENT_MAX: usize = 1 << 20;
-/// Timeout for receiving such a body.
-const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The dependencies of the console.
 pub struct ConsoleParts {
@@ -168,7 +164,7 @@ impl Frontend for Console {
                 Err(refused) => reply(refused.into(), &console.stop),
             };
             if body.is_some() {
-                way.leave_unread(parts.version, &mut response);
+                way.client().leave_unread(parts.version, &mut response);
             }
             harden(response.headers_mut());
             response
@@ -185,7 +181,7 @@ impl ConsoleInner {
         body: &mut Option<Incoming>,
     ) -> Result<Response<FrontendBody>, ConsoleError> {
         let (host, path) = self.site.admit(parts)?;
-        let call = ConsoleCall { way, parts, host, origin: way.origin(&parts.headers) };
+        let call = ConsoleCall { way, parts, host, origin: way.client().origin };
         let own = |response: Response<HttpBody>| Ok(reply(response, &self.stop));
         let method = &parts.method;
         if matches!(*method, Method::GET | Method::HEAD) {
@@ -203,14 +199,19 @@ impl ConsoleInner {
             }
         }
         if path == "session" && *method == Method::POST {
-            return own(self.sign_in(&call, read(body).await?).await?);
+            // The body is dropped here, so that the delay after a failed sign-in takes no place from other requests.
+            let proof = parse(&way.client().document(body, SIGN_IN_BYTES, Sender::Anonymous).await?)?;
+            return own(self.sign_in(&call, proof).await?);
         }
         let session = self.sessions.calling(&parts.headers, &cookie_name(host)).await?;
+        if path == "s3" {
+            return Ok(self.while_allowed(&call, &session, Needs::Session, self.s3(&call, &session, body).await?));
+        }
+        let body = way.client().document(body, CONSOLE_BYTES, Sender::Authenticated).await?;
         match (method, path) {
-            (_, "s3") => self.s3(&call, &session, body).await,
             (&Method::GET, "session") => own(self.describe_session(&call, &session).await?),
             (&Method::DELETE, "session") => own(self.sign_out(&call)),
-            (&Method::POST, "sign-out") => own(self.sign_out_everywhere(&call, &session, read(body).await?).await?),
+            (&Method::POST, "sign-out") => own(self.sign_out_everywhere(&call, &session, parse(&body)?).await?),
             (&Method::GET, "buckets") => {
                 own(buckets::list(&self.api, &self.rights, call.to_requester(&session.who)).await?)
             }
@@ -220,27 +221,18 @@ impl ConsoleInner {
             }
             (&Method::POST, "explain") => {
                 let limit = self.sessions.of_role(session.with()).and_then(|claims| claims.policy);
-                own(denials::explain(
-                    &self.api,
-                    &self.rights,
-                    call.to_requester(&session.who),
-                    limit,
-                    read(body).await?,
-                )
-                .await?)
+                own(denials::explain(&self.api, &self.rights, call.to_requester(&session.who), limit, parse(&body)?)
+                    .await?)
             }
             (&Method::POST, "ticket") => {
-                let ticket = Ticket::new(session.proof, self.sessions.now_ms(), read(body).await?);
+                let ticket = Ticket::new(session.proof, self.sessions.now_ms(), parse(&body)?);
                 own(json(StatusCode::OK, &object!({ "ticket": self.sessions.sealed(TICKET, &ticket) })))
             }
             (&Method::POST, "share") => {
                 let endpoint = self.endpoint(host).ok_or_else(|| ConsoleError::forbidden(share::NO_URL))?;
-                own(share::link(&self.signer, &self.sessions, &endpoint, &session, read(body).await?).await?)
+                own(share::link(&self.signer, &self.sessions, &endpoint, &session, parse(&body)?).await?)
             }
-            (_, path) if path.starts_with("v1/") => {
-                let body = bytes(body).await?;
-                own(self.administer(&call, &session, path, body).await?)
-            }
+            (_, path) if path.starts_with("v1/") => self.administer(&call, &session, path, body.clone()).await,
             _ => Err(ConsoleError(StatusCode::NOT_FOUND, "not found".to_owned())),
         }
     }
@@ -272,8 +264,9 @@ impl ConsoleInner {
         let name = cookie_name(call.host);
         let session = self.sessions.following(&call.parts.headers, &name, ticket.proof).await?;
         if ticket.zip {
-            let source = zip::ZipSource::new(self.clone(), call, session, ticket.bucket.clone());
-            return zip::answer(source, &ticket.bucket, ticket.key, self.sessions.now_ms()).await;
+            let source = zip::ZipSource::new(self.clone(), call, session.clone(), ticket.bucket.clone());
+            let archive = zip::answer(source, &ticket.bucket, ticket.key, self.sessions.now_ms()).await?;
+            return Ok(self.while_allowed(call, &session, Needs::Nothing, archive));
         }
         let named = object::ObjectQuery::version(&ticket.bucket, &ticket.key, ticket.version.as_deref());
         let mut parts = object::request(call.parts.method.clone(), &named, &call.parts.headers)?;
@@ -383,17 +376,18 @@ impl ConsoleInner {
     }
 
     async fn administer(
-        &self,
+        self: &Arc<Self>,
         call: &ConsoleCall<'_>,
         session: &Session,
         path: &str,
         body: Bytes,
-    ) -> Result<Response<HttpBody>, ConsoleError> {
+    ) -> Result<Response<FrontendBody>, ConsoleError> {
         let (route, parameters) = match self.api.find(&call.parts.method, &format!("/{path}")) {
             Ok(found) => found,
-            Err(refusal) => return Ok(*refusal),
+            Err(refusal) => return Ok(reply(*refusal, &self.stop)),
         };
         let query = call.parts.uri.query().unwrap_or_default().to_owned();
+        let needs = Needs::Right(route.spec.right, RouteRequest::new(parameters.clone(), query.clone(), Bytes::new()));
         let ask = RouteRequest::new(parameters, query, body);
         if let Err(refused) = rights::admit(&self.rights, call.to_requester(&session.who), route.spec.right, &ask).await
         {
@@ -411,7 +405,7 @@ impl ConsoleInner {
         if let Ok(name) = HeaderValue::try_from(self.activity.name()) {
             response.headers_mut().insert("x-holdfast-gateway", name);
         }
-        Ok(response)
+        Ok(self.while_allowed(call, session, needs, reply(response, &self.stop)))
     }
 }
 
@@ -421,18 +415,6 @@ impl ConsoleCall<'_> {
     }
 }
 
-/// Reads a request body, with a size limit and a timeout.
-async fn bytes(body: &mut Option<Incoming>) -> Result<Bytes, ConsoleError> {
-    let Some(body) = body.take() else { return Ok(Bytes::new()) };
-    match timeout(DOCUMENT_TIMEOUT, Limited::new(body, DOCUMENT_MAX).collect()).await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(_)) => {
-            Err(ConsoleError(StatusCode::PAYLOAD_TOO_LARGE, "the request body is too large or incomplete".to_owned()))
-        }
-        Err(_) => Err(ConsoleError(StatusCode::REQUEST_TIMEOUT, "timed out reading the request body".to_owned())),
-    }
-}
-
-async fn read<T: DeserializeOwned>(body: &mut Option<Incoming>) -> Result<T, ConsoleError> {
-    serde_json::from_slice(&bytes(body).await?).map_err(|problem| ConsoleError::bad(problem.to_string()))
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ConsoleError> {
+    serde_json::from_slice(body).map_err(|problem| ConsoleError::bad(problem.to_string()))
 }

@@ -15,7 +15,7 @@ const BYTES: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const KIND: HeaderName = HeaderName::from_static("x-holdfast-content-type");
 
 /// Request headers forwarded to S3, besides those that begin with `x-amz-`.
-const REQUEST_HEADERS: [HeaderName; 16] = [
+const REQUEST_HEADERS: [HeaderName; 14] = [
     header::CONTENT_TYPE,
     header::CONTENT_LENGTH,
     header::TRANSFER_ENCODING,
@@ -30,8 +30,6 @@ const REQUEST_HEADERS: [HeaderName; 16] = [
     header::IF_UNMODIFIED_SINCE,
     header::RANGE,
     header::USER_AGENT,
-    HeaderName::from_static("x-forwarded-for"),
-    HeaderName::from_static("x-forwarded-proto"),
 ];
 
 /// Response headers returned to the browser, besides those that begin with `x-amz-`.

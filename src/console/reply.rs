@@ -1,8 +1,7 @@
 //! Responses of the console. Only its own static files may act as a page, script or style sheet of its origin.
 
-use holdfast_gateway::http::FrontendBody;
+use holdfast_gateway::front::{BodyError, FrontendBody};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
-use http_body_util::BodyExt;
 use tokio_util::sync::CancellationToken;
 
 use crate::http::{self as small, HttpBody};
@@ -39,6 +38,12 @@ impl ConsoleError {
     }
 }
 
+impl From<BodyError> for ConsoleError {
+    fn from(error: BodyError) -> Self {
+        Self(small::body_status(&error), error.to_string())
+    }
+}
+
 impl From<ConsoleError> for Response<HttpBody> {
     fn from(ConsoleError(status, message): ConsoleError) -> Self {
         small::error(status, &message)
@@ -47,7 +52,7 @@ impl From<ConsoleError> for Response<HttpBody> {
 
 /// Converts a response of the internal HTTP server. A streaming body ends at `stop`.
 pub fn reply(response: Response<HttpBody>, stop: &CancellationToken) -> Response<FrontendBody> {
-    response.map(|content| content.body(stop.clone()).map_err(Into::into).boxed_unsync())
+    response.map(|content| content.body(stop.clone()))
 }
 
 /// Adds the security headers that every response carries.

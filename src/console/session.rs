@@ -59,8 +59,8 @@ struct CookieClaims {
 
 impl CookieClaims {
     fn session(self, who: CallerIdentity) -> Session {
-        let Self { access_key, token, proof, until_ms, via, .. } = self;
-        Session { who, until_ms, proof, via, access_key, token }
+        let Self { access_key, token, mark, proof, until_ms, via } = self;
+        Session { who, until_ms, proof, via, access_key, token, mark }
     }
 }
 
@@ -75,6 +75,7 @@ pub struct Session {
     pub via: SignInMethod,
     access_key: String,
     token: Option<String>,
+    mark: Option<Fingerprint>,
 }
 
 impl Session {
@@ -137,6 +138,12 @@ impl ConsoleSessions {
         let mut names: Vec<_> = fitting.map(|(name, _)| name.clone()).collect();
         names.sort();
         names
+    }
+
+    /// The current version of all users, roles and policies.
+    pub async fn identities_version(&self) -> u64 {
+        self.keyring.refresh().await;
+        self.keyring.directory().version
     }
 
     /// Starts a session for a role that trusts `person`. Its temporary key, which signs share links, lasts for the
@@ -204,8 +211,19 @@ impl ConsoleSessions {
         if replaced || self.keyring.now_ms() >= claims.until_ms {
             return None;
         }
-        let who = self.keyring.identify(&claims.access_key, claims.token.as_deref()).await.ok()?;
-        (self.keyring.mark(&claims.access_key) == claims.mark).then(|| claims.session(who))
+        let with = SigningIdentity { access_key: &claims.access_key, token: claims.token.as_deref() };
+        let who = self.identify(with, claims.mark).await?;
+        Some(claims.session(who))
+    }
+
+    /// The user of a session with their current policies; `None` if the session or its key has been revoked.
+    pub async fn current_user(&self, session: &Session) -> Option<CallerIdentity> {
+        self.identify(session.with(), session.mark).await
+    }
+
+    async fn identify(&self, with: SigningIdentity<'_>, mark: Option<Fingerprint>) -> Option<CallerIdentity> {
+        let who = self.keyring.identify(with.access_key, with.token).await.ok()?;
+        (self.keyring.mark(with.access_key) == mark).then_some(who)
     }
 
     /// Authenticates a request from the page, which must carry both the cookie and the header.

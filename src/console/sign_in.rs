@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use holdfast_gateway::auth::rights::ADMIN_WRITE;
 use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::document_limits::SIGN_IN_BYTES;
 use holdfast_gateway::sts;
 use holdfast_gateway::sts::code::{AuthorizationCode, RelyingParty};
 use holdfast_gateway::sts::federated_user::FederatedUser;
@@ -30,6 +31,8 @@ const FAILED: Duration = Duration::from_secs(1);
 /// Encryption purpose and lifetime of a role choice.
 const CHOICE: &[u8] = b"choice";
 const CHOICE_MS: u64 = 300_000;
+/// The most bytes of group names in a role choice.
+const CHOICE_GROUP_BYTES: usize = SIGN_IN_BYTES / 2;
 
 /// The body of a sign-in request.
 #[derive(Deserialize)]
@@ -46,6 +49,9 @@ pub enum SignInProof {
 struct PendingRoleChoice {
     person: FederatedUser,
     until_ms: u64,
+    /// The roles that trust the person, and the version of the identities in which they do. They replace groups that
+    /// would not fit into a sign-in request.
+    offered: Option<(Vec<String>, u64)>,
 }
 
 /// The user whose sessions are to be revoked.
@@ -101,9 +107,14 @@ impl ConsoleInner {
                     .sessions
                     .opened::<PendingRoleChoice>(CHOICE, &choice)
                     .filter(|choice| now_ms < choice.until_ms);
-                let choice =
-                    choice.ok_or_else(|| ConsoleError::forbidden("This sign-in has expired. Sign in again"))?;
-                self.federate(call, choice.person, Some(role)).await
+                let expired = || ConsoleError::forbidden("This sign-in has expired. Sign in again");
+                let PendingRoleChoice { person, offered, .. } = choice.ok_or_else(expired)?;
+                let Some((roles, version)) = offered else { return self.federate(call, person, Some(role)).await };
+                if !roles.contains(&role) || version != self.sessions.identities_version().await {
+                    return Err(expired());
+                }
+                let named = format!("{} of {}", person.identity.subject, person.identity.provider);
+                Ok(self.complete_sign_in(call, self.sessions.assume(&person, &role).await?, &named))
             }
         }
     }
@@ -138,7 +149,14 @@ impl ConsoleInner {
                 Ok(json(refused.0, &object!({ "error": refused.1, "trust": person.trust_policy() })))
             }
             _ => {
-                let choice = PendingRoleChoice { person, until_ms: self.sessions.now_ms() + CHOICE_MS };
+                let mut choice =
+                    PendingRoleChoice { person, until_ms: self.sessions.now_ms() + CHOICE_MS, offered: None };
+                if choice.person.groups.iter().flatten().map(|group| group.len() + 2).sum::<usize>()
+                    > CHOICE_GROUP_BYTES
+                {
+                    choice.person.groups = None;
+                    choice.offered = Some((roles.clone(), self.sessions.identities_version().await));
+                }
                 Ok(json(StatusCode::OK, &object!({ "roles": roles, "choice": self.sessions.sealed(CHOICE, &choice) })))
             }
         }

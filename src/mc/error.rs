@@ -24,6 +24,8 @@ pub enum McError {
     TooLarge(usize),
     #[error("The request body was truncated or did not arrive in time")]
     Incomplete,
+    #[error("Too many requests are in flight. Please try again")]
+    Busy,
     #[error("The request body does not match the x-amz-content-sha256 header")]
     BodyHash,
     #[error(transparent)]
@@ -63,6 +65,7 @@ impl McError {
             Self::Version => (StatusCode::UPGRADE_REQUIRED, "XMinioAdminVersionMismatch"),
             Self::Signature(error) => (StatusCode::FORBIDDEN, error.code()),
             Self::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "EntityTooLarge"),
+            Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, "SlowDown"),
             Self::Incomplete => (bad, "IncompleteBody"),
             Self::BodyHash => (bad, "XAmzContentSHA256Mismatch"),
             Self::Cipher(CipherError::Internal) => (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),

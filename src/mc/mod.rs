@@ -18,31 +18,26 @@ mod policies;
 mod route;
 mod users;
 
-use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_gateway::audit::{self, AuditRecord, AuditSink};
 use holdfast_gateway::auth::keyring::CONFIRM_INTERVAL;
 use holdfast_gateway::auth::{Keyring, root_signature};
 use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::document_limits::MC_ADMIN_BYTES;
+use holdfast_gateway::front::{BodyError, Client, Sender};
 use holdfast_gateway::http::MinioAdmin;
 use http::{Method, Request, Response};
-use http_body_util::{BodyExt, Limited};
-use hyper::body::{Body as _, Incoming};
+use hyper::body::Incoming;
 use sha2::{Digest, Sha256};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use self::call::Call;
 use self::encryption::BodyCipher;
 use self::error::McError;
 use self::route::Operation;
 use crate::admin::Admin;
-
-/// The largest request body, in bytes. A policy has at most 20 KiB.
-const BODY_MAX: usize = 64 << 10;
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves `mc admin`.
 pub struct McAdmin {
@@ -63,8 +58,8 @@ impl McAdmin {
 
     async fn serve(
         &self,
+        client: &Client,
         request: Request<Option<Incoming>>,
-        source: IpAddr,
         request_id: &str,
     ) -> Result<Response<Bytes>, McError> {
         let (parts, body) = request.into_parts();
@@ -72,7 +67,7 @@ impl McAdmin {
         let hash = root_signature::verify(&parts, self.keyring.root(), self.keyring.now_ms())?;
         let mut call = Call::new(self, &parts);
         let outcome = async {
-            call.body = read(body, hash).await?;
+            call.body = read(client, body, hash).await?;
             operation.run(&mut call).await
         };
         let outcome = outcome.await;
@@ -91,7 +86,7 @@ impl McAdmin {
                 code: outcome.as_ref().err().map(McError::code),
                 why: outcome.as_ref().err().map(McError::to_string),
                 needed: None,
-                source: Some(source),
+                source: Some(client.origin.address),
                 request_id,
             });
             if outcome.is_ok() {
@@ -112,23 +107,18 @@ impl McAdmin {
 
 #[async_trait::async_trait]
 impl MinioAdmin for McAdmin {
-    async fn answer(&self, request: Request<Option<Incoming>>, source: IpAddr, request_id: &str) -> Response<Bytes> {
-        self.serve(request, source, request_id).await.unwrap_or_else(|error| error.response())
+    async fn answer(&self, client: &Client, request: Request<Option<Incoming>>, request_id: &str) -> Response<Bytes> {
+        self.serve(client, request, request_id).await.unwrap_or_else(|error| error.response())
     }
 }
 
 /// Reads a body, which must have the SHA-256 that was signed.
-async fn read(body: Option<Incoming>, hash: [u8; 32]) -> Result<Bytes, McError> {
-    let body = match body {
-        None => Bytes::new(),
-        Some(body) if body.size_hint().lower() > BODY_MAX as u64 => return Err(McError::TooLarge(BODY_MAX)),
-        Some(body) => match timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await {
-            Ok(Ok(body)) => body.to_bytes(),
-            Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => {
-                return Err(McError::TooLarge(BODY_MAX));
-            }
-            Ok(Err(_)) | Err(_) => return Err(McError::Incomplete),
-        },
-    };
+async fn read(client: &Client, mut body: Option<Incoming>, hash: [u8; 32]) -> Result<Bytes, McError> {
+    let body =
+        client.document(&mut body, MC_ADMIN_BYTES, Sender::Authenticated).await.map_err(|error| match error {
+            BodyError::TooLarge(max) => McError::TooLarge(max),
+            BodyError::Busy => McError::Busy,
+            BodyError::TooSlow | BodyError::Broken(_) => McError::Incomplete,
+        })?;
     if Sha256::digest(&body)[..] == hash { Ok(body) } else { Err(McError::BodyHash) }
 }

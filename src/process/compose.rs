@@ -8,6 +8,7 @@ use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::feed::delivery::Delivery;
+use holdfast_gateway::front::Front;
 use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
 use holdfast_gateway::migrate::MigrationJob;
@@ -39,7 +40,7 @@ use crate::config::cgroup::MemoryLimit;
 use crate::config::key::CommandRole;
 use crate::console::{Console, ConsoleParts};
 use crate::host;
-use crate::http::HttpServer;
+use crate::http::{self, HttpHandler};
 use crate::mc::McAdmin;
 use crate::minio::buckets::BucketCreator;
 use crate::minio::webhooks;
@@ -87,7 +88,7 @@ pub struct Process {
     /// `dev` has none, because all its nodes start and stop together.
     startup: Option<Startup>,
     ops: Arc<Ops>,
-    servers: Vec<HttpServer>,
+    servers: Vec<Front>,
     tls: Arc<Tls>,
 }
 
@@ -352,13 +353,15 @@ impl Process {
             });
             server.open(listener, config.tls.covers(Port::Console), Arc::new(console));
         }
-        let mut servers = Vec::new();
-        if let Some(listener) = sockets.take(&config.admin_listen) {
-            servers.push(HttpServer::start(listener, Arc::new(admin)));
-        }
-        if let Some(listener) = sockets.take(&config.ops_listen) {
-            servers.push(HttpServer::start(listener, Arc::new(OpsHandler(ops.clone()))));
-        }
+        let serve = |address: &str, port, handler: Arc<dyn HttpHandler>| {
+            let rules = (&config.limits, &config.trusted_proxies[..]);
+            Some(http::serve(sockets.take(address)?, config.tls.covers(port), handler, rules, &seams))
+        };
+        let servers = [
+            serve(&config.admin_listen, Port::Admin, Arc::new(admin)),
+            serve(&config.ops_listen, Port::Ops, Arc::new(OpsHandler(ops.clone()))),
+        ];
+        let servers = servers.into_iter().flatten().collect();
         buckets.close();
         Ok(Process {
             nodes,
@@ -450,7 +453,7 @@ impl Process {
         }
         join_all(self.nodes.into_iter().map(Node::stop)).await;
         self.membership.stop().await;
-        join_all(self.servers.into_iter().map(HttpServer::stop)).await;
+        join_all(self.servers.into_iter().map(Front::stop)).await;
     }
 }
 

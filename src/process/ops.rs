@@ -23,7 +23,7 @@ use serde_json::json as object;
 
 use crate::cluster::Cluster;
 use crate::cluster::status::Health;
-use crate::http::{HttpBody, HttpHandler, error, json, text};
+use crate::http::{Access, HttpBody, HttpHandler, error, json, text};
 use crate::process::metrics;
 use crate::process::metrics::process::ProcessStats;
 use crate::process::profile::Profiles;
@@ -110,6 +110,10 @@ pub fn not_ready(view: Option<&ClusterView>, own: &[String], draining: bool) -> 
 pub struct OpsHandler(pub Arc<Ops>);
 
 impl HttpHandler for OpsHandler {
+    fn access(&self, _: &Request<Bytes>) -> Access {
+        Access::Public
+    }
+
     fn handle(&self, request: Request<Bytes>) -> BoxFuture<'static, Response<HttpBody>> {
         route(self.0.clone(), request).boxed()
     }

@@ -83,6 +83,18 @@ def who_fits_several_roles_chooses_and_comes_back_by_a_new_tab(world):
     expect(page.get_by_text("when your session expires")).to_be_visible()
 
 
+def who_has_more_groups_than_fit_into_a_sign_in_chooses_too(world):
+    root, page = world.root(), world.blank()
+    with page.expect_response("**/session") as answer:
+        visit(world, page, sub="bob", groups=["staff", *(f"department-with-a-long-name-{at}" for at in range(400))])
+    choice = answer.value.json()["choice"]
+    call(page, "POST", "session", {"choice": choice, "role": "denied"}, status=403)
+    named(page, "button", "two").click()
+    expect(named(page, "link", "team")).to_be_visible()
+    role(root, "one", policy(trusts("*", effect="Deny")))
+    call(page, "POST", "session", {"choice": choice, "role": "one"}, status=403)
+
+
 def a_proxy_names_its_user(world):
     proxy, page = Proxy(world.given.console, secret=PROXY_SECRET), world.blank()
     role(world.root(), "admins", policy(trusts({"Federated": "oauth-proxy"}, {"StringEquals": {"oauth-proxy:sub": "kube:admin"}})))
@@ -119,6 +131,7 @@ with opened(arguments(__doc__).parse_args()) as fresh:
         a_wrong_secret_is_refused,
         older_trust_policies_let_nobody_in_and_the_one_shown_does,
         who_fits_several_roles_chooses_and_comes_back_by_a_new_tab,
+        who_has_more_groups_than_fit_into_a_sign_in_chooses_too,
         a_proxy_names_its_user,
         another_user_in_another_tab_leaves_nothing_of_the_first,
     ])

@@ -17,15 +17,16 @@ use http::{HeaderValue, Response, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use s3s::{Body, S3Result};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::timeout;
 
 use super::event::EventFormat;
 use super::record::Record;
 use super::rules::ChangeFilter;
 use super::source::{PullError, ShardPulls};
-use super::watch::{RECHECK_INTERVAL, Watch, WatchService, parameters};
+use super::watch::{Watch, WatchService, parameters};
 use crate::call::Call;
 use crate::error::{of_route, slow_down};
+use crate::front::renewal::Renewal;
 
 const HEARTBEAT: Bytes = Bytes::from_static(b"{\"Records\":[]}\n");
 /// How long a shard waits for a change before it responds without one.
@@ -43,7 +44,7 @@ pub async fn respond(service: &Arc<WatchService>, call: &Arc<Call>) -> S3Result<
     let filter = ChangeFilter::parse(&events, &watch.prefix, &suffix, EventFormat::Minio)?;
     enable(service, watch.bucket()).await?;
     let pulls = ShardPulls::after(&service.source, &watch.cursor_at_end().await?, SHARD_WAIT);
-    let listener = Listener { watch, filter, pulls, heartbeat: Instant::now(), lost: false };
+    let listener = Listener { watch, filter, pulls, heartbeat: Renewal::after(Duration::ZERO), lost: false };
     let chunks = stream::unfold(listener, |mut listener| async { Some((listener.next().await?, listener)) });
     let frames = chunks.take_until(service.stop.clone().cancelled_owned());
     let frames = frames.map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
@@ -89,7 +90,7 @@ struct Listener {
     filter: ChangeFilter,
     pulls: ShardPulls,
     /// When the next heartbeat and access check are due.
-    heartbeat: Instant,
+    heartbeat: Renewal,
     /// Whether changes were lost, which ends the stream.
     lost: bool,
 }
@@ -98,13 +99,8 @@ impl Listener {
     /// The next lines; `None` at the end of the stream.
     async fn next(&mut self) -> Option<Bytes> {
         while !self.lost {
-            let pulled = tokio::select! {
-                // An overdue access check must precede any further record.
-                biased;
-                () = sleep_until(self.heartbeat) => return self.beat().await,
-                pulled = self.pulls.next() => pulled?,
-            };
-            let lines = match pulled {
+            let Some(pulled) = self.heartbeat.unless_due(self.pulls.next()).await else { return self.beat().await };
+            let lines = match pulled? {
                 Ok(page) => self.lines(&page),
                 Err(PullError::Unavailable(pull)) => {
                     self.pulls.retry(pull);
@@ -120,7 +116,6 @@ impl Listener {
     }
 
     async fn beat(&mut self) -> Option<Bytes> {
-        self.heartbeat = Instant::now() + RECHECK_INTERVAL;
         self.watch.recheck().await.ok()?;
         let (service, bucket) = (&self.watch.service, self.watch.bucket());
         if is_due(bucket, service.clock.unix_millis())

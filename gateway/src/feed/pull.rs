@@ -14,9 +14,10 @@ use tokio::time::{Instant, timeout_at};
 use super::cursor::{Cursor, CursorError};
 use super::event::EventFormat;
 use super::source::{FeedSource, PullError, ShardPulls};
-use super::watch::{RECHECK_INTERVAL, Watch, WatchService, parameters};
+use super::watch::{Watch, WatchService, parameters};
 use crate::call::Call;
 use crate::error::{custom, slow_down};
+use crate::front::renewal::RECHECK_INTERVAL;
 
 /// How long the changes of some shards are held back for those of the others.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(1);

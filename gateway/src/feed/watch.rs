@@ -1,7 +1,6 @@
 //! What [pulling](super::pull) and [listening](super::listen) share: the parameters, the access check and the errors.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::RemoteBucket;
@@ -25,9 +24,6 @@ use crate::operation::Operation;
 use crate::policy::keys::ActionKey;
 use crate::policy::principal::ACCOUNT;
 use crate::s3::request::not_implemented;
-
-/// The interval at which a waiting caller's permissions are checked again.
-pub(super) const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the clients that pull or listen on one gateway.
 pub struct WatchService {

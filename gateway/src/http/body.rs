@@ -1,4 +1,4 @@
-//! Request and response bodies. The transfer rate of requests is monitored, and the end of responses is recorded.
+//! Request and response bodies. Documents are kept and verified, and the end of responses is recorded.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -8,29 +8,22 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use holdfast_wire::object::ChecksumAlgorithm;
 use http_body::{Body, Frame, SizeHint};
-use hyper::body::Incoming;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use super::activity::ConnectionActivity;
 use super::completion::Completion;
 use super::last_chunk::LastChunk;
 use crate::checksum::ChecksumHasher;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
-use crate::document_limits::BodyLimit;
-use crate::limits::Limits;
-use crate::metrics::GatewayMetrics;
-use crate::throughput::ThroughputMeter;
+use crate::front::BodyError;
+use crate::front::body::LimitedBody;
 
 /// The reason why a request body was not delivered. A handler sees it as the error of its stream.
 #[derive(Debug, thiserror::Error)]
 pub enum RequestBodyError {
-    /// The client sent too slowly.
-    #[error("the request body was sent too slowly")]
-    TooSlow,
-    /// The document is larger than any valid S3 document.
-    #[error("the XML request body is too large")]
-    TooLarge,
+    /// The front did not receive the body.
+    #[error(transparent)]
+    Front(#[from] BodyError),
     /// The document does not match the checksums in the headers.
     #[error("{0}")]
     Mismatch(ChecksumMismatch),
@@ -40,9 +33,6 @@ pub enum RequestBodyError {
     /// A body of signed chunks ended without the final, empty chunk.
     #[error("the request body ended before its final chunk")]
     NoLastChunk,
-    /// The connection was interrupted, or the framing was invalid.
-    #[error("the request body was interrupted: {0}")]
-    Broken(#[from] hyper::Error),
 }
 
 /// How much of a request body was received.
@@ -58,6 +48,8 @@ pub enum BodyProgress {
     Broken,
     /// The body exceeds the maximum size of a document.
     TooLarge,
+    /// The body was not read, because too many others without credentials are being received.
+    Busy,
 }
 
 /// A shared handle through which a request body reports its progress.
@@ -108,12 +100,13 @@ impl BodyReport {
     }
 
     pub fn progress(&self) -> BodyProgress {
-        const ALL: [BodyProgress; 5] = [
+        const ALL: [BodyProgress; 6] = [
             BodyProgress::Unread,
             BodyProgress::Ended,
             BodyProgress::TooSlow,
             BodyProgress::Broken,
             BodyProgress::TooLarge,
+            BodyProgress::Busy,
         ];
         ALL[usize::from(self.0.progress.load(Ordering::Relaxed))]
     }
@@ -163,34 +156,24 @@ fn fitting(bytes: Bytes) -> Bytes {
 }
 
 pub struct RequestBody {
-    inner: Incoming,
-    pace: ThroughputMeter,
-    pulse: Arc<ConnectionActivity>,
-    /// The number of further bytes that are allowed.
-    room: u64,
+    inner: LimitedBody,
     /// The checksums declared for a document, until they have been verified.
     claim: Option<ChecksumClaim>,
     /// For a body of signed chunks, tracks whether the final chunk arrived.
     last_chunk: Option<LastChunk>,
-    metrics: Arc<GatewayMetrics>,
     report: BodyReport,
 }
 
 impl RequestBody {
     /// Wraps `inner`. A document, which has a limit, is kept whole, and ends in an error unless it matches `claim`.
     pub fn new(
-        inner: Incoming,
-        document: Option<BodyLimit>,
+        inner: LimitedBody,
+        max_bytes: Option<usize>,
         claim: Option<ChecksumClaim>,
         last_chunk: Option<LastChunk>,
-        limits: &Limits,
-        metrics: Arc<GatewayMetrics>,
-        pulse: Arc<ConnectionActivity>,
     ) -> (Self, BodyReport) {
-        let report = BodyReport::new(document.map(|limit| limit.bytes));
-        let pace = ThroughputMeter::new(limits.upload_timeout, limits.min_body_rate);
-        let room = document.map_or(u64::MAX, |limit| limit.bytes as u64);
-        (Self { inner, pace, pulse, room, claim, last_chunk, metrics, report: report.clone() }, report)
+        let report = BodyReport::new(max_bytes);
+        (Self { inner, claim, last_chunk, report: report.clone() }, report)
     }
 
     /// Handles the end of the body.
@@ -200,12 +183,6 @@ impl RequestBody {
             return Err(RequestBodyError::NoLastChunk);
         }
         self.report.ended(self.claim.take().as_ref())
-    }
-}
-
-impl Drop for RequestBody {
-    fn drop(&mut self) {
-        self.pulse.await_body(false);
     }
 }
 
@@ -219,24 +196,10 @@ impl Body for RequestBody {
     ) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
         let this = &mut *self;
         this.report.0.requested.store(true, Ordering::Relaxed);
-        let polled = Pin::new(&mut this.inner).poll_frame(cx);
-        this.pulse.await_body(polled.is_pending());
-        match polled {
-            Poll::Pending if this.pace.is_too_slow(cx) => {
-                this.report.set(BodyProgress::TooSlow);
-                Poll::Ready(Some(Err(RequestBodyError::TooSlow)))
-            }
+        match Pin::new(&mut this.inner).poll_frame(cx) {
             Poll::Pending => Poll::Pending,
             Poll::Ready(Some(Ok(frame))) => {
                 let frame = frame.map_data(fitting);
-                let bytes = frame.data_ref().map_or(0, Bytes::len) as u64;
-                this.pace.moved(bytes);
-                this.metrics.received(bytes);
-                let Some(room) = this.room.checked_sub(bytes) else {
-                    this.report.set(BodyProgress::TooLarge);
-                    return Poll::Ready(Some(Err(RequestBodyError::TooLarge)));
-                };
-                this.room = room;
                 this.report.keep(frame.data_ref());
                 if let (Some(last_chunk), Some(bytes)) = (&mut this.last_chunk, frame.data_ref()) {
                     last_chunk.moved(bytes);
@@ -249,7 +212,12 @@ impl Body for RequestBody {
                 Poll::Ready(Some(Ok(frame)))
             }
             Poll::Ready(Some(Err(error))) => {
-                this.report.set(BodyProgress::Broken);
+                this.report.set(match error {
+                    BodyError::TooSlow => BodyProgress::TooSlow,
+                    BodyError::TooLarge(_) => BodyProgress::TooLarge,
+                    BodyError::Busy => BodyProgress::Busy,
+                    BodyError::Broken(_) => BodyProgress::Broken,
+                });
                 Poll::Ready(Some(Err(error.into())))
             }
             Poll::Ready(None) => match this.ended() {

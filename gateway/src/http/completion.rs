@@ -11,9 +11,10 @@ use http::{Method, StatusCode, Uri};
 use tokio::time::Instant;
 
 use super::GatewayShared;
-use super::activity::{ActiveRequest, ConnectionActivity};
 use crate::audit::{self, AuditRecord, RequiredPermission};
 use crate::call::{Call, CallerIdentity, ClientOrigin};
+use crate::front::Client;
+use crate::front::activity::ActiveRequest;
 use crate::guard;
 use crate::guard::request_id::RequestId;
 use crate::limits::AdmissionPermit;
@@ -52,7 +53,7 @@ pub struct Completion {
 
 impl Completion {
     /// Starts tracking a request whose head has arrived.
-    pub fn new(shared: Arc<GatewayShared>, pulse: &Arc<ConnectionActivity>, parts: &Parts) -> Self {
+    pub fn new(shared: Arc<GatewayShared>, client: &Client, parts: &Parts) -> Self {
         shared.metrics.begun();
         let id = shared.ids.next();
         Self {
@@ -68,11 +69,11 @@ impl Completion {
             first_byte: Duration::ZERO,
             sent: 0,
             whole: false,
-            origin: ClientOrigin::of(pulse.peer.ip(), pulse.secure, &parts.headers, &shared.trusted_proxies),
+            origin: client.origin,
             call: None,
             bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
             permit: None,
-            active: pulse.begin(),
+            active: client.pulse.begin(),
             shared,
         }
     }

@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_wire::context;
@@ -13,24 +12,23 @@ use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Versi
 use http_body::Body as _;
 use hyper::body::Incoming;
 
-use super::activity::ConnectionActivity;
 use super::body::{BodyProgress, BodyReport, RequestBody, ResponseBody, ResponseContent};
 use super::completion::{Completion, ErrorCode};
 use super::cross_origin::{cross_origin, preflight};
 use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
-use super::registry::Shortage;
-use super::{GatewayShared, READY_PATH, close_delimited, listing_metadata, minio, minio_admin, partner, watch};
+use super::{GatewayShared, READY_PATH, listing_metadata, minio, minio_admin, partner, watch};
 use crate::auth::slashes;
 use crate::call::{Call, SignedHead};
 use crate::document_limits::BodyLimit;
 use crate::form::FormRejection;
+use crate::front::body::LimitedBody;
+use crate::front::{Client, Handler, Sender, close_delimited};
 use crate::guard::hoisted::{self, HoistedHeaders};
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::guard::version_2::{self, PresignedV2};
 use crate::guard::{self, cors, document, error_xml, head};
-use crate::limits::AdmissionPermit;
 use crate::operation::Operation;
 use crate::s3::{ProxiedResponse, ResponseDocument, ResponseStatus};
 use crate::s3s::{reads, route, rules};
@@ -42,10 +40,22 @@ const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region")
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
 const RETRY_AFTER_SOON: HeaderValue = HeaderValue::from_static("1");
 
+impl Handler for GatewayShared {
+    type Body = ResponseBody;
+
+    fn answer(
+        self: Arc<Self>,
+        client: Client,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> + Send + 'static {
+        answer(self, client, request.map(Some))
+    }
+}
+
 /// Handles one request. A request without a body comes from within the process. Never fails: errors become responses.
 pub async fn answer(
     shared: Arc<GatewayShared>,
-    pulse: Arc<ConnectionActivity>,
+    client: Client,
     request: Request<Option<Incoming>>,
 ) -> Result<Response<ResponseBody>, Infallible> {
     // The request before this one may have moved a large body.
@@ -55,7 +65,7 @@ pub async fn answer(
     if shared.root.alias().is_some() {
         slashes::replace(&mut parts, &shared.root);
     }
-    let mut completion = Completion::new(shared.clone(), &pulse, &parts);
+    let mut completion = Completion::new(shared.clone(), &client, &parts);
     let chunked = parts.headers.contains_key(header::TRANSFER_ENCODING);
     let http1 = parts.version <= Version::HTTP_11;
 
@@ -77,10 +87,10 @@ pub async fn answer(
         completion.operation = Operation::Preflight;
         Box::pin(preflight(&shared, &parts, &completion)).await
     } else if let Some(destination) = minio_admin::destination(&shared, &parts).await {
-        Box::pin(destination.answer(Request::from_parts(parts, incoming), &completion)).await
+        Box::pin(destination.answer(&client, Request::from_parts(parts, incoming), &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
-        let admitted = admit(&shared, &mut parts, &mut completion).await.and_then(|(operation, lifted)| {
+        let admitted = admit(&shared, &client, &mut parts, &mut completion).await.and_then(|(operation, lifted)| {
             let claim = match empty {
                 true => document::nothing(operation, &parts.headers).map(|()| None)?,
                 false => document::claim(operation, &parts.headers)?,
@@ -89,24 +99,16 @@ pub async fn answer(
         });
         let mut answer = match admitted {
             Ok((operation, lifted, claim)) => {
-                let upload = incoming.map(|incoming| {
-                    let document = (!operation.streams()).then(|| BodyLimit::of(operation));
-                    let last = LastChunk::of(&parts.headers);
-                    let (upload, told) = RequestBody::new(
-                        incoming,
-                        document,
-                        claim,
-                        last,
-                        &shared.limits,
-                        shared.metrics.clone(),
-                        pulse.clone(),
-                    );
-                    report = Some(told);
-                    upload
-                });
                 let mut call = Call::new(completion.id, operation, completion.origin, SignedHead::of(&parts));
                 call.lifted = lifted;
                 let call = completion.call.insert(Arc::new(call)).clone();
+                let upload = incoming.map(|incoming| {
+                    let max_bytes = (!operation.streams()).then(|| BodyLimit::of(operation).bytes);
+                    let body = LimitedBody::new(incoming, client.clone(), Sender::CallerOf(call.clone()), max_bytes);
+                    let (upload, told) = RequestBody::new(body, max_bytes, claim, LastChunk::of(&parts.headers));
+                    report = Some(told);
+                    upload
+                });
                 dispatch(&shared, &call, parts, upload, &mut completion, report.as_ref()).await
             }
             Err(refusal) => {
@@ -130,7 +132,7 @@ pub async fn answer(
     let uncalled = expects_continue && !report.as_ref().is_some_and(BodyReport::was_requested);
     let unread = !empty && report.is_none_or(|report| report.progress() != BodyProgress::Ended);
     if http1 && unread {
-        pulse.leave_unread();
+        client.pulse.leave_unread();
     }
     // A chunked body may also have had a Content-Length, which hyper drops. Closing the connection prevents request
     // smuggling, however a proxy interprets such a request. Also, if botocore gets a final status while it waits for
@@ -141,7 +143,8 @@ pub async fn answer(
     let mut response = response.map(|content| ResponseBody::new(content, completion));
     // A response that is still being produced keeps its chunks, which let the client detect truncation.
     if is_upload && uncalled && response.body().size_hint().exact().is_some() {
-        close_delimited::apply(&mut response, &pulse);
+        response.body_mut().hide_length();
+        close_delimited::apply(&mut response, &client.pulse);
     }
     Ok(response)
 }
@@ -149,11 +152,11 @@ pub async fn answer(
 /// Completes a response that a frontend produced without S3, as if it were the response to `parts` on the S3 port.
 pub async fn respond(
     shared: &Arc<GatewayShared>,
-    pulse: &Arc<ConnectionActivity>,
+    client: &Client,
     parts: &Parts,
     response: Response<Bytes>,
 ) -> Response<ResponseBody> {
-    let mut completion = Completion::new(shared.clone(), pulse, parts);
+    let mut completion = Completion::new(shared.clone(), client, parts);
     completion.operation = match parts.method {
         Method::GET => Operation::GetObject,
         Method::HEAD => Operation::HeadObject,
@@ -185,6 +188,7 @@ fn ready(shared: &GatewayShared) -> Response<ResponseContent> {
 /// Performs all checks that precede s3s.
 async fn admit(
     shared: &GatewayShared,
+    client: &Client,
     parts: &mut Parts,
     completion: &mut Completion,
 ) -> Result<(Operation, HoistedHeaders), GuardRefusal> {
@@ -208,31 +212,11 @@ async fn admit(
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
     completion.operation = inspected.operation.counted();
     head::hide_form(parts, inspected.operation);
-    completion.permit = Some(make_room(shared, head::length(&parts.headers)).await?);
+    completion.permit = Some(client.admit(head::length(&parts.headers)).await?);
     if let Some(defaults) = &shared.minio {
         Box::pin(minio::prepare(shared, defaults, parts, inspected.operation)).await;
     }
     Ok((inspected.operation, lifted))
-}
-
-/// Admits a request, and sheds slow clients for it if necessary.
-pub(super) async fn make_room(shared: &GatewayShared, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
-    const ATTEMPTS: usize = 32;
-    /// The time that a connection gets to close.
-    const PAUSE: Duration = Duration::from_millis(5);
-    for _ in 0..ATTEMPTS {
-        let refusal = match shared.gate.admit(length) {
-            Ok(permit) => return Ok(permit),
-            Err(refusal) => refusal,
-        };
-        let shortage =
-            if refusal.cause == RefusalCause::InFlight { Shortage::Requests } else { Shortage::UploadMemory };
-        if !shared.crowd.shed_one(shortage) {
-            return Err(refusal);
-        }
-        Box::pin(tokio::time::sleep(PAUSE)).await;
-    }
-    shared.gate.admit(length)
 }
 
 async fn dispatch(

@@ -1,6 +1,5 @@
 //! Hands the paths of MinIO's admin API and metrics to a handler, unless they name objects of a bucket `minio`.
 
-use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -13,6 +12,7 @@ use super::body::ResponseContent;
 use super::completion::Completion;
 use super::failure::refuse;
 use crate::auth::BucketLookup;
+use crate::front::Client;
 use crate::guard;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::minio::RESERVED_BUCKET;
@@ -23,7 +23,7 @@ const PREFIXES: [&str; 4] = ["/minio/admin/", "/minio/v2/metrics", "/minio/metri
 #[async_trait::async_trait]
 pub trait MinioAdmin: Send + Sync + 'static {
     /// Answers a request that has not been authenticated. The gateway writes the audit record for a 403.
-    async fn answer(&self, request: Request<Option<Incoming>>, source: IpAddr, request_id: &str) -> Response<Bytes>;
+    async fn answer(&self, client: &Client, request: Request<Option<Incoming>>, request_id: &str) -> Response<Bytes>;
 }
 
 /// The destination of a request that is not for S3.
@@ -60,12 +60,13 @@ fn is_from_admin_client(parts: &Parts) -> bool {
 impl Destination<'_> {
     pub async fn answer(
         self,
+        client: &Client,
         request: Request<Option<Incoming>>,
         completion: &Completion,
     ) -> Response<ResponseContent> {
         match self {
             Self::Handler(handler) => {
-                let response = handler.answer(request, completion.origin.address, completion.id.as_str()).await;
+                let response = handler.answer(client, request, completion.id.as_str()).await;
                 response.map(ResponseContent::Whole)
             }
             Self::Undecided => refuse(&GuardRefusal::slow_down(RefusalCause::Query), completion),

@@ -1,21 +1,15 @@
-//! The S3 listener: accepts connections, applies the checks that s3s lacks, calls s3s, and drains on shutdown.
+//! The S3 listener: applies the checks that s3s lacks, and calls s3s.
 //!
 //! ```text
-//!  accept ─▶ connection ─▶ exchange: health · request id · gate · guard ─▶ s3s ─▶ finish: ids, error document
-//!  (limits)  (time-outs)                                                (signature, access, handler)
+//!  front ─▶ exchange: health · request id · gate · guard ─▶ s3s ─▶ finish: ids, error document
+//!                                                        (signature, access, handler)
 //! ```
 //!
-//! [`Gateway::open`] adds listeners whose requests a [`Frontend`] handles, with the same limits and the same shutdown.
-//!
-//! Every task belongs to the [`Gateway`]: [`Gateway::stop`] lets requests in flight finish, and dropping it aborts
-//! them.
+//! Connections, their limits and their tasks belong to the gateway's [`Front`]. [`Gateway::open`] adds listeners whose
+//! requests a [`Frontend`] handles, with the same limits and the same shutdown.
 
-mod activity;
-mod bare;
 mod body;
-mod close_delimited;
 mod completion;
-mod connection;
 mod cross_origin;
 mod details;
 mod document;
@@ -26,9 +20,7 @@ mod last_chunk;
 mod listing_metadata;
 mod minio;
 mod minio_admin;
-mod overload;
 mod partner;
-mod registry;
 mod watch;
 
 use std::io;
@@ -37,26 +29,23 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::{Clock, Listener, Scheduler, Seams};
+use holdfast_wire::seam::{Clock, Listener, Seams};
 use http::HeaderValue;
-use hyper::rt::Executor;
-use hyper_util::server::conn::auto;
 use s3s::service::S3Service as Protocol;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
 pub use self::completion::ErrorCode;
-pub use self::frontend::{Frontend, FrontendBody, S3Channel};
+use self::frontend::FrontendHandler;
+pub use self::frontend::{Frontend, S3Channel};
 pub use self::minio_admin::MinioAdmin;
-use self::registry::{ConnectionRegistry, Shortage};
 use crate::access_log::AccessLog;
 use crate::audit::Auditor;
 use crate::auth::{AccessChecker, BucketSource, Keyring, RootKey};
 use crate::feed::watch::WatchService;
 use crate::form;
+pub use crate::front::FrontendBody;
+use crate::front::{Front, FrontConfig, Traffic};
 use crate::guard::host::{DomainError, Domains};
-use crate::guard::refusal::RefusalCause;
 use crate::guard::request_id::RequestIds;
 use crate::limits::{AdmissionGate, Limits};
 use crate::metrics::GatewayMetrics;
@@ -71,13 +60,6 @@ use crate::xml::stored::ParsedDocuments;
 
 /// The path of the readiness check on the S3 port.
 pub const READY_PATH: &str = "/_health/ready";
-
-/// A large body is read in pieces of up to this size. Each piece costs a system call, a wakeup of the hashing task and
-/// a frame to each follower, whatever its length.
-const BODY_PIECE: usize = 256 << 10;
-/// The number of connections that may use such large read buffers. The buffers persist while a connection is idle and
-/// are used for heads too, so further connections get smaller ones.
-const LARGE_BUFFER_CONNECTIONS: u64 = 256;
 
 /// Reports whether this process is ready, or why it is not.
 pub type Readiness = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
@@ -162,29 +144,22 @@ pub enum GatewayError {
 struct GatewayShared {
     protocol: Protocol,
     access: AccessChecker,
-    roomy: auto::Builder<TrackedExecutor>,
-    crowded: auto::Builder<TrackedExecutor>,
     domains: Domains,
     buckets: Option<Arc<dyn BucketSource>>,
     limits: Limits,
     access_log: AccessLog,
     sampling: Sampling,
-    gate: Arc<AdmissionGate>,
     /// Limits the requests that pull changes or listen for them.
     watchers: Arc<AdmissionGate>,
     watches: Option<Arc<WatchService>>,
     replicator: Option<Replicator>,
-    crowd: ConnectionRegistry,
-    /// One permit for each connection that may be open, across all listeners.
-    places: Arc<Semaphore>,
-    ids: RequestIds,
+    ids: Arc<RequestIds>,
     forms: form::FormValidator,
     cors: ParsedDocuments<s3s::dto::CORSConfiguration>,
     minio_admin: OnceLock<Box<dyn MinioAdmin>>,
     region: HeaderValue,
     readiness: Readiness,
     closed: Arc<AtomicBool>,
-    trusted_proxies: Vec<IpNetwork>,
     audit: Auditor,
     clock: Arc<dyn Clock>,
     metrics: Arc<GatewayMetrics>,
@@ -195,50 +170,13 @@ struct GatewayShared {
     /// Cancelled when the gateway keeps serving but directs clients to other gateways.
     leaving: CancellationToken,
     stop: CancellationToken,
-    kill: CancellationToken,
-}
-
-impl GatewayShared {
-    /// The HTTP server for the most recently opened connection.
-    fn http(&self) -> &auto::Builder<TrackedExecutor> {
-        if self.metrics.connections() <= LARGE_BUFFER_CONNECTIONS { &self.roomy } else { &self.crowded }
-    }
-}
-
-/// The properties of a listener's connections.
-#[derive(Clone)]
-struct ListenerKind {
-    /// Whether they use TLS.
-    secure: bool,
-    /// Their handler; `None` means S3.
-    front: Option<Arc<dyn Frontend>>,
-}
-
-/// Runs hyper's own tasks (HTTP/2 streams) under the gateway's tracker.
-#[derive(Clone)]
-struct TrackedExecutor {
-    tasks: TaskTracker,
-    turns: Scheduler,
-}
-
-impl<F> Executor<F> for TrackedExecutor
-where
-    F: Future<Output: Send> + Send + 'static,
-{
-    fn execute(&self, task: F) {
-        self.tasks.spawn(self.turns.light(task));
-    }
 }
 
 /// A running S3 listener.
 pub struct Gateway {
     address: SocketAddr,
     shared: Arc<GatewayShared>,
-    tasks: TaskTracker,
-    turns: Scheduler,
-    leaving: CancellationToken,
-    stop: CancellationToken,
-    kill: CancellationToken,
+    front: Front,
 }
 
 impl Gateway {
@@ -276,9 +214,10 @@ impl Gateway {
         let listener = seams.net.listen(&config.listen).await.map_err(unbound)?;
         let address = listener.local_addr().map_err(unbound)?;
 
-        let (stop, kill, tasks) = (CancellationToken::new(), CancellationToken::new(), TaskTracker::new());
-        let leaving = CancellationToken::new();
-        let executor = TrackedExecutor { tasks: tasks.clone(), turns: seams.turns.clone() };
+        let (limits, trusted_proxies) = (config.limits.clone(), config.trusted_proxies.clone());
+        let front =
+            Front::new(FrontConfig { traffic: Traffic::Data, limits, trusted_proxies }, &seams, metrics.clone());
+        let stop = front.stopping();
         let watches = buckets.as_ref().and_then(|buckets| buckets.feeds()).map(|source| {
             Arc::new(WatchService::new(
                 source,
@@ -292,17 +231,12 @@ impl Gateway {
         let shared = Arc::new(GatewayShared {
             protocol,
             access,
-            roomy: http(&config.limits, &executor, BODY_PIECE),
-            crowded: http(&config.limits, &executor, 0),
             domains,
             replicator: buckets.as_ref().and_then(|buckets| buckets.replication()),
             buckets,
-            gate: Arc::new(AdmissionGate::new(&config.limits)),
             watchers: Arc::new(AdmissionGate::new(&watchers)),
             watches,
-            crowd: ConnectionRegistry::new(config.limits.shed_after),
-            places: Arc::new(Semaphore::new(config.limits.max_connections)),
-            ids: RequestIds::new(seams.random.as_ref()),
+            ids: front.request_ids(),
             minio_admin: OnceLock::new(),
             cors: ParsedDocuments::new(holdfast_wire::configuration::Document::Cors),
             forms: form::FormValidator {
@@ -315,23 +249,21 @@ impl Gateway {
             region: HeaderValue::try_from(&config.region).map_err(|_| GatewayError::Region(config.region.clone()))?,
             readiness,
             closed: config.closed.clone(),
-            trusted_proxies: config.trusted_proxies.clone(),
             audit: config.audit.clone(),
             clock: seams.clock.clone(),
             metrics,
             root: config.root,
             minio: config.minio,
             started: CancellationToken::new(),
-            leaving: leaving.clone(),
-            stop: stop.clone(),
-            kill: kill.clone(),
+            leaving: CancellationToken::new(),
+            stop,
             limits: config.limits,
             access_log: config.access_log,
             sampling: config.sampling,
         });
-        tasks.spawn(stop.clone().run_until_cancelled_owned(keyring.watch()));
-        let gateway = Self { address, shared, tasks, turns: seams.turns, leaving, stop, kill };
-        gateway.accept(listener, ListenerKind { secure: config.secure, front: None });
+        front.spawn(keyring.watch());
+        let gateway = Self { address, shared, front };
+        gateway.also_listen(listener, config.secure);
         tracing::info!(%address, "listening for S3");
         Ok(gateway)
     }
@@ -341,14 +273,14 @@ impl Gateway {
         self.address
     }
 
-    /// Serves another listener with `front`, with or without TLS, until the gateway is stopped.
-    pub fn open(&self, listener: Box<dyn Listener>, secure: bool, front: Arc<dyn Frontend>) {
-        self.accept(listener, ListenerKind { secure, front: Some(front) });
+    /// Serves another listener with `frontend`, with or without TLS, until the gateway is stopped.
+    pub fn open(&self, listener: Box<dyn Listener>, secure: bool, frontend: Arc<dyn Frontend>) {
+        self.front.open(listener, secure, Arc::new(FrontendHandler { shared: self.shared.clone(), frontend }));
     }
 
     /// Serves S3 on another listener too.
     pub fn also_listen(&self, listener: Box<dyn Listener>, secure: bool) {
-        self.accept(listener, ListenerKind { secure, front: None });
+        self.front.open(listener, secure, self.shared.clone());
     }
 
     /// Records that the process has finished starting. MinIO's health endpoints fail until then.
@@ -361,97 +293,17 @@ impl Gateway {
         self.shared.minio_admin.get_or_init(|| Box::new(handler));
     }
 
-    fn accept(&self, listener: Box<dyn Listener>, entry: ListenerKind) {
-        let executor = TrackedExecutor { tasks: self.tasks.clone(), turns: self.turns.clone() };
-        self.tasks.spawn(accept(self.shared.clone(), entry, listener, executor));
-    }
-
     /// Reports not ready from now on, but keeps serving. Load balancers stop sending traffic, and every HTTP/1 client
     /// is asked to open a new connection for its next request, which may reach another gateway.
     pub fn leave(&self) {
-        self.leaving.cancel();
+        self.shared.leaving.cancel();
     }
 
     /// Stops accepting connections, lets requests in flight finish within the drain timeout, then closes the remaining
     /// connections.
     pub async fn stop(self) {
         self.leave();
-        self.stop.cancel();
-        self.tasks.close();
-        if tokio::time::timeout(self.shared.limits.drain_timeout, self.tasks.wait()).await.is_err() {
-            tracing::warn!(
-                connections = self.tasks.len(),
-                "requests did not finish before the shutdown timeout; closing their connections"
-            );
-            self.kill.cancel();
-            self.tasks.wait().await;
-        }
-    }
-}
-
-impl Drop for Gateway {
-    fn drop(&mut self) {
-        self.stop.cancel();
-        self.kill.cancel();
-    }
-}
-
-/// An HTTP server that reads up to `piece` bytes at a time. Oversized heads hit our own smaller limit first and get an
-/// S3 error; those that exceed the buffer are rejected unread.
-fn http(limits: &Limits, executor: &TrackedExecutor, piece: usize) -> auto::Builder<TrackedExecutor> {
-    let mut builder = auto::Builder::new(executor.clone());
-    builder.http1().max_buf_size(piece.max(4 * limits.max_header_bytes).max(64 << 10)).half_close(false);
-    builder
-        .http2()
-        .max_concurrent_streams(128)
-        .max_header_list_size(u32::try_from(limits.max_header_bytes).unwrap_or(u32::MAX));
-    builder
-}
-
-async fn accept(
-    shared: Arc<GatewayShared>,
-    entry: ListenerKind,
-    listener: Box<dyn Listener>,
-    executor: TrackedExecutor,
-) {
-    let surplus = Arc::new(Semaphore::new(overload::CONCURRENCY));
-    let take = |stream, from| {
-        let (shared, entry) = (shared.clone(), entry.clone());
-        if let Ok(place) = shared.places.clone().try_acquire_owned() {
-            return executor.execute(connection::serve(shared, entry, (stream, from), place));
-        }
-        match surplus.clone().try_acquire_owned() {
-            Ok(waiting) if shared.crowd.shed_one(Shortage::Connections) => executor.execute(async move {
-                if let Ok(place) = shared.places.clone().acquire_owned().await {
-                    drop(waiting);
-                    connection::serve(shared, entry, (stream, from), place).await;
-                }
-            }),
-            Ok(waiting) => {
-                shared.metrics.refused(RefusalCause::Connections);
-                executor.tasks.spawn(overload::reject_overloaded(shared, stream, waiting));
-            }
-            Err(_) => shared.metrics.refused(RefusalCause::Connections),
-        }
-    };
-    loop {
-        let accepted = tokio::select! {
-            biased;
-            () = shared.stop.cancelled() => break,
-            accepted = listener.accept() => accepted,
-        };
-        match accepted {
-            Ok((stream, from)) => take(stream, from),
-            Err(error) => {
-                // Most likely out of file descriptors. Closing connections will free some.
-                tracing::warn!(%error, "failed to accept a connection; will retry");
-                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-            }
-        }
-    }
-    // The kernel has already accepted these connections, so their clients consider themselves connected.
-    while let Some(Ok((stream, from))) = listener.accepted() {
-        take(stream, from);
+        self.front.stop().await;
     }
 }
 

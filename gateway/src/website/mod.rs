@@ -57,7 +57,7 @@ impl Frontend for Websites {
             let (parts, body) = request.into_parts();
             let mut response = visit::answer(&websites, &way, &parts).await;
             if !body.is_end_stream() {
-                way.leave_unread(parts.version, &mut response);
+                way.client().leave_unread(parts.version, &mut response);
             }
             response
         }

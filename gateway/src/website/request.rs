@@ -8,16 +8,7 @@ use super::location;
 use crate::minio::RESERVED_BUCKET;
 
 /// The headers that describe the visitor to policies, CORS rules and traces.
-const VISITOR: [&str; 8] = [
-    "forwarded",
-    "origin",
-    "referer",
-    "traceparent",
-    "user-agent",
-    "x-forwarded-for",
-    "x-forwarded-proto",
-    "x-real-ip",
-];
+const VISITOR: [&str; 4] = ["origin", "referer", "traceparent", "user-agent"];
 /// The headers that apply only to the object that the visitor requested.
 pub const CONDITIONS: &[&str] =
     &["if-match", "if-modified-since", "if-none-match", "if-range", "if-unmodified-since", "range"];

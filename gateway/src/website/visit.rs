@@ -40,7 +40,7 @@ pub async fn answer(websites: &Websites, way: &S3Channel, parts: &Parts) -> Resp
     let host = head::host(parts).unwrap_or_default();
     let page = match (find(websites, way, parts, host).await, requested_key(parts)) {
         (Ok((bucket, website)), Some(key)) => {
-            let secure = way.origin(&parts.headers).secure;
+            let secure = way.client().origin.secure;
             let url = RequestedUrl { secure, host, key: &key, query: parts.uri.query() };
             return Visit { way, parts, bucket: &bucket, website: &website, url }.answer().await;
         }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use holdfast_gateway::http::{FrontendBody, S3Channel};
-use http::{HeaderMap, Method, Request, Response, StatusCode};
+use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use percent_encoding::percent_decode_str;
 use roxmltree::{Document, Node};
@@ -15,9 +15,6 @@ use crate::console::object::{self, ObjectQuery};
 use crate::console::reply::ConsoleError;
 use crate::console::session::Session;
 use crate::console::{ConsoleCall, ConsoleInner};
-
-/// Headers that identify the client. Range and conditional headers apply to the archive, so they are not forwarded.
-const PASSED: [&str; 3] = ["user-agent", "x-forwarded-for", "x-forwarded-proto"];
 
 /// A user's access to one bucket.
 pub struct ZipSource {
@@ -43,7 +40,8 @@ impl ZipSource {
         session: Session,
         bucket: String,
     ) -> Self {
-        let passed = call.parts.headers.iter().filter(|(name, _)| PASSED.contains(&name.as_str()));
+        // Range and conditional headers apply to the archive, so they are not forwarded.
+        let passed = call.parts.headers.iter().filter(|(name, _)| *name == header::USER_AGENT);
         let headers = passed.map(|(name, value)| (name.clone(), value.clone())).collect();
         Self { console, way: call.way.clone(), session, headers, bucket }
     }

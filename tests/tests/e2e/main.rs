@@ -33,6 +33,7 @@ mod kms_access;
 mod life;
 mod lifecycle;
 mod limits;
+mod listeners;
 mod lists;
 mod mc_admin;
 mod members;

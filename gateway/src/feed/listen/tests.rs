@@ -6,6 +6,7 @@ use holdfast_wire::seam::{OsRandom, SystemClock};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
@@ -14,6 +15,7 @@ use crate::auth::{AccessChecker, IdentitySource, Keyring, RootKey, SigningSecret
 use crate::call::{ClientOrigin, SignedHead};
 use crate::feed::fixtures::{FeedBuckets, MemoryFeed, bucket};
 use crate::feed::watch::intent;
+use crate::front::renewal::RECHECK_INTERVAL;
 use crate::guard::request_id::RequestIds;
 use crate::operation::Operation;
 

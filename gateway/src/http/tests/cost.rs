@@ -3,12 +3,15 @@
 //! `cargo test -p holdfast-gateway --release -- --ignored --nocapture cost`
 
 use bytes::Bytes;
+use holdfast_wire::seam::Scheduler;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use s3s::service::S3ServiceBuilder;
+use tokio_util::task::TaskTracker;
 
 use super::*;
 use crate::auth::SecretProvider;
+use crate::front::protocol::{BODY_PIECE, TrackedExecutor, http};
 
 const REQUESTS: u32 = 5_000;
 

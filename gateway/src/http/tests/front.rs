@@ -28,7 +28,7 @@ impl Frontend for Arc<SigningFrontend> {
             let refused = Full::new(bytes::Bytes::from_static(b"no")).map_err(|never| match never {}).boxed_unsync();
             let mut response = http::Response::new(refused);
             *response.status_mut() = StatusCode::FORBIDDEN;
-            way.leave_unread(parts.version, &mut response);
+            way.client().leave_unread(parts.version, &mut response);
             response
         }
         .boxed()

@@ -29,6 +29,7 @@ use self::client::{Connection, Request, Response};
 use self::fake::Fake;
 use super::*;
 use crate::auth::SigningSecret;
+use crate::guard::refusal::RefusalCause;
 
 const ACCESS_KEY: &str = "AKIAHOLDFASTROOT";
 const SECRET_KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";

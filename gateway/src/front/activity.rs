@@ -30,6 +30,8 @@ pub struct ConnectionActivity {
     opened: Instant,
     /// Whether the connection has had a request.
     used: AtomicBool,
+    /// Whether a request on it has shown valid credentials. Only control traffic relies on this.
+    authenticated: AtomicBool,
     active: AtomicUsize,
     /// When the last request ended, in milliseconds after `opened`.
     idle_since: AtomicU64,
@@ -70,6 +72,7 @@ impl ConnectionActivity {
             secure,
             opened: Instant::now(),
             used: AtomicBool::new(false),
+            authenticated: AtomicBool::new(false),
             active: AtomicUsize::new(0),
             idle_since: AtomicU64::new(0),
             head_since: AtomicU64::new(0),
@@ -110,6 +113,15 @@ impl ConnectionActivity {
         self.active.fetch_add(1, Ordering::Relaxed);
         self.head_since.store(0, Ordering::Relaxed);
         ActiveRequest { pulse: self.clone(), held_back: false }
+    }
+
+    /// Records that the client has shown valid credentials.
+    pub fn authenticate(&self) {
+        self.authenticated.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_authenticated(&self) -> bool {
+        self.authenticated.load(Ordering::Relaxed)
     }
 
     /// Records that a response is sent while the client is still sending. The connection will be read from for a while
@@ -161,7 +173,9 @@ impl ConnectionActivity {
             self.awaits_body.load(Ordering::Relaxed).then_some(ClientWait::Upload)?
         };
         let since = self.moved.load(Ordering::Relaxed).saturating_sub(self.behind.load(Ordering::Relaxed));
-        Some((wait, self.opened + Duration::from_millis(since)))
+        // A head that trickles in does not make its connection less idle.
+        let head = self.head_since.load(Ordering::Relaxed).checked_sub(1).filter(|_| wait == ClientWait::Request);
+        Some((wait, self.opened + Duration::from_millis(head.map_or(since, |head| head.min(since)))))
     }
 
     /// Records received bytes, and returns whether they start a new head.

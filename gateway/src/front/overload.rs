@@ -7,7 +7,7 @@ use holdfast_wire::seam::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::GatewayShared;
+use super::FrontShared;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// The number of connections that get a 503 concurrently. Any more are closed without a response.
@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Reads what the client sent first (otherwise a reset would overtake the response), responds, and waits for the client
 /// to disconnect.
 pub async fn reject_overloaded(
-    shared: Arc<GatewayShared>,
+    shared: Arc<FrontShared>,
     mut stream: Box<dyn Connection>,
     _place: OwnedSemaphorePermit,
 ) {

@@ -1,4 +1,4 @@
-//! The open connections of a gateway. Slow clients get long timeouts, and the idlest give way when something runs
+//! The open connections of a front. Slow clients get long timeouts, and the idlest give way when something runs
 //! short.
 
 use std::collections::HashMap;
@@ -8,10 +8,14 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::Traffic;
 use super::activity::{ClientWait, ConnectionActivity};
 
 /// After a search that found no candidate, the next one is delayed by this long, because rejections come in bursts.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a connection for control traffic may be idle, or stall without credentials, while others wait. A health
+/// probe waits this long for every 64 connections that are ahead of it.
+const CONTROL_GRACE: Duration = Duration::from_millis(100);
 
 /// The resource that is exhausted, which determines the connections that can be closed to free it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -40,6 +44,7 @@ impl Shortage {
 /// All open connections.
 pub struct ConnectionRegistry {
     shed_after: Duration,
+    traffic: Traffic,
     state: Mutex<RegistryState>,
 }
 
@@ -61,8 +66,8 @@ impl Drop for ConnectionRegistration<'_> {
 
 impl ConnectionRegistry {
     /// A connection can be shed once it has waited `shed_after` for its client.
-    pub fn new(shed_after: Duration) -> Self {
-        Self { shed_after, state: Mutex::default() }
+    pub fn new(shed_after: Duration, traffic: Traffic) -> Self {
+        Self { shed_after, traffic, state: Mutex::default() }
     }
 
     pub fn join(&self, pulse: Arc<ConnectionActivity>) -> ConnectionRegistration<'_> {
@@ -89,14 +94,20 @@ impl ConnectionRegistry {
         if state.not_before.get(&shortage).is_some_and(|at| now < *at) {
             return false;
         }
+        let is_queue = self.traffic == Traffic::Control && shortage == Shortage::Connections;
         let candidate = |(id, pulse): (&u64, &Arc<ConnectionActivity>)| {
             let (wait, since) = pulse.waiting()?;
-            (shortage.is_relieved_by(wait) && now.duration_since(since) >= self.shed_after).then_some((since, *id))
+            let is_expendable = is_queue && (wait == ClientWait::Request || !pulse.is_authenticated());
+            let grace = if is_expendable { CONTROL_GRACE } else { self.shed_after };
+            (shortage.is_relieved_by(wait) && now.duration_since(since) >= grace).then_some((since, *id))
         };
         let mut idle: Vec<(Instant, u64)> = state.pulses.iter().filter_map(candidate).collect();
         let count = how_many(idle.len());
         if count == 0 {
-            state.not_before.insert(shortage, now + SEARCH_INTERVAL);
+            // The one connection at the head of a queue paces its own searches.
+            if !is_queue {
+                state.not_before.insert(shortage, now + SEARCH_INTERVAL);
+            }
             return false;
         }
         idle.select_nth_unstable(count - 1);

@@ -11,12 +11,10 @@ use std::io::IoSlice;
 use http::{Response, Version, header};
 
 use super::activity::ConnectionActivity;
-use super::body::ResponseBody;
 
-/// Makes the end of the connection mark the end of `response`.
-pub fn apply(response: &mut Response<ResponseBody>, activity: &ConnectionActivity) {
+/// Makes the end of the connection mark the end of `response`, whose body must not report its length.
+pub fn apply<B>(response: &mut Response<B>, activity: &ConnectionActivity) {
     response.headers_mut().remove(header::CONTENT_LENGTH);
-    response.body_mut().hide_length();
     // With any later version, hyper would send chunks.
     *response.version_mut() = Version::HTTP_10;
     activity.announce_close_delimited();

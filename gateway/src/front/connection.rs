@@ -2,14 +2,13 @@
 //! room](super::registry).
 
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use holdfast_wire::seam::Connection;
+use holdfast_wire::seam::{Accepted, Connection};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -20,36 +19,28 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, MissedTickBehavior, Sleep, sleep, sleep_until};
 
 use super::activity::{ConnectionAction, ConnectionActivity, ConnectionWatchdog};
-use super::frontend::{self, S3Channel};
-use super::{GatewayShared, ListenerKind, bare, close_delimited, exchange};
+use super::{Client, FrontShared, Handler, bare, close_delimited};
 use crate::guard::refusal::RefusalCause;
 
 /// How long a closed connection is still read from, so that a TCP reset does not overtake the response.
 const LINGER: Duration = Duration::from_secs(2);
 
 /// Serves a connection to its end.
-pub async fn serve(
-    shared: Arc<GatewayShared>,
-    entry: ListenerKind,
-    (stream, peer): (Box<dyn Connection>, SocketAddr),
+pub async fn serve<H: Handler>(
+    shared: Arc<FrontShared>,
+    secure: bool,
+    handler: Arc<H>,
+    (stream, peer): Accepted,
     _place: OwnedSemaphorePermit,
 ) {
     shared.metrics.opened();
-    let pulse = Arc::new(ConnectionActivity::new(peer, entry.secure));
+    let pulse = Arc::new(ConnectionActivity::new(peer, secure));
     let _member = shared.crowd.join(pulse.clone());
     let wire = TokioIo::new(MonitoredSocket::new(shared.clone(), stream, pulse.clone()));
-    let cause = match entry.front {
-        None => {
-            let answer =
-                |request: Request<Incoming>| exchange::answer(shared.clone(), pulse.clone(), request.map(Some));
-            run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer))).await
-        }
-        Some(front) => {
-            let way = S3Channel::new(shared.clone(), pulse.clone());
-            let answer = |request| frontend::answer(front.clone(), way.clone(), request);
-            run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer))).await
-        }
+    let answer = |request: Request<Incoming>| {
+        handler.clone().answer(Client::new(shared.clone(), pulse.clone(), request.headers()), request)
     };
+    let cause = run(&shared, &pulse, shared.http().serve_connection(wire, service_fn(answer))).await;
     if let Some(cause) = cause {
         shared.metrics.refused(cause);
         tracing::debug!(cause = cause.label(), "closed the connection");
@@ -57,7 +48,7 @@ pub async fn serve(
     shared.metrics.closed();
 }
 
-async fn run<C>(shared: &GatewayShared, pulse: &ConnectionActivity, connection: C) -> Option<RefusalCause>
+async fn run<C>(shared: &FrontShared, pulse: &ConnectionActivity, connection: C) -> Option<RefusalCause>
 where
     C: GracefulConnection<Error: std::fmt::Display>,
 {
@@ -67,7 +58,7 @@ where
     };
     let shed = pulse.shed.notified();
     tokio::pin!(connection, stop, shed);
-    let mut judge = ConnectionWatchdog::new(&shared.limits);
+    let mut judge = ConnectionWatchdog::new(&shared.config.limits);
     let mut ticks = tokio::time::interval_at(Instant::now() + judge.tick, judge.tick);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut closing = false;
@@ -86,9 +77,9 @@ where
                 closing = true;
                 connection.as_mut().graceful_shutdown();
             }
-            _ = ticks.tick() => match judge.judge(pulse, &shared.limits) {
+            _ = ticks.tick() => match judge.judge(pulse, &shared.config.limits) {
                 ConnectionAction::Keep => {}
-                ConnectionAction::Paused => shared.crowd.limit_paused(shared.limits.max_paused()),
+                ConnectionAction::Paused => shared.crowd.limit_paused(shared.config.limits.max_paused()),
                 ConnectionAction::Close if closing => return None,
                 ConnectionAction::Close => {
                     closing = true;
@@ -102,7 +93,7 @@ where
 
 /// The socket, with its activity recorded.
 struct MonitoredSocket {
-    shared: Arc<GatewayShared>,
+    shared: Arc<FrontShared>,
     stream: Box<dyn Connection>,
     pulse: Arc<ConnectionActivity>,
     shut: bool,
@@ -116,7 +107,7 @@ struct MonitoredSocket {
 }
 
 impl MonitoredSocket {
-    fn new(shared: Arc<GatewayShared>, stream: Box<dyn Connection>, pulse: Arc<ConnectionActivity>) -> Self {
+    fn new(shared: Arc<FrontShared>, stream: Box<dyn Connection>, pulse: Arc<ConnectionActivity>) -> Self {
         Self { shared, stream, pulse, shut: false, linger: None, flushed: true, alone: false, instead: None }
     }
 

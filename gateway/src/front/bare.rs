@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use bytes::Bytes;
 use http::StatusCode;
 
-use super::GatewayShared;
+use super::FrontShared;
 use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const VERSION: &[u8] = b"HTTP/1.1 ";
@@ -36,7 +36,7 @@ fn refusal(answer: &[u8]) -> Option<GuardRefusal> {
 }
 
 /// The head and body that are written instead of `answer`.
-pub fn instead(shared: &GatewayShared, answer: &[u8]) -> Option<Bytes> {
+pub fn instead(shared: &FrontShared, answer: &[u8]) -> Option<Bytes> {
     let refusal = refusal(answer)?;
     shared.metrics.refused(refusal.cause);
     let id = shared.ids.next();

@@ -1,0 +1,174 @@
+//! The front of every HTTP listener: connections, deadlines, the client's address, admission and request bodies.
+//!
+//! ```text
+//!  accept ─▶ connection ─▶ Handler, with a Client ─▶ admit: requests and bytes in flight
+//!  (limits)  (deadlines)   (the client's address)    body: size, rate, share of anonymous senders
+//!                                                    renewal: authorization of responses that last
+//! ```
+//!
+//! The listeners of one [`Front`] share its limits. S3, websites and the console have one front. The admin and ops
+//! listeners have one each, so that they respond however busy the others are.
+//!
+//! Every task belongs to the [`Front`]: [`Front::stop`] lets requests in flight finish, and dropping it aborts them.
+
+mod accept;
+pub(crate) mod activity;
+mod anonymous;
+mod bare;
+pub(crate) mod body;
+mod client;
+pub(crate) mod close_delimited;
+mod connection;
+mod overload;
+pub(crate) mod protocol;
+mod registry;
+pub mod renewal;
+mod response;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_wire::seam::{Listener, Seams};
+use http::{Request, Response};
+use hyper::body::Incoming;
+use hyper_util::server::conn::auto;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use self::anonymous::AnonymousBodies;
+pub use self::body::{BodyError, Sender};
+pub use self::client::Client;
+use self::protocol::{BODY_PIECE, LARGE_BUFFER_CONNECTIONS, TrackedExecutor};
+use self::registry::ConnectionRegistry;
+pub use self::response::{FrontendBody, WatchedBody};
+use crate::guard::request_id::RequestIds;
+use crate::limits::{AdmissionGate, Limits};
+use crate::metrics::GatewayMetrics;
+use crate::policy::value::IpNetwork;
+
+/// Handles the requests of a listener.
+pub trait Handler: Send + Sync + 'static {
+    type Body: http_body::Body<Data = Bytes, Error = s3s::StdError> + Send + 'static;
+
+    /// Handles one request. Errors become responses.
+    fn answer(
+        self: Arc<Self>,
+        client: Client,
+        request: Request<Incoming>,
+    ) -> impl Future<Output = Result<Response<Self::Body>, Infallible>> + Send + 'static;
+}
+
+/// The kind of traffic that a front serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Traffic {
+    /// Many clients, over HTTP/1.1 or HTTP/2. A connection over the limit gets a 503, unless a slow one can be shed.
+    Data,
+    /// A few operators and probes, over HTTP/1.1. A connection over the limit waits, and soon replaces one that is idle
+    /// or stalls without credentials.
+    Control,
+}
+
+/// The configuration of a [`Front`].
+#[derive(Clone, Debug)]
+pub struct FrontConfig {
+    pub traffic: Traffic,
+    pub limits: Limits,
+    /// Proxies that are trusted to report a client's address and use of TLS.
+    pub trusted_proxies: Vec<IpNetwork>,
+}
+
+/// What all connections of a front share.
+struct FrontShared {
+    config: FrontConfig,
+    roomy: auto::Builder<TrackedExecutor>,
+    crowded: auto::Builder<TrackedExecutor>,
+    executor: TrackedExecutor,
+    gate: Arc<AdmissionGate>,
+    anonymous: Arc<AnonymousBodies>,
+    crowd: ConnectionRegistry,
+    /// One permit for each connection that may be open, across all listeners.
+    places: Arc<Semaphore>,
+    ids: Arc<RequestIds>,
+    metrics: Arc<GatewayMetrics>,
+    stop: CancellationToken,
+    kill: CancellationToken,
+}
+
+impl FrontShared {
+    /// The HTTP server for the most recently opened connection.
+    fn http(&self) -> &auto::Builder<TrackedExecutor> {
+        if self.metrics.connections() <= LARGE_BUFFER_CONNECTIONS { &self.roomy } else { &self.crowded }
+    }
+}
+
+/// Listeners that share one set of limits.
+pub struct Front(Arc<FrontShared>);
+
+impl Front {
+    /// Creates a front without listeners. It counts connections, refusals and received bytes in `metrics`.
+    pub fn new(config: FrontConfig, seams: &Seams, metrics: Arc<GatewayMetrics>) -> Self {
+        let executor = TrackedExecutor { tasks: TaskTracker::new(), turns: seams.turns.clone() };
+        let http = |piece| match config.traffic {
+            Traffic::Data => protocol::http(&config.limits, &executor, piece),
+            Traffic::Control => protocol::http(&config.limits, &executor, 0).http1_only(),
+        };
+        Self(Arc::new(FrontShared {
+            roomy: http(BODY_PIECE),
+            crowded: http(0),
+            executor,
+            gate: Arc::new(AdmissionGate::new(&config.limits)),
+            anonymous: Arc::new(AnonymousBodies::new(&config.limits)),
+            crowd: ConnectionRegistry::new(config.limits.shed_after, config.traffic),
+            places: Arc::new(Semaphore::new(config.limits.max_connections)),
+            ids: Arc::new(RequestIds::new(seams.random.as_ref())),
+            metrics,
+            stop: CancellationToken::new(),
+            kill: CancellationToken::new(),
+            config,
+        }))
+    }
+
+    /// Serves `listener` with `handler` until the front is stopped. `secure` says whether the listener uses TLS.
+    pub fn open(&self, listener: Box<dyn Listener>, secure: bool, handler: Arc<impl Handler>) {
+        self.0.executor.tasks.spawn(accept::run(self.0.clone(), listener, secure, handler));
+    }
+
+    /// A token that is cancelled when the front stops.
+    pub fn stopping(&self) -> CancellationToken {
+        self.0.stop.clone()
+    }
+
+    /// Runs `task` until the front stops.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.0.executor.tasks.spawn(self.stopping().run_until_cancelled_owned(task));
+    }
+
+    pub(crate) fn request_ids(&self) -> Arc<RequestIds> {
+        self.0.ids.clone()
+    }
+
+    /// Stops accepting connections, lets requests in flight finish within the drain timeout, then closes the remaining
+    /// connections.
+    pub async fn stop(self) {
+        let tasks = &self.0.executor.tasks;
+        self.0.stop.cancel();
+        tasks.close();
+        if tokio::time::timeout(self.0.config.limits.drain_timeout, tasks.wait()).await.is_err() {
+            tracing::warn!(
+                connections = tasks.len(),
+                "requests did not finish before the shutdown timeout; closing their connections"
+            );
+            self.0.kill.cancel();
+            tasks.wait().await;
+        }
+    }
+}
+
+impl Drop for Front {
+    fn drop(&mut self) {
+        self.0.stop.cancel();
+        self.0.kill.cancel();
+    }
+}

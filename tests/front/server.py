@@ -1,0 +1,168 @@
+"""One server with every HTTP listener on loopback, and raw clients for them."""
+
+import hashlib
+import hmac
+import http.client
+import json
+import os
+import re
+import socket
+import subprocess
+import tempfile
+import time
+from pathlib import Path
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+ROOT = ("front-root", "front-root-secret-key")
+TOKEN = "front-admin-token-0123456789"
+BEARER = {"Authorization": f"Bearer {TOKEN}"}
+# The settings `NAME-listen`. The peer listener speaks the internal protocol, and has its own limits.
+LISTENERS = sorted(set(re.findall(r'"([\w-]+)-listen"', (REPOSITORY / "src/config/table.rs").read_text())) - {"peer"})
+MIB = 1 << 20
+
+
+def policy(*statements):
+    return json.dumps({"Version": "2012-10-17", "Statement": statements})
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [listener.getsockname()[1] for listener in sockets]
+    for listener in sockets:
+        listener.close()
+    return ports
+
+
+class Server:
+    """A node with a memory budget of 256 MiB, and the public website bucket `site` with the object `page`."""
+
+    def __init__(self, binary, *flags, wrap=()):
+        self.binary, self.folder = binary, tempfile.TemporaryDirectory(prefix="holdfast-front-")
+        self.path = Path(self.folder.name)
+        self.ports = dict(zip([*LISTENERS, "peer"], free_ports(len(LISTENERS) + 1)))
+        self.env = {
+            "PATH": os.environ["PATH"],
+            "HOLDFAST_ROOT_ACCESS_KEY": ROOT[0],
+            "HOLDFAST_ROOT_SECRET_KEY": ROOT[1],
+            "HOLDFAST_CLUSTER_SECRET": "front-cluster-secret-0123456789abcdef",
+            "HOLDFAST_ADMIN_TOKEN": TOKEN,
+        }
+        peer = self.address("peer")
+        command = [*wrap, binary, "server", "--name", "n1", "--data", self.path / "data", "--shards", "1"]
+        command += ["--peers", f"n1={peer}", "--peer-address", peer, "--memory", "256MiB", *flags]
+        command += ["--audit-log", self.path / "audit", *(f"--{name}-listen={self.address(name)}" for name in self.ports)]
+        with open(self.path / "log", "w") as log:
+            self.process = subprocess.Popen(command, env=self.env, stdout=log, stderr=log)
+        try:
+            self.prepare()
+        except BaseException:
+            print((self.path / "log").read_text()[-3000:])
+            self.stop()
+            raise
+
+    def prepare(self):
+        deadline = time.monotonic() + 60
+        while True:
+            assert self.process.poll() is None and time.monotonic() < deadline, "the server did not start"
+            try:
+                if self.status("ops", "GET", "/health/ready") == 200 and self.s3("PUT", "/site") in (200, 409):
+                    break
+            except OSError:
+                pass
+            time.sleep(0.1)
+        public = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::site/*"}
+        denied = {**public, "Effect": "Deny", "Condition": {"IpAddress": {"aws:SourceIp": "203.0.113.0/24"}}}
+        website = "<WebsiteConfiguration><IndexDocument><Suffix>page</Suffix></IndexDocument></WebsiteConfiguration>"
+        self.s3("DELETE", "/site?publicAccessBlock=")
+        for target, body in (("?policy=", policy(public, denied)), ("?website=", website), ("/page", "x" * 4096)):
+            assert self.s3("PUT", "/site" + target, body.encode()) in (200, 204), target
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()
+        self.folder.cleanup()
+
+    def address(self, listener):
+        return f"127.0.0.1:{self.ports[listener]}"
+
+    def peak_mib(self):
+        return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[1]) >> 10
+
+    def run(self, *arguments):
+        env = {**self.env, "HOLDFAST_ADMIN": f"http://{self.address('admin')}"}
+        return subprocess.run([self.binary, *arguments], env=env, check=True, stdout=subprocess.PIPE).stdout
+
+    def allow(self, user, action):
+        (self.path / "policy").write_text(policy({"Effect": "Allow", "Action": action, "Resource": "*"}))
+        self.run("policy", "set", user, self.path / "policy")
+
+    def user(self, name, action):
+        """Creates a user who may perform `action`, and returns the user's key."""
+        self.allow(name, action)
+        self.run("user", "set", name, "--policies", name)
+        key = json.loads(self.run("key", "create", name, "-o", "json"))
+        return key["access_key"], key["secret_key"]
+
+    def signed(self, method, target, body=b"", region="us-east-1", key=ROOT):
+        """The headers of a SigV4 signature. `target` must be in canonical form."""
+        stamp, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body).hexdigest()
+        headers = {"host": self.address("s3"), "x-amz-content-sha256": digest, "x-amz-date": stamp}
+        path, _, query = target.partition("?")
+        lines, names = "".join(f"{name}:{value}\n" for name, value in headers.items()), ";".join(headers)
+        canonical = hashlib.sha256("\n".join([method, path, query, lines, names, digest]).encode()).hexdigest()
+        scope, mac = f"{stamp[:8]}/{region}/s3/aws4_request", f"AWS4{key[1]}".encode()
+        for text in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{canonical}"]:
+            mac = hmac.digest(mac, text.encode(), "sha256")
+        signature = f"Credential={key[0]}/{scope}, SignedHeaders={names}, Signature={mac.hex()}"
+        return {**headers, "Authorization": f"AWS4-HMAC-SHA256 {signature}"}
+
+    def headers(self, listener, more):
+        """`more`, with the headers without which the listener refuses every request."""
+        host = "site" if listener == "website" else self.address(listener)
+        return {"host": host, **({"Origin": f"http://{host}"} if listener == "console" else {}), **more}
+
+    def connect(self, listener):
+        return http.client.HTTPConnection(self.address(listener), timeout=20)
+
+    def request(self, listener, method, target, headers={}, body=None):
+        """Returns the response, which closes its connection when it is closed."""
+        connection = self.connect(listener)
+        connection.request(method, target, body, self.headers(listener, {"Connection": "close", **headers}))
+        return connection.getresponse()
+
+    def status(self, *request):
+        with self.request(*request) as response:
+            response.read()
+            return response.status
+
+    def s3(self, method, target, body=b""):
+        return self.status("s3", method, target, self.signed(method, target, body), body)
+
+    def head(self, listener, method, target, headers):
+        lines = "".join(f"{name}: {value}\r\n" for name, value in self.headers(listener, headers).items())
+        return f"{method} {target} HTTP/1.1\r\n{lines}\r\n".encode()
+
+    def send(self, listener, data):
+        link = socket.create_connection(("127.0.0.1", self.ports[listener]), timeout=20)
+        link.sendall(data)
+        return link
+
+    def sign_in(self, key=ROOT):
+        """The headers of a console session."""
+        body = json.dumps({"access_key": key[0], "secret_key": key[1]})
+        with self.request("console", "POST", "/session", {}, body) as response:
+            assert response.status == 200, response.read()
+            return {"Cookie": response.getheader("set-cookie").split(";")[0], "x-holdfast-console": json.load(response)["header"]}
+
+    def unfinished(self, listener, length):
+        """The head of the request without credentials that the listener is most willing to wait for."""
+        method, target = {
+            "s3": ("POST", "/site?delete"),
+            "console": ("POST", "/session"),
+            "website": ("GET", "/page"),
+            "admin": ("POST", "/v1/cluster/remove-node"),
+            "ops": ("GET", "/health/live"),
+            "mc": ("PUT", "/minio/admin/v3/add-user"),
+        }[listener]
+        headers = {"Content-Length": length, "Content-MD5": "1B2M2Y8AsgTpgAmY7PhCfg=="}
+        return self.head("s3" if listener == "mc" else listener, method, target, headers)
