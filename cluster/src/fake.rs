@@ -326,7 +326,7 @@ impl FakeNode {
                 None => Response::RootRefused(RootRefusal::NoSuchBucket),
             },
             Request::Root(RootRequest::Buckets) => Response::Buckets(cluster.buckets.values().cloned().collect()),
-            Request::Root(root) => {
+            Request::Root(root) | Request::AnonymousRoot(root) => {
                 not_leader(&cluster, GroupId::ROOT)?;
                 match root {
                     RootRequest::CreateBucket { name, .. } => {

@@ -116,6 +116,10 @@ limits! {
         // Stored policies are parsed with this limit too.
         POLICY_BYTES = 20 * KIB, "bytes", aws 20 * KIB;
     }
+    "User, group, role or policy" {
+        // AWS allows 64 characters for users and roles.
+        IDENTITY_NAME_CHARS = 128, "characters of the name", aws 128;
+    }
     "Session policy" {
         SESSION_POLICY_BYTES = 2048, "bytes", aws 2048;
     }

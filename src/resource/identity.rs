@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_gateway::auth::records;
+use holdfast_gateway::document_limits::IDENTITY_NAME_CHARS;
 use holdfast_wire::identity::{EntityKind, IdentityChange};
 
 use crate::admin::AdminError;
@@ -12,7 +13,11 @@ use crate::text::is_invisible;
 pub fn name(text: &str) -> Result<&str, AdminError> {
     let legal = |c: char| c != ',' && !c.is_control() && !is_invisible(c);
     let dots = matches!(text, "." | "..");
-    match (1..=128).contains(&text.chars().count()) && text.chars().all(legal) && text.trim() == text && !dots {
+    match (1..=IDENTITY_NAME_CHARS).contains(&text.chars().count())
+        && text.chars().all(legal)
+        && text.trim() == text
+        && !dots
+    {
         true => Ok(text),
         false => Err(AdminError::Name(text.to_owned())),
     }
@@ -46,4 +51,18 @@ pub fn unless_same<T: PartialEq>(
     change: impl FnOnce(T) -> IdentityChange,
 ) -> Vec<IdentityChange> {
     if known == Some(&requested) { Vec::new() } else { vec![change(requested)] }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_has_the_stated_number_of_characters_at_most() {
+        for validate in [name, principal_name] {
+            assert!(validate(&"é".repeat(IDENTITY_NAME_CHARS)).is_ok());
+            let refusal = validate(&"x".repeat(IDENTITY_NAME_CHARS + 1)).unwrap_err().to_string();
+            assert!(refusal.contains(&format!("1 to {IDENTITY_NAME_CHARS} characters")), "{refusal}");
+        }
+    }
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::configuration::Document;
+use crate::feed::target::matches;
 
 /// Maximum number of remotes in a cluster.
 pub const REMOTES_MAX: usize = 64;
@@ -68,6 +69,19 @@ impl Remote {
     /// requires entering the secret again, and nobody can redirect it to their own server.
     pub fn context(name: &str, endpoint: &str) -> Vec<u8> {
         format!("{name}\n{endpoint}").into_bytes()
+    }
+
+    /// Whether `--for` gives the bucket with this name something that it does not give to every bucket.
+    pub fn singles_out(&self, bucket: &str) -> bool {
+        let entries = self.settings.get(&RemoteSetting::Buckets).map_or("", String::as_str).split(',');
+        let patterns = entries.map(|entry| entry.split_once('=').map_or(entry, |(pattern, _)| pattern));
+        let mut matching = patterns.filter(|pattern| matches(pattern, bucket));
+        let is_selective = |pattern: &str| pattern.bytes().any(|byte| byte != b'*');
+        // A store's first matching entry chooses the destination, while all entries of a target give the same.
+        match matching.next() {
+            Some(first) => is_selective(first) && (self.is_store() || matching.all(is_selective)),
+            None => false,
+        }
     }
 
     /// The oldest format version that has all of the remote's settings.

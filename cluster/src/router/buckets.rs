@@ -18,7 +18,7 @@ use super::bucket_cache::CachedBucket;
 use super::core::{LatencyClass, RouterCore};
 use super::leader::LeaderRequest;
 use super::query::ReplicaQuery;
-use super::{RouteError, Router};
+use super::{RouteError, Router, metrics};
 
 /// How long a refresh may delay the request that triggers it.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -102,8 +102,19 @@ impl RouterCore {
     }
 
     async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
-        let request = |_, _| Request::Root(root.clone());
-        Ok(self.lead(self.to_root_leader(), &request).await?.response)
+        metrics::count(&self.metrics.writes);
+        let (root, request) = (&root, &Request::root_for_client(root.clone()));
+        let call = |link, _, within| async move {
+            let answer = match self.call(&link, request.clone(), Body::empty(), within).await {
+                // An older leader does not distinguish anonymous clients.
+                Err(CallError::Malformed { .. }) if matches!(request, Request::AnonymousRoot(_)) => {
+                    self.call(&link, Request::Root(root.clone()), Body::empty(), within).await
+                }
+                answer => answer,
+            };
+            answer.map(|(response, ..)| response)
+        };
+        Ok(self.follow_leader(self.to_root_leader(), call).await.map_err(|error| self.route_error(error))?.response)
     }
 
     pub(super) async fn changed_bucket(&self, root: RootRequest) -> Result<Arc<Bucket>, RouteError> {

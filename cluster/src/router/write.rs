@@ -9,7 +9,7 @@ use holdfast_wire::id::{BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement;
 use holdfast_wire::request::{
-    DeleteKey, Deleted, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest,
+    DeleteKey, Deleted, ObjectPin, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest,
 };
 use holdfast_wire::transport::encode;
 use tokio::time::Instant;
@@ -47,14 +47,14 @@ impl RouterCore {
         &self,
         point: u64,
         ack: Option<AckMode>,
-        (mut request, write): (RequestId, &Write),
+        (mut request, write, pin): (RequestId, &Write, Option<&ObjectPin>),
         deadline: Instant,
     ) -> Result<RequestOutcome, RouteError> {
         loop {
             let lead = LeaderRequest { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
             let build = move |group, deadline_ms| {
-                let actor = TrailingField(Actor::current());
-                Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor })
+                let (actor, pin) = (TrailingField(Actor::current()), TrailingField(pin.cloned().map(Box::new)));
+                Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
             };
             let LeaderResponse { group, response, repeated } = self.lead(lead, &build).await?;
             let (mut outcome, ack, unused_blob, is_older) = match response {
@@ -87,7 +87,7 @@ impl RouterCore {
     /// `once` is the client's idempotency id, if it supplied one.
     pub async fn write(
         self: &Arc<Self>,
-        once: Option<RequestId>,
+        (once, pin): (Option<RequestId>, Option<&ObjectPin>),
         bucket: &Bucket,
         key: &ObjectKey,
         modes: RequestModes,
@@ -100,7 +100,7 @@ impl RouterCore {
         let mut request = self.request_in(bucket.id, once);
         loop {
             let bucket = newer.as_deref().unwrap_or(bucket);
-            let mut done = self.commit(point_of(bucket, key), modes.ack, (request, &write), deadline).await?;
+            let mut done = self.commit(point_of(bucket, key), modes.ack, (request, &write, pin), deadline).await?;
             // A delete is rejected per key, even if it has only one.
             if matches!(&done.outcome, WriteOutcome::Deleted { keys, .. } if keys[..] == [Err(Refusal::WrongShard)]) {
                 done.outcome = WriteOutcome::Refused(Refusal::WrongShard);
@@ -184,7 +184,7 @@ impl RouterCore {
                 let point = point_of(bucket, &keys[batch[0]].key);
                 // A retry forms the same batches, unless a shard has split in between.
                 let request = once.map_or_else(|| self.request_id(), |once| once.derive(&encode(&(batch, &write))));
-                async move { self.commit(point, modes.ack, (request, &write), deadline).await }
+                async move { self.commit(point, modes.ack, (request, &write, None), deadline).await }
             });
             let (mut wrong_shard, mut no_bucket) = (false, false);
             open.clear();
@@ -314,7 +314,7 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write(None, bucket, key, modes, write, self.core.deadline()).await
+        self.core.write((None, None), bucket, key, modes, write, self.core.deadline()).await
     }
 
     /// Like [`write`](Self::write), with the deadline `by`, for a write that references an [uploaded](Self::upload)
@@ -327,7 +327,7 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write(None, bucket, key, modes, write, by).await
+        self.core.write((None, None), bucket, key, modes, write, by).await
     }
 
     /// Like [`write`](Self::write), with the client's idempotency id if it supplied one. A shard that remembers the id
@@ -340,7 +340,19 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write(once, bucket, key, modes, write, self.core.deadline()).await
+        self.write_pinned((once, None), bucket, key, modes, write).await
+    }
+
+    /// Like [`write_as`](Self::write_as), with the object whose tags authorized the write, if any did.
+    pub async fn write_pinned(
+        &self,
+        (once, pin): (Option<RequestId>, Option<&ObjectPin>),
+        bucket: &Bucket,
+        key: &ObjectKey,
+        modes: RequestModes,
+        write: Write,
+    ) -> Result<WriteResult, RouteError> {
+        self.core.write((once, pin), bucket, key, modes, write, self.core.deadline()).await
     }
 
     /// Combines [`write_as`](Self::write_as) and [`write_by`](Self::write_by).
@@ -352,7 +364,7 @@ impl Router {
         modes: RequestModes,
         write: Write,
     ) -> Result<WriteResult, RouteError> {
-        self.core.write(once, bucket, key, modes, write, by).await
+        self.core.write((once, None), bucket, key, modes, write, by).await
     }
 
     /// Deletes many keys, with all shards working concurrently. Returns one result per key, in the order given.

@@ -273,14 +273,10 @@ impl AccessChecker {
                     (required, decision) = (other, second);
                 }
             }
-            if required.place == read && judged.is_some() {
-                if basis.is_some() && basis != judged {
-                    // The object was replaced between two decisions, so neither covers both.
-                    return Err(slow_down());
-                }
-                basis.clone_from(&judged);
+            let absent = matches!(judged, Some(DecisionSubject(None, _))) && decision == Decision::NotAllowed;
+            if let Some(judged) = judged.filter(|_| required.place == read) {
+                basis = Some(same_object(basis, judged)?);
             }
-            let absent = judged == Some(DecisionSubject(None)) && decision == Decision::NotAllowed;
             if !decision.is_allowed()
                 && !(absent && Box::pin(self.may_list(&context, required.place, RequirementReason::Direct)).await?)
             {
@@ -289,9 +285,8 @@ impl AccessChecker {
         }
         if let Some(source) = intent.source.as_ref().filter(|_| intent.params.inherits_tags)
             && let Some(judged) = Box::pin(self.check_inherited_tags(call, source, &intent.target)).await?
-            && basis.get_or_insert_with(|| judged.clone()) != &judged
         {
-            return Err(slow_down());
+            basis = Some(same_object(basis, judged)?);
         }
         Ok(basis)
     }
@@ -330,6 +325,13 @@ impl AccessChecker {
             })
         })
     }
+}
+
+/// Combines the subjects of two decisions. Fails if the object changed between them, because neither then covers both.
+fn same_object(earlier: Option<DecisionSubject>, later: DecisionSubject) -> S3Result<DecisionSubject> {
+    let Some(DecisionSubject(object, tags)) = earlier else { return Ok(later) };
+    let is_retagged = tags.is_some() && later.1.is_some() && tags != later.1;
+    if object != later.0 || is_retagged { Err(slow_down()) } else { Ok(DecisionSubject(object, tags.or(later.1))) }
 }
 
 /// Whether no parameter can change the decision about an operation.

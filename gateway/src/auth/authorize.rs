@@ -226,7 +226,8 @@ impl Authorizer {
             seen = Some(buckets.record(bucket, required.place.key, required.place.version).await?);
         }
         let of = |record: &Option<ObjectAccessRecord>| {
-            Some(DecisionSubject(record.as_ref().map(|record| record.basis.clone())))
+            let tags = seen.as_ref().map(|seen| seen.as_ref().map(|record| record.tags.clone()).unwrap_or_default());
+            Some(DecisionSubject(record.as_ref().map(|record| record.basis.clone()), tags))
         };
         // A caller who is denied because of an object's tags must not learn whether the object exists.
         let by_tags = |decision: &Decision| seen.as_ref().filter(|_| decision.is_allowed()).and_then(of);

@@ -12,6 +12,7 @@ pub mod keyring;
 pub mod keys;
 pub mod records;
 pub mod required;
+pub mod reserved_name;
 pub mod rights;
 pub mod root_signature;
 pub mod session;

@@ -12,7 +12,12 @@ use crate::operation::Operation;
 impl Call {
     /// The client of a request that may write; `None` for a read.
     pub fn actor(&self) -> Option<Arc<Actor>> {
-        let principal = match self.who().filter(|_| !self.head.method.is_safe())? {
+        if self.head.method.is_safe() { None } else { self.client() }
+    }
+
+    /// The client of any request; `None` until it has been identified.
+    pub fn client(&self) -> Option<Arc<Actor>> {
+        let principal = match self.who()? {
             CallerIdentity::Anonymous => String::new(),
             CallerIdentity::Root { access_key: name } | CallerIdentity::User { name, .. } => name.to_string(),
             CallerIdentity::Session { role, session, .. } => format!("{role}:{session}"),

@@ -39,9 +39,9 @@ use crate::guard::request_id::RequestId;
 use crate::operation::Operation;
 
 /// The object whose ACL or tags an authorization decision depended on. The response must be about the same object.
-/// `None` means that no object existed.
+/// `None` means that no object existed. The second field has the object's tags if a policy tested them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DecisionSubject(pub Option<ObjectFingerprint>);
+pub struct DecisionSubject(pub Option<ObjectFingerprint>, pub Option<Tags>);
 
 /// Distinguishes an object from one that replaces it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -24,7 +24,7 @@ use super::record::Record;
 use super::rules::ChangeFilter;
 use super::source::{PullError, ShardPulls};
 use super::watch::{Watch, WatchService, parameters};
-use crate::call::Call;
+use crate::call::{Call, attributed};
 use crate::error::{of_route, slow_down};
 use crate::front::renewal::Renewal;
 
@@ -42,7 +42,7 @@ pub async fn respond(service: &Arc<WatchService>, call: &Arc<Call>) -> S3Result<
     let events: Vec<String> = parameters(call, "events").collect();
     let suffix = parameters(call, "suffix").next().unwrap_or_default();
     let filter = ChangeFilter::parse(&events, &watch.prefix, &suffix, EventFormat::Minio)?;
-    enable(service, watch.bucket()).await?;
+    attributed(call.client(), enable(service, watch.bucket())).await?;
     let pulls = ShardPulls::after(&service.source, &watch.cursor_at_end().await?, SHARD_WAIT);
     let listener = Listener { watch, filter, pulls, heartbeat: Renewal::after(Duration::ZERO), lost: false };
     let chunks = stream::unfold(listener, |mut listener| async { Some((listener.next().await?, listener)) });

@@ -12,7 +12,7 @@ use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRefusal;
-use http::{HeaderMap, StatusCode};
+use http::{Extensions, HeaderMap, StatusCode};
 use s3s::dto;
 use s3s::dto::{
     BucketLocationConstraint, BucketNamespace, CreateBucketInput, CreateBucketOutput, DeleteBucketInput,
@@ -27,7 +27,8 @@ use super::answer::{listing, owner, timestamp};
 use super::grants::{AclOwners, acl_request};
 use super::request::{not_implemented, requester};
 use super::{ResponseStatus, S3Service, notification, tags};
-use crate::call::Call;
+use crate::auth::reserved_name;
+use crate::call::{Call, CallerIdentity};
 use crate::error::of_route;
 use crate::header::PLACEMENT;
 use crate::minio::RESERVED_BUCKET;
@@ -92,7 +93,11 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
     let list = list.unwrap_or_else(|| Acl::private(&owner));
     let list = s3.resolve(list, &parties).await?;
     let documents = Ownership::documents(controls, s3.config.default_ownership, &list);
-    match s3.router.create_bucket(name.clone(), owner.clone(), placement, tags, (lock, documents)).await {
+    let created = match existing_if_reserved(s3, &req.extensions, &name).await? {
+        Some(bucket) => Err(RouteError::Root(RootRefusal::BucketExists(Box::new(bucket)))),
+        None => s3.router.create_bucket(name.clone(), owner.clone(), placement, tags, (lock, documents)).await,
+    };
+    match created {
         Ok(_) => {}
         Err(RouteError::Root(RootRefusal::BucketExists(bucket))) if bucket.owner == owner || minio.is_some() => {
             if s3.config.region != CLASSIC_REGION || minio.is_some() {
@@ -102,6 +107,23 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
         Err(error) => return Err(of_route(error)),
     }
     Ok(S3Response::new(CreateBucketOutput { location: Some(format!("/{name}")), ..Default::default() }))
+}
+
+/// Returns `None` if the caller may create the bucket. Otherwise the name is [reserved](reserved_name), which is an error
+/// unless the bucket exists: its owner may repeat the request.
+async fn existing_if_reserved(s3: &S3Service, extensions: &Extensions, name: &BucketName) -> S3Result<Option<Bucket>> {
+    let call = Call::of(extensions).filter(|call| !call.who().is_some_and(CallerIdentity::is_root));
+    let Some(call) = call else { return Ok(None) };
+    let remotes = s3.router.remotes(0).await.map_err(of_route)?.unwrap_or_default();
+    let Err(refusal) = reserved_name::authorize(call, name.as_str(), &remotes) else { return Ok(None) };
+    match s3.router.bucket_now(name).await {
+        Ok(bucket) => {
+            call.notes().refused = None;
+            Ok(Some((*bucket).clone()))
+        }
+        Err(RouteError::NoSuchBucket) => Err(refusal),
+        Err(error) => Err(of_route(error)),
+    }
 }
 
 /// Maps the error to the one that S3 returns when a request both sets an ACL and disables ACLs.

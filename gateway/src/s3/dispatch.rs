@@ -16,7 +16,7 @@ use super::answer::etag;
 use super::input::{ClientBody, RoutedInput, RoutedRequest};
 use super::proxy::{CrossStoreCopy, OperationSite, RemotePurpose, RemoteTarget};
 use super::request::{key, not_implemented};
-use crate::call::{Call, CallerIdentity, ObjectName};
+use crate::call::{Call, CallerIdentity, ObjectName, attributed};
 use crate::error::{of_route, slow_down};
 use crate::operation::Operation;
 use crate::store::migrating::MigrationError;
@@ -41,8 +41,10 @@ impl S3Service {
         if RemoteBucket::of(&bucket).is_none() && MigrationStage::of(&bucket).is_none() {
             return self.crosses(call, None).await.map(|_| None);
         }
+        // A migration ingests what the request needs, which must not raise the format for an anonymous client.
+        let anonymous = call.client().filter(|client| client.is_anonymous());
         // Boxed, so that requests to local buckets do not carry this large future.
-        async {
+        attributed(anonymous, async {
             let target = match self.route(call, bucket.clone(), key, &mut request).await {
                 Err(MigrationError::Stale) => {
                     let bucket = self.router.bucket_now(&bucket.name).await.map_err(of_route)?;
@@ -52,7 +54,7 @@ impl S3Service {
             };
             let Some(target) = target else { return Ok(None) };
             self.execute(call, target, request.take_body()).await.map(Some)
-        }
+        })
         .boxed()
         .await
     }

@@ -19,6 +19,7 @@ use time::OffsetDateTime;
 
 use super::S3Service;
 use super::answer::written;
+use super::read::pin;
 use super::request::{key, modes, version};
 use crate::call::Invocation;
 use crate::error::{custom, of_route};
@@ -227,8 +228,9 @@ impl S3Service {
         let (key, version) = (key(subject.key)?, version(subject.version)?);
         let bucket = self.bucket(subject.bucket, subject.owner).await?;
         let amend = Amend { bucket: bucket.id, key: key.clone(), version, change };
-        let once = Invocation::request_id_in(extensions);
-        let answer = self.router.write_as(once, &bucket, &key, modes, Write::Amend(amend)).await.map_err(of_route)?;
+        let (once, pin) = (Invocation::request_id_in(extensions), pin(extensions, &key, version)?);
+        let writing = self.router.write_pinned((once, pin.as_ref()), &bucket, &key, modes, Write::Amend(amend));
+        let answer = writing.await.map_err(of_route)?;
         let WriteOutcome::Stored { seq, version, .. } = answer.outcome else { return Err(unexpected(&answer)) };
         Ok(written(output(version.map(|version| version.to_string())), seq, answer.ack))
     }

@@ -198,8 +198,8 @@ fn read_source(
     named: bool,
 ) -> Result<RemoteTarget, MigrationError> {
     let summary = pending.summary();
-    let authorized = DecisionSubject(Some(ObjectFingerprint::Write(summary.seq)));
-    if !summary.marker && call.based_on().is_some_and(|subject| subject != authorized) {
+    let authorized = Some(ObjectFingerprint::Write(summary.seq));
+    if !summary.marker && call.based_on().is_some_and(|DecisionSubject(object, _)| object != authorized) {
         return Err(slow_down().into());
     }
     let source_id = (migrating.origin.versioned && (named || !summary.marker)).then(|| pending.source_id().to_owned());

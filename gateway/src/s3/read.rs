@@ -11,9 +11,9 @@ use holdfast_cluster::router::{FetchedObject, RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{Seq, VersionId};
+use holdfast_wire::id::{ObjectKey, Seq, VersionId};
 use holdfast_wire::object::{Object, SystemHeaders};
-use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
+use holdfast_wire::request::{GetObject, NotRead, ObjectPin, RangeSpec};
 use http::{HeaderMap, HeaderValue, header};
 use http_body::{Frame, SizeHint};
 use s3s::{S3Error, S3Result};
@@ -34,14 +34,30 @@ pub fn as_authorized(extensions: &http::Extensions, object: &Object) -> S3Result
 /// ETag is compared.
 pub fn authorized_for(call: &Call, object: &Object) -> S3Result<()> {
     match call.based_on() {
-        Some(DecisionSubject(Some(ObjectFingerprint::Etag(etag))))
+        Some(DecisionSubject(Some(ObjectFingerprint::Etag(etag)), _))
             if object.summary.seq == Seq::default() && etag.trim_matches('"') == object.summary.etag =>
         {
             Ok(())
         }
-        Some(DecisionSubject(basis)) if basis != Some(ObjectFingerprint::Write(object.summary.seq)) => Err(slow_down()),
+        Some(DecisionSubject(basis, _)) if basis != Some(ObjectFingerprint::Write(object.summary.seq)) => {
+            Err(slow_down())
+        }
         _ => Ok(()),
     }
+}
+
+/// The object whose tags authorized a write, if any did. The shard refuses the write if that object has changed.
+pub fn pin(extensions: &http::Extensions, key: &ObjectKey, version: Option<VersionId>) -> S3Result<Option<ObjectPin>> {
+    let Some(DecisionSubject(basis, Some(tags))) = Call::of(extensions).and_then(|call| call.based_on()) else {
+        return Ok(None);
+    };
+    let seq = match basis {
+        Some(ObjectFingerprint::Write(seq)) => Some(seq),
+        // The bucket was remote when the request was authorized.
+        Some(ObjectFingerprint::Etag(_)) => return Err(slow_down()),
+        None => None,
+    };
+    Ok(Some(ObjectPin { key: key.clone(), version, seq, tags }))
 }
 
 /// The reason why an object was not read.

@@ -9,6 +9,7 @@ use s3s::dto::{ETagCondition, RenameObjectInput, RenameObjectOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::answer::written;
+use super::read::pin;
 use super::request::{key, modes};
 use super::{S3Service, condition};
 use crate::call::Invocation;
@@ -67,6 +68,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
     }
     let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), from_key.as_str());
     let checks_key = s3.config.keys.is_some() && !user.is_root();
+    let pin = pin(&req.extensions, &from_key, None)?;
     let mut attempt = 0;
     let answer = loop {
         let mut from_condition = origin.clone();
@@ -78,7 +80,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
         // A client's retry goes through the same IDs, and so arrives at the same outcome.
         let request = once.map(|once| once.derive(&[attempt]));
         attempt += 1;
-        match s3.router.write_as(request, &bucket, &key, modes, Write::Rename(rename)).await {
+        match s3.router.write_pinned((request, pin.as_ref()), &bucket, &key, modes, Write::Rename(rename)).await {
             Err(RouteError::Refused(Refusal::Condition(_))) if checks_key && attempt < ATTEMPTS => {}
             Err(RouteError::Refused(Refusal::WrongShard)) => return Err(across_shards()),
             answer => break answer.map_err(of_route)?,

@@ -1,11 +1,13 @@
-//! Checks that every process of the cluster reads a format version before anything is stored in it.
+//! Decides whether the format version may be raised: every process of the cluster must read the new one, and the client
+//! that needs it must not be anonymous.
 
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::Actor;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::kms_format;
-use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
+use holdfast_wire::request::{FORMAT_NEEDS_SIGNATURE, Request, Response, RootRefusal, RootRequest};
 use tokio::time::Instant;
 
 use super::Coordinator;
@@ -21,14 +23,21 @@ pub enum FormatUpgradeBlocked {
     /// A node or gateway of an older release is connected.
     #[error("nodes or gateways of an older version are still connected: upgrade all of them first")]
     Connected,
+    /// A new format version ends the option to downgrade, which a caller without credentials must not decide.
+    #[error("{FORMAT_NEEDS_SIGNATURE}")]
+    Anonymous,
 }
 
-/// Checks that every node and gateway reads format version `form`. Call it on the root leader: every process
-/// subscribes to its heartbeats and reports its protocol version in the handshake.
+/// Checks that every node and gateway reads format version `form`, and that the current client may raise the cluster
+/// to it. Call it on the root leader: every process subscribes to its heartbeats and reports its protocol version in
+/// the handshake.
 pub fn read_by_all(coordinator: &Coordinator, form: u8) -> Result<(), FormatUpgradeBlocked> {
     if coordinator.format.form() >= u32::from(form) {
         // No older release has been admitted since the version was raised.
         return Ok(());
+    }
+    if Actor::is_current_anonymous() {
+        return Err(FormatUpgradeBlocked::Anonymous);
     }
     if !coordinator.secret.versions().all_support(form) {
         return Err(FormatUpgradeBlocked::Connected);
@@ -82,7 +91,7 @@ async fn raise(
     if coordinator.format.form() >= u32::from(form) {
         return Ok(None);
     }
-    match coordinator.member.router().ask_leader(GroupId::ROOT, &Request::Root(request), deadline).await {
+    match coordinator.member.router().ask_leader(GroupId::ROOT, &Request::root_for_client(request), deadline).await {
         Ok(Response::Done) => Ok(None),
         Ok(Response::RootRefused(RootRefusal::KmsTooEarly(reason))) => Ok(Some(reason)),
         Ok(_) => Err(CallError::Malformed { reason: "unexpected response type".to_owned() }),

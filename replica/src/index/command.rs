@@ -25,7 +25,7 @@ use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::replication::ReplicationChange;
-use holdfast_wire::request::{RootRefusal, Write, WriteOutcome};
+use holdfast_wire::request::{ObjectPin, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
@@ -67,7 +67,10 @@ impl Envelope {
         const WRITE: u32 = 0;
         /// The variant index of [`Command::AttributedWrite`].
         const ATTRIBUTED_WRITE: u32 = 14;
-        Self::head(bytes).map(|(request, command)| (request, matches!(command, WRITE | ATTRIBUTED_WRITE | CODED_WRITE)))
+        /// The variant index of [`Command::PinnedWrite`].
+        const PINNED_WRITE: u32 = 23;
+        let (request, command) = Self::head(bytes)?;
+        Some((request, matches!(command, WRITE | ATTRIBUTED_WRITE | CODED_WRITE | PINNED_WRITE)))
     }
 
     /// Whether `bytes` are a coded write. The rest of the envelope is not decoded.
@@ -181,6 +184,17 @@ pub enum Command {
     RaiseFormat { form: u8 },
     /// Precedes a leader's first command, and records where and when the changes of primary buckets continue (shards).
     Resume,
+    /// A client's write that is refused if the object whose tags authorized it has changed (shards).
+    PinnedWrite(Box<PinnedWrite>),
+}
+
+/// A write that carries no body, and the object on which its permission depends.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinnedWrite {
+    pub write: Write,
+    /// As in [`Command::AttributedWrite`].
+    pub actor: Option<Arc<Actor>>,
+    pub pin: ObjectPin,
 }
 
 /// A write, and the fragments of its blob that all voters have confirmed.
@@ -245,6 +259,7 @@ impl Command {
         match self {
             Self::Write(write) | Self::AttributedWrite(write, _) => Some(write),
             Self::CodedWrite(coded) => Some(&coded.write),
+            Self::PinnedWrite(pinned) => Some(&pinned.write),
             _ => None,
         }
     }

@@ -10,7 +10,7 @@ use holdfast_wire::elsewhere::Remote;
 use holdfast_wire::kms_format::{self, is_kms_default};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::replication::{HISTORY_FORMAT, ReplicationChange};
-use holdfast_wire::request::Write;
+use holdfast_wire::request::{PIN_FORMAT, Write};
 
 use super::command::{Command, FeedCommand, RootCommand};
 use crate::format::NEWEST;
@@ -22,6 +22,7 @@ impl Command {
             Self::Write(write) => of_write(write),
             Self::AttributedWrite(write, _) => of_write(write).max(3),
             Self::CodedWrite(coded) => of_write(&coded.write).max(3),
+            Self::PinnedWrite(pinned) => of_write(&pinned.write).max(PIN_FORMAT),
             Self::InstallBucket(bucket) => of_bucket(bucket),
             Self::Root(command) => of_root(command),
             Self::RemoveBucket { .. }

@@ -21,6 +21,7 @@ mod locks;
 mod model;
 mod moving;
 mod objects;
+mod pins;
 mod quotas;
 mod repeats;
 mod replication;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::error::CallError;
+use holdfast_wire::feed::Actor;
 use holdfast_wire::key_report::KeyReports;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
@@ -89,7 +90,10 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
     match request {
         Request::Write(write) => {
             let deadline = deadline(write.deadline_ms);
-            done(Box::pin(write::write(&handler, write, deadline)).await?)
+            match write.actor.0.clone().filter(|actor| actor.is_anonymous()) {
+                Some(actor) => done(actor.scope(Box::pin(write::write(&handler, write, deadline))).await?),
+                None => done(Box::pin(write::write(&handler, write, deadline)).await?),
+            }
         }
         Request::UploadBlob { group, blob, len } => {
             done(Box::pin(upload::upload(&handler, group, blob, Body { len: len.0, ..body })).await?)
@@ -105,6 +109,10 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
         }
         Request::Root(request) => {
             done(Box::pin(crate::task::place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
+        }
+        Request::AnonymousRoot(request) => {
+            let work = Box::pin(crate::task::place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT));
+            done(Arc::new(Actor::default()).scope(work).await?)
         }
         Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,
         Request::Handover(request) => {

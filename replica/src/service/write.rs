@@ -9,7 +9,7 @@ use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{LIFECYCLE_FORMAT, SiteRole};
-use holdfast_wire::request::{Refusal, Response, Write, WriteOutcome, WriteRequest};
+use holdfast_wire::request::{ObjectPin, PIN_FORMAT, Refusal, Response, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
 use super::Handler;
@@ -20,7 +20,7 @@ use crate::custody::direct::DirectPlan;
 use crate::custody::holders::{self, Admission};
 use crate::custody::{Custody, share};
 use crate::group::{Proposed, RaftGroup};
-use crate::index::command::{CodedWrite, Command, CommandOutcome};
+use crate::index::command::{CodedWrite, Command, CommandOutcome, PinnedWrite};
 
 /// The log space that a write needs in addition to its inline body, in bytes.
 const ENTRY_OVERHEAD: u64 = 64 << 10;
@@ -62,6 +62,14 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         // Refusing the step would hold up the key's later versions. The next pass finds the difference.
         tracing::debug!(bucket = %bucket.name, reason, "the standby keeps its own noncurrent time for a version");
     }
+    let mut pin = request.pin.0;
+    if pin.is_some()
+        && let Some(reason) = Box::pin(format::raise_shard(&handler.coordinator, &group, PIN_FORMAT, deadline)).await?
+    {
+        // Older releases accept the write, so it must keep working during an upgrade.
+        tracing::debug!(bucket = %bucket.name, reason, "a write is not tied to the object whose tags authorized it");
+        pin = None;
+    }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
     if let Some(NewBody::Inline(bytes)) = write.new_body()
         && !handler.log.has_room(bytes.len() as u64 + ENTRY_OVERHEAD)
@@ -80,7 +88,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         }
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
-    let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor), ack, deadline).await?;
+    let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
     if feed.is_some() {
         handler.feeds.written(&group, bucket.id);
     }
@@ -136,7 +144,7 @@ async fn propose(
     group: &RaftGroup,
     bucket: &Bucket,
     request: Option<RequestId>,
-    (write, actor): (Write, Option<Arc<Actor>>),
+    (write, actor, pin): (Write, Option<Arc<Actor>>, Option<Box<ObjectPin>>),
     ack: AckMode,
     deadline: Instant,
 ) -> Result<(WriteOutcome, AckMode), CallError> {
@@ -146,7 +154,13 @@ async fn propose(
             let custody = &handler.custody;
             Box::pin(propose_blob(custody, group, request, (write, actor), blob, ack, deadline)).await?
         }
-        None => (group.propose_with(None, request, command(write, actor), ack, deadline).await?, Vec::new()),
+        None => {
+            let command = match pin {
+                Some(pin) => Command::PinnedWrite(Box::new(PinnedWrite { write, actor, pin: *pin })),
+                None => command(write, actor),
+            };
+            (group.propose_with(None, request, command, ack, deadline).await?, Vec::new())
+        }
     };
     let CommandOutcome::Written(outcome) = proposed.outcome else {
         let reason = format!("the request id belongs to another request: {}", proposed.outcome);

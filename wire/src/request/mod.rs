@@ -1,5 +1,6 @@
 //! The requests that a gateway sends to a replica, and their responses.
 
+mod pin;
 mod read;
 mod repeat;
 mod root;
@@ -13,7 +14,7 @@ use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::elsewhere::Remotes;
 use crate::erasure::ErasureSetting;
-use crate::feed::{FeedRequest, FeedResponse};
+use crate::feed::{Actor, FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
@@ -25,6 +26,7 @@ use crate::rewrap::SealPage;
 use crate::usage::BucketUsage;
 
 pub use crate::trailing::TrailingField;
+pub use pin::{ObjectPin, PIN_FORMAT};
 pub use read::*;
 pub use root::*;
 pub use write::*;
@@ -65,9 +67,20 @@ pub enum Request {
     Handover(HandoverRequest),
     /// A request about change feeds. Releases before format 3 refuse it.
     Feed(FeedRequest),
+    /// Like [`Root`](Self::Root), for an anonymous client, which must not raise the format version. Releases before
+    /// protocol version 4 refuse it.
+    AnonymousRoot(RootRequest),
 }
 
+/// The reason in a `TooEarly` refusal if the client is anonymous and the cluster has not reached the format version.
+pub const FORMAT_NEEDS_SIGNATURE: &str = "an anonymous request cannot raise the format version";
+
 impl Request {
+    /// A request to the root group on behalf of the [current client](Actor::current).
+    pub fn root_for_client(request: RootRequest) -> Self {
+        if Actor::is_current_anonymous() { Self::AnonymousRoot(request) } else { Self::Root(request) }
+    }
+
     /// The request type, for logs and traces.
     pub fn kind(&self) -> &'static str {
         match self {
@@ -75,7 +88,7 @@ impl Request {
             Self::UploadBlob { .. } => "upload-blob",
             Self::DropBlob { .. } => "drop-blob",
             Self::Read(_) => "read",
-            Self::Root(_) => "root",
+            Self::Root(_) | Self::AnonymousRoot(_) => "root",
             Self::View => "view",
             Self::TransferLeader { .. } => "transfer-leader",
             Self::Backup(_) => "backup",

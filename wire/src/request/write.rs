@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::ObjectPin;
 use crate::acl::Acl;
 use crate::bucket::AckMode;
 use crate::condition::{ReadCondition, UnmetCondition, WriteCondition};
@@ -33,6 +34,8 @@ pub struct WriteRequest {
     pub write: Write,
     /// The client that sent the write. It is only stored if the bucket has a feed.
     pub actor: TrailingField<Arc<Actor>>,
+    /// The object whose tags authorized the write, if any did.
+    pub pin: TrailingField<Box<ObjectPin>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -361,7 +364,7 @@ pub enum Refusal {
     /// A precondition does not hold.
     #[error("precondition not met: {0}")]
     Condition(UnmetCondition),
-    /// The source of a copy is not the one that the gateway saw.
+    /// The source of a copy, or a [pinned](ObjectPin) object, is not the one that the gateway saw.
     #[error("the copy source has changed")]
     SourceChanged,
     /// CompleteMultipartUpload lists a part that does not exist or has a different ETag.
@@ -442,7 +445,15 @@ mod tests {
     fn the_actor_follows_everything_that_earlier_releases_read() {
         let write = Write::AbortUpload { bucket: BucketId(1), key: "k".parse().unwrap(), upload: UploadId(5) };
         let (group, request) = (GroupId(3), RequestId(7));
-        let earlier = WriteRequest { group, request, ack: None, deadline_ms: 20, write, actor: TrailingField(None) };
+        let earlier = WriteRequest {
+            group,
+            request,
+            ack: None,
+            deadline_ms: 20,
+            write,
+            actor: TrailingField(None),
+            pin: TrailingField(None),
+        };
         assert_eq!(decode::<Request>(&WITHOUT_ACTOR), Ok(Request::Write(earlier.clone())));
 
         let actor = Arc::new(Actor { principal: "alice".to_owned(), ..Actor::default() });

@@ -49,12 +49,12 @@ impl Service for RemoteReplica {
                 Request::Read(read) => Duration::from_millis(read.deadline_ms.into()) + SLACK,
                 // Bounded by the progress of the body, which both sides watch.
                 Request::UploadBlob { .. } => Duration::from_secs(24 * 3600),
-                Request::Root(RootRequest::DeleteBucket { .. } | RootRequest::CreateBucket { .. }) => {
-                    CALL_TIMEOUT + SLACK
-                }
+                Request::Root(RootRequest::DeleteBucket { .. } | RootRequest::CreateBucket { .. })
+                | Request::AnonymousRoot(RootRequest::DeleteBucket { .. }) => CALL_TIMEOUT + SLACK,
                 Request::Feed(feed) => feed.wait() + CALL_TIMEOUT,
                 Request::DropBlob { .. }
                 | Request::Root(_)
+                | Request::AnonymousRoot(_)
                 | Request::View
                 | Request::TransferLeader { .. }
                 | Request::Backup(_)

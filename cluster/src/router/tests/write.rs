@@ -159,6 +159,7 @@ async fn an_answer_that_is_under_way_beats_the_news_of_a_successor() {
         deadline_ms: 0,
         write: put(&bench.bucket, "k"),
         actor: Default::default(),
+        pin: Default::default(),
     }));
     let mut answer = Some(answer);
     bench.fleet.node(1).script(move |_| ScriptedReply::After(Duration::from_millis(150), answer.take().unwrap()));

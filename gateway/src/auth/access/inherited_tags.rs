@@ -57,11 +57,11 @@ impl AccessChecker {
         }
         let record = buckets.record(&from, &source.key, source.version.as_deref()).await;
         let (basis, tags) = record.map_err(|RecordUnavailable| slow_down())?.map(|it| (it.basis, it.tags)).unzip();
-        match tags.filter(|tags| !tags.is_empty()).and_then(denial) {
+        match tags.clone().filter(|tags| !tags.is_empty()).and_then(denial) {
             Some((required, decision)) => {
                 Err(reject(call, context.who, required.action, required.place.arn(), decision))
             }
-            None => Ok(Some(DecisionSubject(basis))),
+            None => Ok(Some(DecisionSubject(basis, Some(tags.unwrap_or_default())))),
         }
     }
 }

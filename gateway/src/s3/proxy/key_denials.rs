@@ -48,7 +48,7 @@ pub async fn check_copy_source(
     let headers = store.read_object(&lookup).await?.head.headers;
     check_read(call, source, &headers)?;
     let etag = format!("\"{}\"", ObjectDescription(&headers).etag());
-    copied_as_authorized(&DecisionSubject(Some(ObjectFingerprint::Etag(etag))), outgoing)
+    copied_as_authorized(&DecisionSubject(Some(ObjectFingerprint::Etag(etag)), None), outgoing)
 }
 
 /// Checks the key of a new object in the remote's `bucket`. A remote does not report the key of an open upload, so the

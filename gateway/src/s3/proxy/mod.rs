@@ -119,7 +119,7 @@ impl S3Service {
                 }
                 match (answer, subject) {
                     // The object was created or replaced after authorization, so the client has to retry.
-                    (Ok(_), Some(DecisionSubject(None))) => Err(slow_down()),
+                    (Ok(_), Some(DecisionSubject(None, _))) => Err(slow_down()),
                     (Err(error), _) if ours && *error.code() == S3ErrorCode::PreconditionFailed => Err(slow_down()),
                     (answer, _) => answer,
                 }

@@ -162,7 +162,7 @@ fn parameters(operation: Operation, method: &str, query: &str, key: &str) -> Vec
 /// Makes a read conditional on the object that was authorized. Returns whether a failed precondition can only be due to
 /// that.
 pub fn as_authorized(subject: &DecisionSubject, outgoing: &mut OutgoingRequest) -> S3Result<bool> {
-    let DecisionSubject(Some(ObjectFingerprint::Etag(etag))) = subject else { return Ok(false) };
+    let DecisionSubject(Some(ObjectFingerprint::Etag(etag)), _) = subject else { return Ok(false) };
     let etag = HeaderValue::from_str(etag).map_err(|_| s3_error!(PreconditionFailed))?;
     let asked = outgoing.headers.insert(header::IF_MATCH, etag.clone());
     let asked = asked.as_ref().map(|asked| String::from_utf8_lossy(asked.as_bytes()).into_owned());
@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn what_is_read_is_what_was_judged() {
-        let subject = DecisionSubject(Some(ObjectFingerprint::Etag("\"e\"".to_owned())));
+        let subject = DecisionSubject(Some(ObjectFingerprint::Etag("\"e\"".to_owned())), None);
         let asked = |value: Option<&str>| {
             let mut outgoing = OutgoingRequest::new(Method::GET, "b", "k");
             outgoing.headers.extend(value.map(|value| (header::IF_MATCH, HeaderValue::from_str(value).unwrap())));

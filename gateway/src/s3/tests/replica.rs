@@ -442,7 +442,9 @@ impl Service for Replica {
                 Request::Root(RootRequest::Buckets) => {
                     Ok((Response::Buckets(vec![tables.lock().bucket()]), Body::empty()))
                 }
-                Request::Root(_) => Ok((Response::RootRefused(RootRefusal::NoSuchBucket), Body::empty())),
+                Request::Root(_) | Request::AnonymousRoot(_) => {
+                    Ok((Response::RootRefused(RootRefusal::NoSuchBucket), Body::empty()))
+                }
                 Request::View
                 | Request::TransferLeader { .. }
                 | Request::Backup(_)

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::request::NotRead;
 use holdfast_wire::seam::scheduler;
@@ -15,6 +16,7 @@ use tokio::time::timeout;
 use super::fetch::CUSTOMER;
 use super::key::{PendingVersion, VersionLocation};
 use super::{MigratingBucket, MigrationError, STRONG};
+use crate::call::attributed;
 use crate::store::local::LocalBucket;
 use crate::store::remote::listing::NULL;
 use crate::store::{ByteRange, ByteStream, ObjectHead, ObjectStore, StoreError};
@@ -91,7 +93,8 @@ impl MigratingBucket {
         customer: HeaderMap,
     ) -> Result<bool, MigrationError> {
         let Some(guard) = FetchGuard::begin(self, &pending.history.key) else { return Ok(false) };
-        let ingesting = self.local.tasks.spawn(scheduler::beside(guard.ingest(pending.clone(), customer)));
+        let ingesting = attributed(Actor::current(), guard.ingest(pending.clone(), customer));
+        let ingesting = self.local.tasks.spawn(scheduler::beside(ingesting));
         if pending.bytes() > READ_WAIT_BYTES_MAX {
             return Ok(false);
         }

@@ -19,6 +19,7 @@ mod multipart;
 mod object;
 pub(super) mod offline;
 mod overlay;
+mod pin;
 mod quota;
 mod remote;
 mod replication;
@@ -90,6 +91,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::Seat(seats) => Ok(code::seat(draft, seats)),
         Command::Code { blobs, k } => code::code(draft, &blobs, k),
         Command::CodedWrite(coded) => code::write(draft, *coded),
+        Command::PinnedWrite(pinned) => pin::write(draft, *pinned),
         Command::Resume => replication::history::resume(draft),
         Command::RaiseFormat { .. } => Ok(CommandOutcome::Done),
     }

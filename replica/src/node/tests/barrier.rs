@@ -114,6 +114,7 @@ async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_bl
             deadline_ms: 2000,
             write,
             actor: Default::default(),
+            pin: Default::default(),
         };
         let service = stand.cluster.nodes[1].as_ref().unwrap().service();
         service.call(Request::Write(write), Body::empty()).await.map(|(response, _)| response)

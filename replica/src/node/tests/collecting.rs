@@ -21,7 +21,15 @@ async fn what_is_gone_is_kept_until_its_time_is_over_and_then_its_bytes_go_every
     let group = cluster.shard_of(bucket, &key);
     let write = async |write: Write| {
         let request = RequestId(OsRandom.next_u128());
-        let write = WriteRequest { group, request, ack: None, deadline_ms: 3000, write, actor: Default::default() };
+        let write = WriteRequest {
+            group,
+            request,
+            ack: None,
+            deadline_ms: 3000,
+            write,
+            actor: Default::default(),
+            pin: Default::default(),
+        };
         match cluster.ask(Request::Write(write)).await {
             Response::Written { outcome, .. } => outcome,
             other => panic!("{other:?}"),
@@ -82,6 +90,7 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
                 deadline_ms: 3000,
                 write,
                 actor: Default::default(),
+                pin: Default::default(),
             }))
             .await;
         sleep(Duration::from_millis(5)).await;
@@ -96,7 +105,15 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
         let key = key(number).parse().unwrap();
         let write = Write::Undelete(Undelete { bucket, key, seq: None, replace: false });
         let request = RequestId(OsRandom.next_u128());
-        let write = WriteRequest { group, request, ack: None, deadline_ms: 3000, write, actor: Default::default() };
+        let write = WriteRequest {
+            group,
+            request,
+            ack: None,
+            deadline_ms: 3000,
+            write,
+            actor: Default::default(),
+            pin: Default::default(),
+        };
         let answer = cluster.ask(Request::Write(write)).await;
         let back = matches!(answer, Response::Written { outcome: WriteOutcome::Stored { .. }, .. });
         assert_eq!(back, expected, "object {number}: {answer:?}");

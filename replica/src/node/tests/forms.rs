@@ -45,7 +45,15 @@ impl Cluster {
         let group = self.shard_of(bucket, &key);
         let write = async |write| {
             let request = RequestId(OsRandom.next_u128());
-            let write = WriteRequest { group, request, ack: None, deadline_ms: 3000, write, actor: Default::default() };
+            let write = WriteRequest {
+                group,
+                request,
+                ack: None,
+                deadline_ms: 3000,
+                write,
+                actor: Default::default(),
+                pin: Default::default(),
+            };
             let response = self.ask(Request::Write(write)).await;
             assert!(matches!(response, Response::Written { outcome: WriteOutcome::Stored { .. }, .. }), "{response:?}");
         };
@@ -176,7 +184,15 @@ async fn a_gateway_of_protocol_2_holds_up_kms_writes_and_defaults() {
     let rewrap = async || {
         let (group, request) = (GroupId(1), RequestId(OsRandom.next_u128()));
         let write = Write::Rewrap(Rewrap { bucket: bucket.id, swaps: Vec::new() });
-        let write = WriteRequest { group, request, ack: None, deadline_ms: 3000, write, actor: Default::default() };
+        let write = WriteRequest {
+            group,
+            request,
+            ack: None,
+            deadline_ms: 3000,
+            write,
+            actor: Default::default(),
+            pin: Default::default(),
+        };
         match cluster.ask(Request::Write(write)).await {
             Response::Written { outcome, .. } => outcome,
             other => panic!("{other:?}"),

@@ -276,6 +276,7 @@ impl Cluster {
             deadline_ms: 3000,
             write: Write::Put(put(bucket, key, NewBody::Blob { id: blob, len })),
             actor: Default::default(),
+            pin: Default::default(),
         };
         match self.ask(Request::Write(write)).await {
             Response::Written { outcome: WriteOutcome::Stored { .. }, .. } => {}
@@ -292,6 +293,7 @@ impl Cluster {
             deadline_ms: 3000,
             write: Write::Put(put(bucket, key, NewBody::Inline(Bytes::copy_from_slice(bytes)))),
             actor: Default::default(),
+            pin: Default::default(),
         };
         match self.ask(Request::Write(write)).await {
             Response::Written { outcome: WriteOutcome::Stored { seq, .. }, .. } => seq.index,

@@ -24,6 +24,7 @@ async fn write_with(
         deadline_ms: 3000,
         write,
         actor: Default::default(),
+        pin: Default::default(),
     };
     match cluster.ask(Request::Write(write)).await {
         Response::Written { outcome, ack } => (outcome, ack),

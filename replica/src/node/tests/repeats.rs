@@ -15,6 +15,7 @@ async fn attempt(cluster: &Cluster, bucket: BucketId, body: NewBody) -> (WriteOu
         deadline_ms: 3000,
         write: Write::Put(put(bucket, key, body)),
         actor: Default::default(),
+        pin: Default::default(),
     };
     match cluster.ask(Request::Write(write)).await {
         Response::WrittenOnce { outcome, unused_blob, .. } => (outcome, unused_blob),

@@ -66,6 +66,7 @@ impl Cluster {
                 bypass_governance: false,
             },
             actor: Default::default(),
+            pin: Default::default(),
         };
         self.ask(Request::Write(write)).await;
     }

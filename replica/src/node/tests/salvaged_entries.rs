@@ -32,6 +32,7 @@ impl Cluster {
                 deadline_ms: 3000,
                 write,
                 actor: Default::default(),
+                pin: Default::default(),
             }))
             .await;
         assert!(

@@ -64,6 +64,7 @@ async fn a_write_that_misstates_a_length_or_names_what_too_few_hold_is_refused()
                 deadline_ms: 3000,
                 write: Write::Put(put(bucket, "a/k".parse().unwrap(), body)),
                 actor: Default::default(),
+                pin: Default::default(),
             };
             let service = cluster.nodes[leader].as_ref().unwrap().service();
             service.call(Request::Write(write), Body::empty()).await.map(|(response, _)| response)

@@ -3,6 +3,7 @@
 //! draws other spellings.
 
 mod indirect;
+mod overwritten;
 mod requests;
 mod spelling;
 

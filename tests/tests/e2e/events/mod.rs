@@ -1,9 +1,11 @@
 //! Bucket notifications and the change feed, with a webhook in the test's process.
 
+mod anonymous;
 mod backlog;
 mod configuration;
 mod crashes;
 mod load;
+mod names;
 mod pull;
 mod recovery;
 mod types;

@@ -1,0 +1,78 @@
+//! An anonymous request never raises the data format, whatever the bucket's policy allows.
+
+use holdfast_tests::client::raw::{Call, Signing};
+use holdfast_tests::cluster::Cluster;
+use holdfast_tests::failure::on_cluster;
+use holdfast_tests::webhook;
+use http::Method;
+use serde_json::json;
+use tokio::sync::Notify;
+
+use super::{put, run};
+use crate::elsewhere::{Test, client, done, must};
+use crate::identities::policy;
+use crate::replication::kms::with_keys;
+
+const KMS_DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+    <SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>red</KMSMasterKeyID>\
+    </ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+const REPLICATION: &str = "<ReplicationConfiguration><Role></Role><Rule><Status>Enabled</Status><Prefix></Prefix>\
+    <Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination></Rule></ReplicationConfiguration>";
+const TAGS: &str = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
+
+fn anonymous(call: Call) -> Call {
+    Call { signing: Signing::Anonymous, ..call }
+}
+
+fn configure(what: &str, document: impl Into<String>) -> Call {
+    Call::bucket(Method::PUT, "open").query(what, "").body(document.into())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_signed_request_raises_the_data_format() {
+    on_cluster(with_keys('A', &["red"]), async |cluster: &mut Cluster| -> Test {
+        let (mut s3, file) = (client(cluster), cluster.node(0).data.join("format"));
+        let has_format = |expected: &str| -> Test {
+            let found = std::fs::read_to_string(&file)?;
+            must(found.trim() == expected, format!("the format is {found}, not {expected}"))
+        };
+        let everything = json!({
+            "Effect": "Allow",
+            "Principal": "*",
+            "Action": "s3:*",
+            "Resource": ["arn:aws:s3:::open", "arn:aws:s3:::open/*"],
+            "Condition": { "Null": { "s3:ExistingObjectTag/secret": "true" } },
+        });
+        done(&mut s3, Call::bucket(Method::PUT, "open")).await?;
+        done(&mut s3, configure("policy", policy(&[everything]))).await?;
+
+        let listen = Call::bucket(Method::GET, "open").query("events", "s3:ObjectCreated:*");
+        for call in [listen.clone(), configure("encryption", KMS_DEFAULT)] {
+            let reply = s3.call(anonymous(call)).await?;
+            must(reply.status == 403 && reply.text().contains("raises the data format"), reply.text())?;
+        }
+        for call in [webhook::all_writes("open", "hook"), configure("replication", REPLICATION)] {
+            let reply = s3.call(anonymous(call)).await?;
+            must(reply.status.is_client_error(), reply.text())?;
+        }
+        for call in [configure("tagging", TAGS), put("open", "a"), put("open", "a").query("tagging", "").body(TAGS)] {
+            done(&mut s3, anonymous(call)).await?;
+        }
+        has_format("2")?;
+
+        run(cluster, "bucket changes open --keep 1h").await?;
+        has_format("3")?;
+        done(&mut s3, anonymous(configure("encryption", KMS_DEFAULT))).await?;
+        let heartbeat = Notify::new();
+        let take = |chunk: &[u8]| {
+            if chunk.starts_with(b"{\"Records\"") {
+                heartbeat.notify_one();
+            }
+        };
+        tokio::select! {
+            ended = s3.stream(anonymous(listen), take) => must(false, format!("the stream ended: {ended:?}")),
+            () = heartbeat.notified() => has_format("3"),
+        }
+    })
+    .await;
+}
