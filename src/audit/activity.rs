@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter};
+use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter, page};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use tokio::time::sleep;
@@ -65,7 +65,7 @@ impl AuditExchange {
         taken
     }
 
-    /// The newest matching records of all processes, without duplicates.
+    /// A [`page`] of the matching records of all processes, without duplicates.
     pub async fn find(&self, filter: &AuditFilter) -> AuditSearchResult {
         let answers = self.call_nodes(AUDIT_FIND, encode(filter)).await;
         let answers: Vec<Vec<AuditEntry>> = answers.iter().filter_map(|answer| decode(answer).ok()).collect();
@@ -74,8 +74,7 @@ impl AuditExchange {
         entries.extend(answers.into_iter().flatten());
         entries.sort_by(|a, b| (b.time_ms, b.number, &b.request).cmp(&(a.time_ms, a.number, &a.request)));
         entries.dedup();
-        entries.truncate(filter.limit);
-        AuditSearchResult { entries, everywhere }
+        AuditSearchResult { entries: page(&entries, filter.limit), everywhere }
     }
 
     fn named(&self, own: Vec<AuditEntry>) -> Vec<AuditEntry> {

@@ -5,6 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_gateway::audit::{AuditRecord, AuditSink};
 use holdfast_replica::file::{File, Files, OpenMode};
@@ -19,6 +20,8 @@ pub struct AuditLog(Arc<AuditLogInner>);
 struct AuditLogInner {
     file: Option<Appender>,
     newest: Mutex<RecentAuditEntries>,
+    /// The number of the last record. It changes only while `newest` is locked.
+    last: AtomicU64,
 }
 
 struct Appender {
@@ -35,7 +38,7 @@ impl AuditLog {
             opened => opened?,
         };
         let end = Mutex::new(file.len()?);
-        Ok(Self(Arc::new(AuditLogInner { file: Some(Appender { file, end }), newest: Mutex::default() })))
+        Ok(Self(Arc::new(AuditLogInner { file: Some(Appender { file, end }), ..AuditLogInner::default() })))
     }
 
     /// The matching records of this process, newest first.
@@ -61,7 +64,7 @@ impl AuditLog {
             ..AuditEntry::default()
         };
         let mut recent = self.0.newest.lock();
-        let number = recent.newest().next().map_or(1, |last| last.number + 1);
+        let number = self.0.last.fetch_add(1, Ordering::Relaxed) + 1;
         recent.add([AuditEntry { number, ..entry }]);
     }
 }
