@@ -8,7 +8,7 @@ import { put } from "../lib/s3.js";
 import { attempt, note, show, trouble } from "../parts/dialog.js";
 import { empty, page, to, waiting } from "../parts/frame.js";
 
-/** @typedef {{name: string, owner: string, created: string, versioning: string, role: string | null,
+/** @typedef {{name: string, owner: string, created: string, versioning: string | null, role: string | null,
  *   usage: null | {objects: number, versions: number, bytes: number, quota_bytes: number | null}}} Bucket */
 
 export async function buckets() {

@@ -35,6 +35,8 @@ export async function deleted(bucket, prefix, left) {
   page("buckets", "Deleted files", el("div", { class: "head" }, trail(bucket, prefix, "Deleted files"), acts), wrong, body);
   const load = async () => {
     const there = await place(bucket, prefix);
+    // Without the permission to read the versioning state, the listing of versions decides.
+    there.versioning ??= (await versions(bucket, prefix)).found.some(({ id, marker }) => marker || id !== "null") ? "enabled" : "off";
     const versioned = there.versioning !== "off";
     const rows = el("tbody", {});
     /** @type {Gone[]} */

@@ -1,7 +1,7 @@
 //! The access log setting: which requests are logged when they complete.
 
-/// The access log level. A line has the request's ID, method, path, operation, status, size and duration. The query
-/// (which may contain a signature) and the headers are never logged.
+/// The access log level. A line says who asked for which object, and with what result. Signatures, tokens and other
+/// parts of the query and the headers are never logged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AccessLog {
     /// No requests, except at log level debug, which logs all of them.

@@ -19,6 +19,9 @@ pub struct AuditRecord<'a> {
     pub interface: &'static str,
     /// The caller's ARN, as far as it is known.
     pub who: &'a str,
+    /// See [`CallerIdentity::distinct_id`](crate::call::CallerIdentity::distinct_id).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub who_id: Option<String>,
     /// The access key that signed the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access_key: Option<&'a str>,
@@ -113,6 +116,9 @@ pub fn why(notes: &CallNotes) -> Option<String> {
     Some(format!("{} on {}: {reason}", refused.action, refused.resource))
 }
 
+/// How [`place`] names a bucket policy.
+pub const BUCKET_POLICY: &str = "the bucket's policy";
+
 /// Describes the source of a decision, such as a policy statement.
 pub fn place(source: &StatementSource) -> String {
     let named = |statement: &usize, sid: &Option<String>| match sid {
@@ -124,7 +130,7 @@ pub fn place(source: &StatementSource) -> String {
         StatementSource::Session { statement, sid } => {
             format!("{} of the session or key policy", named(statement, sid))
         }
-        StatementSource::Bucket { statement, sid } => format!("{} of the bucket's policy", named(statement, sid)),
+        StatementSource::Bucket { statement, sid } => format!("{} of {BUCKET_POLICY}", named(statement, sid)),
         StatementSource::Ownership => "bucket ownership".to_owned(),
         StatementSource::List => "an access control list (ACL)".to_owned(),
     }

@@ -21,6 +21,8 @@ const NAMES: [&str; 5] = ["node", "access_key", "bucket", "name", "user"];
 pub struct AdminCaller {
     /// The caller's ARN, or `admin` for the holder of the admin token.
     pub who: String,
+    /// Distinguishes the caller from others with the same ARN.
+    pub who_id: Option<String>,
     /// The access key with which the caller signed in to the console.
     pub access_key: Option<String>,
     /// The client's address.
@@ -57,6 +59,7 @@ pub fn record(admin: &Admin, caller: &AdminCaller, what: &str, resource: &str, r
             time_ms: admin.seams.clock.unix_millis(),
             interface: "admin",
             who: &caller.who,
+            who_id: caller.who_id.clone(),
             access_key: caller.access_key.as_deref(),
             what,
             resource,

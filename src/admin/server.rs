@@ -84,7 +84,7 @@ impl AdminServer {
     fn caller(&self, request: &Request<Bytes>) -> AdminCaller {
         let source = request.extensions().get::<ClientOrigin>().map(|origin| origin.address);
         let id = format!("{:016X}", self.api.admin.seams.random.next_u64());
-        AdminCaller { who: "admin".to_owned(), access_key: None, source, id }
+        AdminCaller { who: "admin".to_owned(), who_id: None, access_key: None, source, id }
     }
 
     fn refusal(&self, request: &Request<Bytes>) -> Option<Response<HttpBody>> {

@@ -7,10 +7,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_gateway::audit::{AuditRecord, AuditSink};
+use holdfast_gateway::audit::{AuditRecord, AuditSink, RequiredPermission};
 use holdfast_replica::file::{File, Files, OpenMode};
 use holdfast_wire::audit::{AuditEntry, AuditFilter, RecentAuditEntries};
 use parking_lot::Mutex;
+
+use crate::text::{is_unprintable, printable_json};
+
+/// The maximum size of a field as JSON, in bytes. It holds the path of the longest key, with every byte percent-encoded.
+const FIELD_MAX: usize = 4096;
 
 /// The destination of audit records. Cheap to clone.
 #[derive(Clone, Default)]
@@ -72,7 +77,7 @@ impl AuditLog {
 impl AuditSink for AuditLog {
     /// Writes a few hundred bytes to the page cache, so the caller does not wait for the disk.
     fn record(&self, record: &AuditRecord<'_>) {
-        let mut line = serde_json::to_vec(record).expect("records are always serializable");
+        let mut line = line(record).into_bytes();
         self.remember(record, &line);
         line.push(b'\n');
         let Some(appender) = &self.0.file else {
@@ -91,6 +96,67 @@ impl AuditSink for AuditLog {
                     "failed to write to the audit log; the record is in this message instead"
                 );
             }
+        }
+    }
+}
+
+/// The record as JSON, with every field shortened that a client can fill.
+fn line(record: &AuditRecord<'_>) -> String {
+    let [who, what, resource] = [record.who, record.what, record.resource].map(shortened);
+    let [who_id, access_key, code, why] =
+        [record.who_id.as_deref(), record.access_key, record.code, record.why.as_deref()].map(|it| it.map(shortened));
+    let needed = record.needed.map(|needed| (needed.action, shortened(needed.resource)));
+    let bounded = AuditRecord {
+        who: &who,
+        who_id,
+        access_key: access_key.as_deref(),
+        what: &what,
+        resource: &resource,
+        code: code.as_deref(),
+        why,
+        needed: needed.as_ref().map(|(action, resource)| RequiredPermission { action, resource }),
+        ..*record
+    };
+    printable_json(&serde_json::to_string(&bounded).expect("records are always serializable"))
+}
+
+/// Replaces the middle of a text that exceeds [`FIELD_MAX`] with `…`. The end stays, because it names a denial's cause.
+fn shortened(text: &str) -> String {
+    if fitting(text.chars(), FIELD_MAX) == text.len() {
+        return text.to_owned();
+    }
+    let half = (FIELD_MAX - '…'.len_utf8()) / 2;
+    let (start, end) = (fitting(text.chars(), half), fitting(text.chars().rev(), half));
+    format!("{}…{}", &text[..start], &text[text.len() - end..])
+}
+
+/// The length in UTF-8 of as many characters as fit into `bytes` of JSON.
+fn fitting(characters: impl Iterator<Item = char>, bytes: usize) -> usize {
+    let mut used = 0;
+    let fits = |c: &char| {
+        used += match *c {
+            '"' | '\\' => 2,
+            c if is_unprintable(c) => r"\u0000".len(),
+            c => c.len_utf8(),
+        };
+        used <= bytes
+    };
+    characters.take_while(fits).map(char::len_utf8).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_field_is_bounded_as_json_and_keeps_both_ends() {
+        let longest = format!("/bucket/{}", "%FF".repeat(1024));
+        assert_eq!(shortened(&longest), longest);
+        for filler in ["x", "é", "\"", "\x01", "\u{202e}", "😀"] {
+            let short = shortened(&format!("start{}end", filler.repeat(5000)));
+            assert!(short.starts_with("start") && short.contains('…') && short.ends_with("end"));
+            let json = printable_json(&serde_json::to_string(&short).unwrap());
+            assert!((FIELD_MAX - 20..=FIELD_MAX + 2).contains(&json.len()), "{filler:?}: {}", json.len());
         }
     }
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::command::print::Stream::Stderr;
+
 /// How long a hold lasts unless it is renewed.
 const LEASE_SECONDS: u32 = 60;
 const RENEW_INTERVAL: Duration = Duration::from_secs(10);
@@ -24,7 +26,9 @@ pub async fn during<T, E: std::fmt::Display>(
     };
     let done = held.await;
     if let (Err(error), Ok(_)) = (hold(0).await, &done) {
-        eprintln!("warning: failed to release the backup's hold; it expires within {LEASE_SECONDS} s: {error}");
+        Stderr.line(format!(
+            "warning: failed to release the backup's hold; it expires within {LEASE_SECONDS} s: {error}"
+        ));
     }
     done
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use futures::{StreamExt, TryStreamExt};
 use holdfast_replica::index::transplant;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::chunk::ChunkDecoder;
 use super::manifest::{self, Manifest};
@@ -32,7 +32,7 @@ pub enum BackupSelection {
 }
 
 /// The result of a deletion.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovedBackups {
     /// The names of the deleted backups.
     pub backups: Vec<String>,

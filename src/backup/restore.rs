@@ -11,7 +11,7 @@ use holdfast_replica::node::{NodeConfig, Restore};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::chunk::ChunkDecoder;
 use super::manifest::{self, Manifest};
@@ -26,7 +26,7 @@ use crate::resource::data_dir::factor::FactorChange;
 const PARALLEL: usize = 4;
 
 /// The result of a restore.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restored {
     /// The name of the backup.
     pub name: String,

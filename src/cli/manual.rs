@@ -9,6 +9,7 @@ use clap_complete::Shell;
 use holdfast_replica::file::{self, Files, RealFiles};
 
 use crate::admin::openapi;
+use crate::command::print::Stream::Stdout;
 use crate::command::{CommandResult, Program, Run, failed};
 use crate::resource;
 
@@ -18,7 +19,7 @@ pub struct OpenapiCommand;
 
 impl Run for OpenapiCommand {
     fn run(self, _: &Program) -> CommandResult {
-        println!("{:#}", openapi::document(&resource::routes()));
+        Stdout.json(format!("{:#}", openapi::document(&resource::routes())));
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -32,7 +33,9 @@ pub struct CompletionsCommand {
 
 impl Run for CompletionsCommand {
     fn run(self, program: &Program) -> CommandResult {
-        clap_complete::generate(self.shell, &mut (program.definition)(), "holdfast", &mut io::stdout());
+        let mut script = Vec::new();
+        clap_complete::generate(self.shell, &mut (program.definition)(), "holdfast", &mut script);
+        Stdout.verbatim(&String::from_utf8_lossy(&script));
         Ok(ExitCode::SUCCESS)
     }
 }
@@ -48,7 +51,7 @@ impl Run for ManCommand {
     fn run(self, program: &Program) -> CommandResult {
         let dir = self.dir.display();
         let count = write(&RealFiles, &self.dir, (program.definition)());
-        println!("wrote {} pages to {dir}", count.map_err(|error| failed(format!("{dir}: {error}")))?);
+        Stdout.line(format!("wrote {} pages to {dir}", count.map_err(|error| failed(format!("{dir}: {error}")))?));
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -1,15 +1,17 @@
 //! Confirmation of irreversible actions. Scripts pass a flag instead.
 
-use std::io::{self, BufRead, IsTerminal, Write};
+use std::io::{self, BufRead, IsTerminal};
+
+use crate::command::print::Stream::Stderr;
 
 /// Asks whether to continue. Without a terminal, the answer is no.
 pub fn confirm(question: &str) -> bool {
     if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
         return false;
     }
-    eprint!("{question} [y/N] ");
+    let asked = Stderr.try_lines(&format!("{question} [y/N] "));
     let mut answer = String::new();
-    io::stderr().flush().is_ok() && io::stdin().lock().read_line(&mut answer).is_ok() && is_yes(&answer)
+    asked.is_ok() && io::stdin().lock().read_line(&mut answer).is_ok() && is_yes(&answer)
 }
 
 fn is_yes(answer: &str) -> bool {

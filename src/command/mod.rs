@@ -5,6 +5,7 @@ pub mod confirm;
 pub mod flags;
 pub mod input;
 pub mod output;
+pub mod print;
 pub mod progress;
 pub mod table;
 
@@ -14,6 +15,7 @@ use std::process::ExitCode;
 use tokio::runtime::Builder;
 
 use crate::admin::client::ClientError;
+use crate::command::print::Stream::Stderr;
 use crate::release::Release;
 use crate::text::TextFileError;
 
@@ -68,7 +70,7 @@ pub fn failed(error: impl Into<AnyError>) -> CommandError {
 
 /// Prints the error to stderr and returns the exit code.
 pub fn print_error(code: u8, error: &dyn fmt::Display) -> ExitCode {
-    eprintln!("holdfast: {error}");
+    Stderr.line(format!("holdfast: {error}"));
     ExitCode::from(code)
 }
 

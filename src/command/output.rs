@@ -4,10 +4,13 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::table::table;
 use super::{CommandResult, failed};
+use crate::command::print::Stream::Stdout;
+use crate::text::printable_value;
 
 /// The `--output` flag.
 #[derive(Clone, Copy, Debug, Args)]
@@ -34,13 +37,24 @@ impl OutputArgs {
     }
 
     /// Prints `value` as JSON, or as `text` formats it. Returns success, so that a command can end with it.
-    pub fn print<T: Serialize>(self, value: &T, text: impl Fn(&T) -> String) -> CommandResult {
+    pub fn print<T: Serialize + DeserializeOwned>(self, value: &T, text: impl Fn(&T) -> String) -> CommandResult {
         match self.format {
-            OutputFormat::Json => println!("{}", serde_json::to_string_pretty(value).map_err(failed)?),
-            OutputFormat::Text => print!("{}", text(value)),
+            OutputFormat::Json => Stdout.json(serde_json::to_string_pretty(value).map_err(failed)?),
+            OutputFormat::Text => Stdout.lines(&formatted(value, text).map_err(failed)?),
         }
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Gives `text` a copy of `value` whose strings are printable, so that every line break in the result is its own.
+fn formatted<T: Serialize + DeserializeOwned>(value: &T, text: impl Fn(&T) -> String) -> serde_json::Result<String> {
+    let exact = serde_json::to_value(value)?;
+    let escaped = printable_value(&exact);
+    if escaped == exact {
+        return Ok(text(value));
+    }
+    // A type that validates its strings may refuse the escaped ones.
+    Ok(T::deserialize(&escaped).map_or_else(|_| plain(&escaped), |value| text(&value)))
 }
 
 /// Formats any response: a list of objects as a table, and an object as one line per member.
@@ -109,6 +123,15 @@ pub fn records(rows: &[Value]) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_formatter_never_sees_a_control_character() {
+        type Keys = std::collections::BTreeMap<String, Vec<String>>;
+        let keys = Keys::from([("a\nb".to_owned(), vec!["\x1b[2J".to_owned(), "\n".to_owned()])]);
+        let lines = |keys: &Keys| keys.iter().map(|(key, all)| format!("{key}\n{}\n", all.join(" "))).collect();
+        assert_eq!(formatted(&keys, lines).unwrap(), "a\\nb\n\\u{1b}[2J \\n\n");
+        assert_eq!(formatted(&'\n', char::to_string).unwrap(), "\\n\n", "the escaped text is not a char");
+    }
 
     #[test]
     fn lists_are_tables_and_objects_are_lines() {

@@ -21,7 +21,7 @@ struct BucketSummary {
     name: String,
     owner: String,
     created: String,
-    versioning: String,
+    versioning: Option<String>,
     /// The role in replication, if the bucket has one.
     role: Option<String>,
     /// `None`: a shard does not respond, or the caller may list only a prefix.
@@ -39,18 +39,25 @@ pub async fn list(api: &Api, rights: &Rights, asker: Requester<'_>) -> Result<Re
         let place = ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() };
         let whole = rights.may(asker, "s3:ListBucket", place, None).await.unwrap_or(false);
         if whole || rights.may_list_something(asker, bucket).await {
-            let BucketView { name, owner, created, versioning, role, .. } = bucket::view(bucket);
+            let BucketView { name, owner, created, role, .. } = bucket::view(bucket);
             shown.push(BucketSummary {
                 usage: usage.remove(&name).filter(|_| whole),
                 name,
                 owner,
                 created,
-                versioning,
+                versioning: versioning(rights, asker, bucket).await,
                 role,
             });
         }
     }
     Ok(json(StatusCode::OK, &shown))
+}
+
+/// The bucket's versioning state, if `asker` may read it.
+pub async fn versioning(rights: &Rights, asker: Requester<'_>, bucket: &Bucket) -> Option<String> {
+    let place = ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() };
+    let may = rights.may(asker, "s3:GetBucketVersioning", place, None).await.unwrap_or(false);
+    may.then(|| bucket::view(bucket).versioning)
 }
 
 /// Looks up a bucket through the gateway's cache.

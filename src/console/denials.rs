@@ -1,13 +1,14 @@
 //! Explains denied requests, with recent audit records and policy evaluation. Users without the admin read permission
 //! see only their own requests.
 
+use holdfast_gateway::audit::BUCKET_POLICY;
 use holdfast_gateway::auth::required::ResourceRef;
 use holdfast_gateway::auth::rights::ADMIN_READ;
 use holdfast_gateway::auth::{Requester, Rights};
 use holdfast_gateway::call::CallerIdentity;
 use holdfast_wire::audit::AuditFilter;
 use http::{Response, StatusCode};
-use serde_json::{Map, Value, json as object};
+use serde_json::{Value, json as object};
 
 use super::reply::ConsoleError;
 use crate::admin::route::RouteRequest;
@@ -32,16 +33,46 @@ pub async fn activity(
     ask: &RouteRequest,
 ) -> Response<HttpBody> {
     let who = (!rights.may_administer(asker, ADMIN_READ)).then(|| asker.who.arn());
-    let only_key = limited_key(asker.who).filter(|_| who.is_some());
+    let sees_all = who.is_none();
     let filter =
         AuditFilter { who, request: ask.query("request"), refused: ask.query("refused").is_some(), limit: LINES };
     let AuditSearchResult { entries, everywhere } = activity.find(&filter).await;
-    let records = entries.into_iter().filter_map(|entry| {
-        let mut record: Map<String, Value> = serde_json::from_str(&entry.record).ok()?;
-        record.insert("gateway".to_owned(), entry.gateway.into());
-        only_key.is_none_or(|key| record.get("access_key").is_some_and(|found| found == key)).then_some(record)
-    });
-    json(StatusCode::OK, &object!({ "records": records.collect::<Vec<_>>(), "everywhere": everywhere }))
+    let mut records = Vec::new();
+    for entry in entries {
+        let Ok(mut record @ Value::Object(_)) = serde_json::from_str(&entry.record) else { continue };
+        record["gateway"] = entry.gateway.into();
+        if sees_all {
+            records.push(record);
+        } else if is_own(asker.who, &record) {
+            hide_statement(rights, asker, &mut record).await;
+            records.push(record);
+        }
+    }
+    json(StatusCode::OK, &object!({ "records": records, "everywhere": everywhere }))
+}
+
+/// Whether a record with the caller's ARN is about this very caller.
+fn is_own(who: &CallerIdentity, record: &Value) -> bool {
+    record["who_id"].as_str() == who.distinct_id().as_deref()
+        && limited_key(who).is_none_or(|key| record["access_key"] == key)
+}
+
+/// Removes the number and the Sid of a statement from a denial, if it is in a bucket policy that `asker` may not read.
+async fn hide_statement(rights: &Rights, asker: Requester<'_>, record: &mut Value) {
+    if !record["why"].as_str().is_some_and(|why| why.ends_with(&format!(" of {BUCKET_POLICY}"))) {
+        return;
+    }
+    let [action, resource] = ["action", "resource"].map(|name| record["needed"][name].as_str().unwrap_or_default());
+    if !may_read_policy(rights, asker, resource).await {
+        record["why"] = format!("{action} on {resource}: denied by {BUCKET_POLICY}").into();
+    }
+}
+
+/// Whether `asker` may read the policy of the bucket that contains `resource`, which is an ARN or a path.
+async fn may_read_policy(rights: &Rights, asker: Requester<'_>, resource: &str) -> bool {
+    let path = resource.strip_prefix("arn:aws:s3:::").unwrap_or(resource);
+    let place = ResourceRef { bucket: path.split('/').next().unwrap_or_default(), ..ResourceRef::default() };
+    rights.may(asker, "s3:GetBucketPolicy", place, None).await.unwrap_or(false)
 }
 
 /// Evaluates whether a key or role may perform an action, and which statement decides. `limit` is the caller's session
@@ -86,15 +117,12 @@ pub async fn explain(
             "missing permission {read_tags}, which is required to check a key or session whose policy tests tags"
         )));
     }
-    let path = wanted.resource.strip_prefix("arn:aws:s3:::").unwrap_or(&wanted.resource);
-    let bucket = path.split('/').next().unwrap_or_default();
-    let place = ResourceRef { bucket, ..ResourceRef::default() };
     // The resource of an STS action is a role, whose trust policy is for administrators to read.
     let of_role = explained.in_bucket_policy && wanted.action.to_ascii_lowercase().starts_with("sts:");
-    if explained.in_bucket_policy
-        && !(of_role && all)
-        && !rights.may(asker, "s3:GetBucketPolicy", place, None).await.unwrap_or(false)
-    {
+    let may_read = if of_role { all } else { may_read_policy(rights, asker, &wanted.resource).await };
+    if explained.in_bucket_policy && !may_read {
+        let policy = if of_role { "the role's trust policy" } else { BUCKET_POLICY };
+        explained.why = format!("{} by {policy}", explained.decision);
         explained.statement = None;
     }
     Ok(json(StatusCode::OK, &explained))

@@ -295,6 +295,7 @@ impl ConsoleInner {
             time_ms: self.sessions.now_ms(),
             interface: "console",
             who: &who.map_or_else(|| "unknown".to_owned(), CallerIdentity::arn),
+            who_id: who.and_then(CallerIdentity::distinct_id),
             access_key: who.and_then(CallerIdentity::access_key),
             what,
             resource,
@@ -367,7 +368,10 @@ impl ConsoleInner {
         let prefix = ask.query("prefix").unwrap_or_default();
         let mut may = rights::folder(&self.rights, call.to_requester(&session.who), &bucket, &prefix).await?;
         let found = buckets::find(&*self.buckets, &bucket).await;
-        let versioning = found.as_ref().map(|bucket| crate::resource::bucket::view(bucket).versioning);
+        let versioning = match &found {
+            Some(bucket) => buckets::versioning(&self.rights, call.to_requester(&session.who), bucket).await,
+            None => None,
+        };
         let role = found.as_deref().and_then(SiteRole::of).filter(|_| may.lists());
         if matches!(role, Some(SiteRole::Standby | SiteRole::Fenced)) {
             may.forbid_writes();
@@ -396,6 +400,7 @@ impl ConsoleInner {
         }
         let asker = AdminCaller {
             who: session.who.arn(),
+            who_id: session.who.distinct_id(),
             access_key: session.who.access_key().map(str::to_owned),
             source: Some(call.origin.address),
             id: format!("{:016X}", self.api.admin().seams.random.next_u64()),

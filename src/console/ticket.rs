@@ -93,8 +93,7 @@ pub fn file_name(key: &str) -> String {
 
 /// Whether a character is unsafe in a file name.
 pub fn is_hidden(c: char) -> bool {
-    c.is_control()
-        || matches!(c, '\\' | '\u{200B}'..='\u{200F}' | '\u{2028}'..='\u{202E}' | '\u{2060}'..='\u{2069}' | '\u{FEFF}')
+    c == '\\' || crate::text::is_unprintable(c)
 }
 
 /// The `Content-Disposition` header for a download named `name`.

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Import, ImportOptions, Imported};
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stderr;
 use crate::command::{AnyError, CommandResult, Program, Run, examples, failed, flags, on_two_threads, usage_error};
 use crate::config::ImportConfig;
 use crate::{host, sdk};
@@ -76,7 +77,7 @@ impl Run for ImportCommand {
             let stopping = async {
                 signalled().await;
                 import.stop.cancel();
-                eprintln!("import: stopping and aborting incomplete uploads; interrupt again to exit immediately");
+                Stderr.line("import: stopping and aborting incomplete uploads; interrupt again to exit immediately");
                 signalled().await;
             };
             let imported = tokio::select! {

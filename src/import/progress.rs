@@ -7,6 +7,9 @@ use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use crate::command::print::Stream::Stderr;
+use crate::text::printable;
+
 /// The interval between lines if there is no terminal.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -63,12 +66,12 @@ impl ImportProgress {
     }
 
     fn show(&self) {
-        self.bar.set_message(self.text());
+        self.bar.set_message(printable(&self.text()));
     }
 
     fn tell(&self) {
         if self.bar.is_hidden() {
-            eprintln!("import: {}", self.text());
+            Stderr.line(format!("import: {}", self.text()));
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The number of keys that a report names per list. The rest are only counted.
 pub const NAMED_MAX: usize = 100;
 
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     pub buckets: BTreeMap<String, ImportCounts>,
     pub dry_run: bool,
@@ -18,7 +18,7 @@ pub struct Imported {
 }
 
 /// The result for one bucket.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportCounts {
     /// Whether the bucket was created.
     pub made: bool,
@@ -41,7 +41,7 @@ pub struct ImportCounts {
     pub notes: Vec<String>,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportFailure {
     pub bucket: String,
     pub key: String,
@@ -82,7 +82,7 @@ impl Imported {
             );
             text.push('\n');
             text.extend(error.iter().map(|error| format!("  FAILED: {error}\n")));
-            text.extend(orphans.iter().map(|key| format!("  deleted in the source: {key:?}\n")));
+            text.extend(orphans.iter().map(|key| format!("  deleted in the source: \"{key}\"\n")));
             text.extend(notes.iter().map(|note| format!("  note: {note}\n")));
         }
         for ImportFailure { bucket, key, reason } in &self.failures {

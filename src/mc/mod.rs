@@ -71,13 +71,14 @@ impl McAdmin {
             operation.run(&mut call).await
         };
         let outcome = outcome.await;
+        let root = CallerIdentity::Root { access_key: self.keyring.root().access_key().into() };
         if parts.method != Method::GET {
-            let root = CallerIdentity::Root { access_key: self.keyring.root().access_key().into() };
             let status = outcome.as_ref().map_or_else(McError::status, Response::status);
             self.admin.audit.record(&AuditRecord {
                 time_ms: self.keyring.now_ms(),
                 interface: "admin",
                 who: &root.arn(),
+                who_id: None,
                 access_key: root.access_key(),
                 what: &format!("mc admin {command}"),
                 resource: &call.subject,
@@ -93,7 +94,10 @@ impl McAdmin {
                 self.take_effect().await;
             }
         }
-        outcome
+        let mut response = outcome.unwrap_or_else(|error| error.response());
+        // The access log takes the caller from here.
+        response.extensions_mut().insert(root);
+        Ok(response)
     }
 
     /// Waits until the gateways know of a change, because scripts use a new permission in their next line.

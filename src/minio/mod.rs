@@ -29,6 +29,7 @@ use self::buckets::DefaultBucket;
 use self::translation::Machine;
 use self::variables::Variables;
 use self::webhooks::Webhook;
+use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, USAGE_ERROR, print_error};
 use crate::config::Config;
 use crate::host;
@@ -70,11 +71,11 @@ fn serve(release: Release, arguments: &[OsString]) -> Result<ExitCode, AnyError>
     let arguments = match arguments::parse(&arguments::as_text(arguments)?)? {
         Invocation::Serve(arguments) => arguments,
         Invocation::Help => {
-            print!("{}", arguments::HELP);
+            Stdout.lines(arguments::HELP);
             return Ok(ExitCode::SUCCESS);
         }
         Invocation::Version => {
-            println!("holdfast {} (drop-in replacement for MinIO)", release.version);
+            Stdout.line(format!("holdfast {} (drop-in replacement for MinIO)", release.version));
             return Ok(ExitCode::SUCCESS);
         }
     };

@@ -1,6 +1,5 @@
 //! The steps of a process's startup that differ in this mode.
 
-use std::io::{self, Write};
 use std::sync::Arc;
 
 use holdfast_replica::file::Files;
@@ -10,6 +9,7 @@ use holdfast_wire::seam::Random;
 
 use super::{credentials, directory};
 use crate::command::AnyError;
+use crate::command::print::Stream::{Stderr, Stdout};
 use crate::config::{Config, ConfiguredPeer, ProbeAddress, peers};
 use crate::process::compose::{self, ProcessPlan};
 use crate::process::sockets::{BindError, Sockets};
@@ -78,6 +78,6 @@ pub fn announce(config: &Config) {
         text += &line("WebUI", &config.console.listen, Port::Console);
     }
     // A closed stream must not stop the server.
-    let _ = io::stdout().write_all(text.as_bytes());
-    let _ = io::stderr().write_all(text.as_bytes());
+    let _ = Stdout.try_lines(&text);
+    let _ = Stderr.try_lines(&text);
 }

@@ -52,6 +52,7 @@ pub(super) async fn apply_provision(admin: &Admin, spec: Provision) {
                 time_ms: admin.seams.clock.unix_millis(),
                 interface: "admin",
                 who: "the configuration",
+                who_id: None,
                 access_key: None,
                 what: "provision",
                 resource: &line,

@@ -1,12 +1,14 @@
-//! Log lines: JSON for machines, text on a terminal, always on stderr.
+//! Log lines: JSON for machines, text on a terminal, always on stderr. Both formats make every field
+//! [printable], so code that logs need not.
 
 use std::fmt;
 use std::io::{self, IsTerminal};
 
 use holdfast_wire::context::{self, SPANS};
 use tracing::{Event, Subscriber};
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::fmt::format::{Format, Json, Writer};
+use tracing_subscriber::fmt::format::{DefaultFields, Format, Json, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
@@ -15,6 +17,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::config::{LogConfig, LogFormat};
 use crate::process::traces::Spans;
+use crate::text::{printable, printable_json};
 
 /// Libraries whose logs are noisy or sensitive. s3s logs whole requests, including keys. openraft logs every late
 /// response and every shutdown as an error; its fatal errors are logged by the node anyway. rskafka logs every retry.
@@ -34,8 +37,8 @@ pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterEr
     let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
     let on_terminal = io::stderr().is_terminal();
     let lines = match config.format {
-        LogFormat::Text => lines.with_ansi(on_terminal).event_format(text()).boxed(),
-        LogFormat::Auto if on_terminal => lines.event_format(text()).boxed(),
+        LogFormat::Text => lines.with_ansi(on_terminal).fmt_fields(PrintableFields).event_format(text()).boxed(),
+        LogFormat::Auto if on_terminal => lines.fmt_fields(PrintableFields).event_format(text()).boxed(),
         LogFormat::Json | LogFormat::Auto => lines.json().event_format(json()).boxed(),
     };
     match spans {
@@ -47,6 +50,32 @@ pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterEr
         }
     }
     Ok(())
+}
+
+/// Formats the message and the fields of a text line.
+struct PrintableFields;
+
+impl<'a> FormatFields<'a> for PrintableFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'a>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&printable(&text))
+    }
+}
+
+/// Formats a line as JSON, which by itself escapes only the ASCII control characters.
+struct PrintableJson(Format<Json>);
+
+impl<S, N> FormatEvent<S, N> for PrintableJson
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        let mut line = String::new();
+        self.0.format_event(context, Writer::new(&mut line), event)?;
+        writer.write_str(&printable_json(&line))
+    }
 }
 
 /// Appends the ID of the current S3 request to each log line. This is done only when a line is written, because a span
@@ -63,9 +92,9 @@ fn text() -> RequestIdFormat<Format> {
     RequestIdFormat { lines: Format::default(), end: "", field: " request=", close: "" }
 }
 
-fn json() -> RequestIdFormat<Format<Json>> {
+fn json() -> RequestIdFormat<PrintableJson> {
     RequestIdFormat {
-        lines: Format::default().json().flatten_event(true),
+        lines: PrintableJson(Format::default().json().flatten_event(true)),
         end: "}",
         field: ",\"request\":\"",
         close: "\"}",
@@ -140,8 +169,8 @@ mod tests {
         }
     }
 
-    #[test]
-    fn lines_name_the_request_for_which_they_were_written() {
+    /// The lines that `work` logs as JSON, followed by those that it logs as text.
+    fn logged(work: impl Fn()) -> String {
         let lines = Lines::default();
         let (of_json, of_text) = (lines.clone(), lines.clone());
         let subscribers: [Box<dyn Fn() -> tracing::Dispatch>; 2] = [
@@ -153,18 +182,38 @@ mod tests {
             Box::new(move || {
                 let of_text = of_text.clone();
                 let layer = tracing_subscriber::fmt::layer().with_writer(move || of_text.clone()).with_ansi(false);
-                tracing_subscriber::registry().with(layer.event_format(text())).into()
+                tracing_subscriber::registry().with(layer.fmt_fields(PrintableFields).event_format(text())).into()
             }),
         ];
-        let context = RequestContext { request: Some(RequestTag(0xAB)), trace: None };
         for subscriber in subscribers {
-            tracing::dispatcher::with_default(&subscriber(), || {
-                let work = context::within(context, async { tracing::warn!(blob = 7, "gone") });
-                futures::executor::block_on(work);
-                tracing::warn!("nobody's");
-            });
+            tracing::dispatcher::with_default(&subscriber(), &work);
         }
-        let all = String::from_utf8(lines.0.lock().clone()).unwrap();
+        String::from_utf8(lines.0.lock().clone()).unwrap()
+    }
+
+    #[test]
+    fn no_field_can_forge_a_line_or_control_a_terminal() {
+        let key = "a\x1b[2J\nforged\r\u{9b}\u{2028}\u{202e}";
+        let error = io::Error::other(key);
+        let error: &dyn std::error::Error = &error;
+        let all = logged(|| {
+            let _span = tracing::warn_span!("copy", %key).entered();
+            tracing::warn!(plain = key, shown = %key, error, "failed to copy {key}");
+        });
+        let [json, text] = all.split_terminator('\n').collect::<Vec<_>>()[..] else { panic!("{all:?}") };
+        assert!(!json.contains(crate::text::is_unprintable) && !text.contains(crate::text::is_unprintable), "{all:?}");
+        let json: serde_json::Value = serde_json::from_str(json).unwrap();
+        assert_eq!([&json["plain"], &json["shown"], &json["span"]["key"]], [key; 3]);
+        assert_eq!(text.matches("forged").count(), 5, "{text}");
+    }
+
+    #[test]
+    fn lines_name_the_request_for_which_they_were_written() {
+        let context = RequestContext { request: Some(RequestTag(0xAB)), trace: None };
+        let all = logged(|| {
+            futures::executor::block_on(context::within(context, async { tracing::warn!(blob = 7, "gone") }));
+            tracing::warn!("nobody's");
+        });
         let all: Vec<_> = all.lines().collect();
         let first: serde_json::Value = serde_json::from_str(all[0]).unwrap();
         assert_eq!((&first["request"], &first["blob"]), (&"00000000000000AB".into(), &7.into()), "{first}");

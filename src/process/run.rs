@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{clock, dev, logging, profile};
 use crate::command::flags::Flags;
+use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
 use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
@@ -188,7 +189,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         process.ready().await;
         tracing::info!(after_ms = began.elapsed().as_millis() as u64, "ready");
         if config.role == CommandRole::Dev {
-            print!("{}", dev::greeting(&config, nodes, began.elapsed(), home));
+            Stdout.lines(&dev::greeting(&config, nodes, began.elapsed(), home));
         }
         if config.minio.is_some() {
             minio::startup::announce(&config);

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 
 use crate::command::flags::{Flags, RoleArgs};
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, CommandResult, Program, Run, examples, usage_error};
 use crate::config::key::{CommandRole, KEYS};
 use crate::config::layer::Value;
@@ -50,8 +51,8 @@ impl Run for ConfigCommand {
         match self.action {
             SettingsAction::Check(RoleArgs { role, flags }) => return check(role, flags),
             SettingsAction::Show { of: RoleArgs { role, flags }, output, .. } => return show(role, output, flags),
-            SettingsAction::Keys => print!("{}", config::reference::markdown()),
-            SettingsAction::Example => print!("{}", config::example()),
+            SettingsAction::Keys => Stdout.lines(&config::reference::markdown()),
+            SettingsAction::Example => Stdout.lines(&config::example()),
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -66,7 +67,7 @@ fn check(role: CommandRole, flags: Flags) -> CommandResult {
         Ok(())
     };
     check().map_err(usage_error)?;
-    println!("the configuration is valid for `holdfast {}`", role.as_str());
+    Stdout.line(format!("the configuration is valid for `holdfast {}`", role.as_str()));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -95,7 +96,7 @@ fn show(role: CommandRole, output: OutputArgs, flags: Flags) -> CommandResult {
     })
 }
 
-#[derive(serde::Serialize)]
+#[derive(serde::Serialize, serde::Deserialize)]
 struct SettingView {
     key: String,
     value: Option<String>,

@@ -10,6 +10,7 @@
 
 mod markup;
 pub mod pem;
+mod printable;
 pub mod secret;
 pub mod size;
 
@@ -21,6 +22,7 @@ use holdfast_gateway::xml::encoding::{self, XmlEncodingError};
 use serde::{Deserialize, Deserializer};
 
 pub use markup::Markup;
+pub use printable::{is_unprintable, printable, printable_json, printable_value};
 
 /// Reads a whole small file.
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>;
@@ -88,12 +90,6 @@ fn is_like_a_blank(c: char) -> bool {
 /// Whether a character cannot be seen.
 pub fn is_invisible(c: char) -> bool {
     matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
-}
-
-/// Escapes control and invisible characters, so that neither a client's key nor a remote's error controls the terminal.
-pub fn printable(text: &str) -> String {
-    let is_hidden = |c: char| c.is_control() || is_invisible(c);
-    text.chars().map(|c| if is_hidden(c) { c.escape_default().to_string() } else { c.to_string() }).collect()
 }
 
 /// The text of the file at `path`.

@@ -6,7 +6,7 @@
 mod client;
 mod cursor_file;
 
-use std::io::{self, Write};
+use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,6 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::client::{ChangesClient, ChangesError, ChangesPage};
 use self::cursor_file::CursorFile;
 use crate::command::flags::{self, Flags};
+use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::{CommandError, CommandResult, Program, Run, examples, failed, on_one_thread, usage_error};
 use crate::config::ImportConfig;
 use crate::host;
@@ -98,7 +99,7 @@ async fn next_page(
             Ok(page) => return Ok(page),
             Err(ChangesError::Unavailable(cause)) => {
                 if reported.as_ref() != Some(&cause) {
-                    eprintln!("holdfast: {cause}; retrying");
+                    Stderr.line(format!("holdfast: {cause}; retrying"));
                     reported = Some(cause);
                 }
                 tokio::time::sleep(delay).await;
@@ -116,8 +117,5 @@ async fn next_page(
 }
 
 fn print(records: &[Value]) -> io::Result<()> {
-    let lines: String = records.iter().map(|record| format!("{record}\n")).collect();
-    let mut stdout = io::stdout().lock();
-    stdout.write_all(lines.as_bytes())?;
-    stdout.flush()
+    records.iter().try_for_each(|record| Stdout.try_json(record))
 }

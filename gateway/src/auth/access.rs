@@ -116,6 +116,7 @@ impl AccessChecker {
     /// Authorizes a parsed request. A refused object of DeleteObjects is an error of that object, not of the request.
     pub async fn authorize<'a>(&self, call: &'a Call, intent: Intent) -> S3Result<&'a AccessPermit> {
         let CallerContext { who, now_ms, .. } = self.context(call)?;
+        call.notes().source.clone_from(&intent.source);
         let (mut based_on, mut allowed) = (None, vec![true; intent.batch.len()]);
         if !who.is_root() && intent.batch.is_empty() {
             based_on = match self.check(call, &intent).await {

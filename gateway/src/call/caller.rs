@@ -143,6 +143,26 @@ impl CallerIdentity {
         }
     }
 
+    /// The user or web identity that began a session's chain of roles, if it is known.
+    pub fn assumed_by(&self) -> Option<String> {
+        let Self::Session { provenance, .. } = self else { return None };
+        let federated = provenance.federation.as_ref().map(|it| format!("{}:{}", it.provider, it.subject));
+        federated.or_else(|| provenance.user.clone())
+    }
+
+    /// Distinguishes callers that have the same ARN: a user from a removed user of that name, and a session from one
+    /// to which somebody else gave the same name. `None` for the first user of a name, root and anonymous callers.
+    pub fn distinct_id(&self) -> Option<String> {
+        match self {
+            Self::Anonymous | Self::Root { .. } => None,
+            Self::User { name, id, .. } => (id != name).then(|| id.to_string()),
+            Self::Session { id, access_key, provenance, .. } => Some(match &provenance.federation {
+                Some(Federation { provider, subject, .. }) => format!("{id},{provider}:{subject}"),
+                None => format!("{id},{access_key}"),
+            }),
+        }
+    }
+
     /// The caller's ARN, for logs.
     pub fn arn(&self) -> String {
         match self {

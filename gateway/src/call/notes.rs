@@ -1,5 +1,6 @@
 //! Facts collected while a request is processed, for the response and the logs.
 
+use super::ObjectName;
 use crate::policy::Decision;
 
 #[derive(Debug, Default)]
@@ -10,6 +11,8 @@ pub struct CallNotes {
     pub refused_keys: Vec<String>,
     /// Keys that a bulk delete removed while bypassing retention. Both lists include the version, if one was given.
     pub bypassed_keys: Vec<String>,
+    /// The source of a copy or rename, even if the request was denied.
+    pub source: Option<ObjectName>,
     /// The argument that the operation rejected.
     pub argument: Option<BadArgument>,
 }

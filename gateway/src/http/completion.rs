@@ -1,15 +1,18 @@
 //! Completes a request, whatever its outcome: updates the metrics, writes the logs and the audit record, and releases
 //! its permit.
 
+mod access_line;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::context::{self, RequestContext, RequestTag, Trace};
 use http::request::Parts;
-use http::{Method, StatusCode, Uri};
+use http::{Method, Response, StatusCode, Uri};
 use tokio::time::Instant;
 
+use self::access_line::AccessFacts;
 use super::GatewayShared;
 use crate::audit::{self, AuditRecord, RequiredPermission};
 use crate::call::{Call, CallerIdentity, ClientOrigin};
@@ -47,6 +50,7 @@ pub struct Completion {
     trace: Option<(Trace, u64)>,
     /// Whether the request asks to bypass a retention.
     bypasses: bool,
+    access: AccessFacts,
     pub(super) permit: Option<AdmissionPermit>,
     pub(super) active: ActiveRequest,
 }
@@ -72,6 +76,7 @@ impl Completion {
             origin: client.origin,
             call: None,
             bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
+            access: AccessFacts::of(parts),
             permit: None,
             active: client.pulse.begin(),
             shared,
@@ -103,6 +108,7 @@ impl Completion {
                     time_ms: self.shared.clock.unix_millis(),
                     interface: "s3",
                     who: &found.map_or_else(|| "unknown".to_owned(), CallerIdentity::arn),
+                    who_id: found.and_then(CallerIdentity::distinct_id),
                     access_key: found.and_then(CallerIdentity::access_key),
                     what: self.operation.name(),
                     resource,
@@ -136,8 +142,9 @@ impl Completion {
     }
 
     /// Records that the response is ready to be sent.
-    pub fn answered(&mut self, status: StatusCode, code: Option<ErrorCode>) {
-        (self.status, self.code) = (status, code);
+    pub fn answered<B>(&mut self, response: &mut Response<B>) {
+        (self.status, self.code) = (response.status(), response.extensions_mut().remove());
+        self.access.answered(response);
         self.audit();
         self.first_byte = self.started.elapsed();
         self.shared.metrics.answered(self.operation, self.first_byte);
@@ -180,23 +187,6 @@ impl Drop for Completion {
             micros: took.as_micros() as u64,
             whole: self.whole,
         });
-        // Neither the query (it may hold a signature) nor headers are logged.
-        macro_rules! log {
-            ($level:ident) => {
-                tracing::$level!(
-                    target: "holdfast_gateway::access",
-                    id = %self.id,
-                    method = %self.method,
-                    path = self.uri.path(),
-                    operation = self.operation.name(),
-                    status = self.status.as_u16(),
-                    bytes = self.sent,
-                    micros = took.as_micros() as u64,
-                    whole = self.whole,
-                    "request"
-                )
-            };
-        }
-        if self.shared.access_log.takes(self.status) { log!(info) } else { log!(debug) }
+        self.log(took);
     }
 }

@@ -13,14 +13,14 @@ use http_body::Body as _;
 use hyper::body::Incoming;
 
 use super::body::{BodyProgress, BodyReport, RequestBody, ResponseBody, ResponseContent};
-use super::completion::{Completion, ErrorCode};
+use super::completion::Completion;
 use super::cross_origin::{cross_origin, preflight};
 use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
 use super::last_chunk::LastChunk;
 use super::{GatewayShared, READY_PATH, listing_metadata, minio, minio_admin, partner, watch};
 use crate::auth::slashes;
-use crate::call::{Call, SignedHead};
+use crate::call::{Call, CallerIdentity, SignedHead};
 use crate::document_limits::BodyLimit;
 use crate::form::FormRejection;
 use crate::front::body::LimitedBody;
@@ -163,6 +163,7 @@ pub async fn respond(
         _ => Operation::Unknown,
     };
     let mut answer = response.map(ResponseContent::Whole);
+    answer.extensions_mut().insert(CallerIdentity::Anonymous);
     if cors::is_cross_origin(&parts.headers) {
         answer = cross_origin(shared, parts).allow(shared, answer).await;
     }
@@ -424,8 +425,7 @@ async fn check_form_upload(
 
 /// Adds the headers that every response has.
 fn finish(mut response: Response<ResponseContent>, completion: &mut Completion) -> Response<ResponseContent> {
-    let code = response.extensions_mut().remove::<ErrorCode>();
-    completion.answered(response.status(), code);
+    completion.answered(&mut response);
     let status = response.status();
     let busy = status == StatusCode::SERVICE_UNAVAILABLE;
     let headers = response.headers_mut();

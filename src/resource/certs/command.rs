@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use clap::{Args, Subcommand, value_parser};
 
 use super::CertsError;
+use crate::command::print::Stream::Stdout;
 use crate::command::{CommandResult, Program, Run, examples, usage_error};
 use crate::host;
 use crate::tls::Sources;
@@ -61,7 +62,7 @@ pub struct ValidityArgs {
 
 impl Run for CertsCommand {
     fn run(self, _: &Program) -> CommandResult {
-        run(&self.action, &host::sources()).map_err(usage_error)?.iter().for_each(|line| println!("{line}"));
+        run(&self.action, &host::sources()).map_err(usage_error)?.iter().for_each(|line| Stdout.line(line));
         Ok(ExitCode::SUCCESS)
     }
 }

@@ -13,6 +13,7 @@ use super::{report, workers};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::status::ClusterStatus;
 use crate::command::api::{ApiArgs, ApiConnection};
+use crate::command::print::Stream::Stderr;
 use crate::command::{CommandResult, Program, Run, examples};
 use crate::resource::node::command::NodeAction;
 
@@ -158,7 +159,7 @@ async fn wait_for_split(client: &AdminClient, begun: &ShardSplit) -> Result<(), 
         let plan: ClusterPlan = client.get("/v1/cluster/plan").await?;
         match plan.split.filter(|split| split.new == begun.new) {
             Some(split) if said.as_ref() != Some(&split) => {
-                eprintln!("{split}");
+                Stderr.line(&split);
                 said = Some(split);
             }
             Some(_) => {}

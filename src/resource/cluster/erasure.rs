@@ -16,6 +16,7 @@ use crate::cluster::{Cluster, OperationError};
 use crate::command::api::ApiConnection;
 use crate::command::confirm::confirm;
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stderr;
 use crate::command::{CommandResult, failed};
 
 pub const ERASURE_PATH: &str = "/v1/cluster/erasure";
@@ -126,7 +127,7 @@ pub async fn run_erasure(
     let mut storage: StorageStatus = api.client.get(ERASURE_PATH).await?;
     if let Some(enabled) = wanted.map(|state| state == ErasureState::On) {
         if enabled && !storage.erasure && !yes {
-            eprintln!("{GIVEN_UP}");
+            Stderr.lines(&format!("{GIVEN_UP}\n"));
             if !confirm("Turn erasure coding on?") {
                 return Err(failed("nothing was changed; use --yes to turn erasure coding on without confirmation"));
             }

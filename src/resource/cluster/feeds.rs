@@ -15,7 +15,6 @@ use crate::cluster::status::replication::{self, ObservedReplication, Replication
 use crate::cluster::status::{ClusterStatus, Health};
 use crate::command::table::table;
 use crate::resource::remote;
-use crate::text::printable;
 
 /// A shard that takes longer than this to respond is reported as unknown.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -96,7 +95,7 @@ pub fn text(feeds: &[FeedView]) -> String {
                 reader.lag_ms.map_or("unknown".to_owned(), duration),
                 count(reader.parked),
                 count(reader.lost),
-                reader.error.as_deref().map_or("–".to_owned(), printable),
+                reader.error.as_deref().unwrap_or("–").to_owned(),
             ])
         }));
     }

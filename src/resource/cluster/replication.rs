@@ -10,7 +10,6 @@ use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::cluster::status::replication::{ReplicationStatus, statuses};
 use crate::command::table::table;
-use crate::text::printable;
 
 /// A bucket's replication without the remote's name, errors and keys, which can reveal addresses and responses.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
@@ -57,7 +56,7 @@ pub fn text(statuses: &[ReplicationStatus]) -> String {
             status.count_text(status.backlog),
             status.count_text(status.parked),
             status.pass.as_ref().map_or("–", |pass| pass.cause.as_str()).to_owned(),
-            status.error.as_deref().map_or("–".to_owned(), printable),
+            status.error.as_deref().unwrap_or("–").to_owned(),
         ]
     };
     table(

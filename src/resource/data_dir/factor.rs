@@ -1,9 +1,9 @@
 //! The replication factor before and after a restore or salvage.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// The new cluster takes its factor from the node's settings, which `holdfast cluster replicas` does not change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FactorChange {
     /// The replication factor of the old cluster.
     pub former_replicas: u8,

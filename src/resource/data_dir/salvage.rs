@@ -17,12 +17,14 @@ use super::factor::FactorChange;
 use crate::command::confirm::confirm;
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, CommandError, CommandResult, Program, Run, failed, flags, usage_error};
 use crate::config::Config;
 use crate::config::key::CommandRole;
 use crate::host;
 use crate::process::lock::DataLock;
 use crate::process::{compose, index};
+use crate::text::printable;
 use crate::tls::{Tls, date};
 
 /// The maximum number of objects that the preview names as text.
@@ -162,7 +164,7 @@ impl SalvageReport {
     fn outcome(&self, config: &Config) -> String {
         let mut text = String::new();
         for lost in &self.lost {
-            text += &format!("lost: {lost}: its data had not reached this node\n");
+            text += &format!("lost: {}: its data had not reached this node\n", printable(&lost.to_string()));
         }
         if self.lost_coded_blobs > 0 {
             text += &format!(
@@ -253,11 +255,11 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
         let mut report = SalvageReport::new(preview.clone(), &config);
         let show = |report: &SalvageReport| {
             if json {
-                println!("{}", serde_json::to_string_pretty(report).expect("a report is always serializable"));
+                Stdout.json(serde_json::to_string_pretty(report).expect("a report is always serializable"));
             }
         };
         if !json {
-            print!("{}", report.remains());
+            Stdout.lines(&report.remains());
         }
         if !report.running.is_empty() {
             show(&report);
@@ -282,7 +284,7 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
         report.founded = true;
         show(&report);
         if !json {
-            print!("{}", report.outcome(&config));
+            Stdout.lines(&report.outcome(&config));
         }
         Ok(None)
     })

@@ -11,6 +11,7 @@ use holdfast_wire::seam::Seams;
 
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, CommandResult, FAILED, Program, Run, flags, usage_error};
 use crate::config::Config;
 use crate::config::key::CommandRole;
@@ -66,12 +67,14 @@ pub fn print(report: &VerifyReport, json: bool) {
             "sound": problems.is_empty(), "problems": problems, "groups": groups, "entries": entries,
             "blobs": blobs, "bytes": bytes, "orphans": orphans, "states": states,
         });
-        println!("{object:#}");
+        Stdout.json(format!("{object:#}"));
         return;
     }
     for problem in problems {
-        println!("{problem}");
+        Stdout.line(problem);
     }
     let verdict = if problems.is_empty() { "intact" } else { "DAMAGED" };
-    println!("{verdict}: {groups} groups, {entries} log entries, {blobs} blobs of {bytes} bytes, {orphans} orphans");
+    Stdout.line(format!(
+        "{verdict}: {groups} groups, {entries} log entries, {blobs} blobs of {bytes} bytes, {orphans} orphans"
+    ));
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use holdfast_replica::file::{Files, OpenMode};
 use holdfast_replica::index::engine::{RedisInfo, look};
 use holdfast_wire::seam::{Clock, Net, Seams};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
 use crate::config::{Config, Secret};
@@ -29,7 +29,7 @@ const FREE_PART: u64 = 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The result of a check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckStatus {
     Ok,
@@ -39,10 +39,10 @@ pub enum CheckStatus {
     Fail,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     /// The subject of the check.
-    pub what: &'static str,
+    pub what: String,
     #[serde(rename = "verdict")]
     pub status: CheckStatus,
     /// The finding and, if there is a problem, the remedy.
@@ -50,7 +50,7 @@ pub struct Check {
 }
 
 fn check(what: &'static str, status: CheckStatus, found: impl Into<String>) -> Check {
-    Check { what, status, found: found.into() }
+    Check { what: what.to_owned(), status, found: found.into() }
 }
 
 /// Runs all checks for a process with this configuration.

@@ -16,6 +16,7 @@ use super::routes::KEEP_ALIVE;
 use super::status::EncryptionStatus;
 use crate::admin::client::AdminClient;
 use crate::command::api::{ApiArgs, encode};
+use crate::command::print::Stream::Stderr;
 use crate::command::{CommandError, CommandResult, Program, Run, examples, failed};
 
 /// A rename, an undelete or a new version can move an object behind the cursor, so passes are repeated until one finds
@@ -108,7 +109,7 @@ async fn rewrap(client: &AdminClient, arguments: RewrapArgs, quiet: bool) -> Res
     let mut report = RewrapReport { dry_run, ..RewrapReport::default() };
     let note = |text: String| {
         if !quiet {
-            eprintln!("{text}");
+            Stderr.line(text);
         }
     };
     let (started, mut cache) = (Instant::now(), Duration::ZERO);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::MasterKey;
 use super::rewrap::{RewrapFailure, RewrapStep};
@@ -19,7 +19,7 @@ const CAVEATS: &str = "Before you destroy a key or a version:
 ";
 
 /// The result of a rewrap. Except for `rewrapped` and `previous_keys`, it describes the last pass.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct RewrapReport {
     pub dry_run: bool,
     pub rewrapped: u64,
@@ -30,7 +30,7 @@ pub struct RewrapReport {
     pub status: Option<EncryptionStatus>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct PassCounts {
     pub current: u64,
     /// Records that the pass rewrapped or lost a race for. While there are any, others may have moved past it.
@@ -70,7 +70,7 @@ impl RewrapReport {
     pub fn text(&self) -> String {
         let PassCounts { current, sse_c, unencrypted, failures, .. } = &self.last;
         let line = |RewrapFailure { bucket, key, record, error }: &RewrapFailure| {
-            format!("failed: {bucket} {key:?} ({record}): {error}\n")
+            format!("failed: {bucket} \"{key}\" ({record}): {error}\n")
         };
         let mut text: String = failures.iter().map(line).collect();
         text += &format!("{} {} objects", if self.dry_run { "would rewrap" } else { "rewrapped" }, self.rewrapped);

@@ -8,6 +8,7 @@ use holdfast_wire::seam::TcpNet;
 
 use super::HealthProbe;
 use crate::command::flags::Flags;
+use crate::command::print::Stream::Stdout;
 use crate::command::{CommandResult, Program, Run, failed, flags, on_one_thread, usage_error};
 use crate::resource::cluster::report::exit_code;
 use crate::{config, host};
@@ -38,7 +39,7 @@ impl Run for HealthCommand {
             let report = super::query(Arc::new(TcpNet), &host::sources(), &endpoint, probe).await;
             let report = report.map_err(|error| failed(error.to_string()))?;
             if let Some(text) = report.text() {
-                println!("{text}");
+                Stdout.line(text);
             }
             Ok(if probe == HealthProbe::Cluster { exit_code(report.health) } else { ExitCode::SUCCESS })
         })

@@ -75,7 +75,7 @@ fn text(response: &Value) -> String {
 fn sentence(rule: &Value) -> String {
     let mut about = Vec::new();
     if let Some(prefix) = rule["prefix"].as_str() {
-        about.push(format!("under {prefix:?}"));
+        about.push(format!("under \"{prefix}\""));
     }
     for (key, value) in rule["tags"].as_object().into_iter().flatten() {
         about.push(format!("with tag {key}={}", cell(value)));

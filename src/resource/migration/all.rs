@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use super::report::{POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, findings, mebibytes};
@@ -10,6 +10,7 @@ use super::settings::SettingsView;
 use super::{FinishMigrationRequest, MigrationView, StartMigrationRequest};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::command::api::encode;
+use crate::command::print::Stream::Stderr;
 
 pub(super) struct StoreMigration {
     pub remote: String,
@@ -21,7 +22,7 @@ pub(super) struct StoreMigration {
     pub wait: bool,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct BucketReport {
     settings: SettingsView,
     migration: Option<MigrationView>,
@@ -31,7 +32,7 @@ struct BucketReport {
     finishing: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub(super) struct StoreReport {
     remote: String,
     buckets: BTreeMap<String, BucketReport>,
@@ -64,7 +65,7 @@ impl StoreMigration {
         let (mut printed, mut heard) = (None::<Instant>, Instant::now());
         while self.wait && report.buckets.values().any(|bucket| self.is_pending(bucket)) {
             if printed.is_none_or(|printed| printed.elapsed() > REPORT_INTERVAL) {
-                eprintln!("{}", report.progress());
+                Stderr.line(report.progress());
                 printed = Some(Instant::now());
             }
             sleep(POLL_INTERVAL).await;

@@ -14,6 +14,7 @@ use super::report::{POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, 
 use super::{AbortMigrationRequest, FinishMigrationRequest, MigrationView, StartMigrationRequest};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::command::api::{ApiArgs, ApiConnection};
+use crate::command::print::Stream::Stderr;
 use crate::command::{CommandError, CommandResult, Program, Run, examples, failed, usage_error};
 use crate::{host, text};
 
@@ -161,7 +162,7 @@ async fn watch(
     // After a rejected abort, the copy continues.
     while view.working && !(aborting && view.refusal.is_some()) {
         if view.stage != stage || told.elapsed() > REPORT_INTERVAL {
-            eprintln!("{}", progress(&view));
+            Stderr.line(progress(&view));
             (stage, told) = (view.stage.clone(), Instant::now());
         }
         sleep(POLL_INTERVAL).await;

@@ -29,7 +29,7 @@ pub fn findings(view: &MigrationView) -> Vec<String> {
     let mut lines = Vec::new();
     for (keys, title) in [(&view.differences, "missing or different"), (&view.changes, "changed in this cluster")] {
         lines.extend((keys.count > 0).then(|| format!("{title}: {}", keys.count)));
-        lines.extend(keys.named.iter().map(|(key, what)| format!("  {key:?}: {what}")));
+        lines.extend(keys.named.iter().map(|(key, what)| format!("  \"{key}\": {what}")));
         lines.extend(
             (keys.count > keys.named.len() as u64).then(|| "  … see the gateway logs for the full list".to_owned()),
         );

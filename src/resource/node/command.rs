@@ -13,6 +13,7 @@ use crate::cluster::status::drain::DrainProgress;
 use crate::cluster::status::{ClusterStatus, NodeView, drain};
 use crate::command::api::encode;
 use crate::command::confirm::confirm;
+use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::progress::ReportThrottle;
 use crate::command::{CommandError, CommandResult, failed, progress};
 
@@ -182,8 +183,11 @@ async fn watch(client: &AdminClient, node: &str, mode: WaitMode) -> Result<(), C
             continue;
         }
         let text = progress.to_string();
+        let in_one_line = text.replace("\n  ", "; ");
         if !heard && mode != WaitMode::Wait {
-            return Err(failed(format!("{text}: keep its disk, and run `holdfast cluster drain {node}` to drain it")));
+            return Err(failed(format!(
+                "{in_one_line}: keep its disk, and run `holdfast cluster drain {node}` to drain it"
+            )));
         }
         let left = match progress {
             DrainProgress::Holds { leads, votes, hosts, .. } => (leads + votes + hosts) as u64,
@@ -191,13 +195,13 @@ async fn watch(client: &AdminClient, node: &str, mode: WaitMode) -> Result<(), C
             DrainProgress::Stays { .. } | DrainProgress::Empty { .. } | DrainProgress::Removed { .. } => 0,
         };
         if mode == WaitMode::Once && left > 0 {
-            return Err(failed(text));
+            return Err(failed(in_one_line));
         }
         bar.set_length(bar.length().unwrap_or(0).max(left));
         bar.set_position(bar.length().unwrap_or(0) - left);
         if left == 0 || reporter.is_due(&text) {
             // Print above the progress bar, if there is one.
-            bar.suspend(|| println!("{text}"));
+            bar.suspend(|| Stdout.lines(&format!("{text}\n")));
         }
         if left == 0 {
             bar.finish_and_clear();
@@ -223,7 +227,7 @@ async fn drain_from(client: &AdminClient, count: u64, allow_shared_zones: bool) 
         watch(client, &node.name, WaitMode::JustStarted).await?;
     }
     if beyond.is_empty() {
-        println!("no node is numbered {count} or above");
+        Stdout.line(format!("no node is numbered {count} or above"));
     }
     Ok(())
 }
@@ -269,7 +273,7 @@ async fn remove(client: &AdminClient, mut request: RemoveNode) -> Result<(), Com
     while !matches!(progress, DrainProgress::Removed { .. }) {
         let text = progress.to_string();
         if reporter.is_due(&text) {
-            eprintln!("{text}");
+            Stderr.lines(&format!("{text}\n"));
         }
         sleep(POLL_INTERVAL).await;
         progress = match progress {
@@ -277,6 +281,6 @@ async fn remove(client: &AdminClient, mut request: RemoveNode) -> Result<(), Com
             _ => client.request("/v1/cluster/remove-node", &request).await?,
         };
     }
-    println!("{} is removed", leaving.name);
+    Stdout.line(format!("{} is removed", leaving.name));
     Ok(())
 }

@@ -11,7 +11,6 @@ use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::confirm::confirm;
 use crate::command::table::table;
 use crate::command::{CommandResult, Program, Run, examples, failed};
-use crate::text::printable;
 
 const GAP: &str = "Dropped events are never delivered. This is a gap, which the target learns of from a \
     holdfast:ChangesLost event";
@@ -119,7 +118,7 @@ fn text(ParkedList { events, more }: &ParkedList) -> String {
     let row = |event: &ParkedEvent| {
         let state = if event.in_progress { IN_PROGRESS } else { "waiting for an earlier event of this key" };
         let error = event.error.as_deref().unwrap_or(state);
-        [event.target.as_str(), &event.key, &event.change, &event.time, error].map(printable).to_vec()
+        [event.target.as_str(), &event.key, &event.change, &event.time, error].map(str::to_owned).to_vec()
     };
     let rest = if *more { "\nMore events are parked; use --limit, --target or --key to see them.\n" } else { "" };
     table(["TARGET", "KEY", "CHANGE", "TIME", "LAST ERROR"], events.iter().map(row)) + rest
@@ -154,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_key_cannot_reverse_the_rest_of_its_line() {
-        assert_eq!(printable("é\u{202e}gpj"), r"é\u{202e}gpj");
+        assert_eq!(crate::text::printable("é\u{202e}gpj"), r"é\u{202e}gpj");
     }
 
     #[test]

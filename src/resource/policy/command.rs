@@ -72,7 +72,10 @@ impl Run for PolicyCommand {
 
 /// Prints the document of the policy at the API path `path`.
 pub async fn show(api: &ApiConnection, path: &str) -> CommandResult {
-    api.show_as(path, |policy| format!("{:#}\n", policy["document"])).await
+    let policy: Value = api.client.get(path).await?;
+    // The text format is JSON too, and must be the exact document.
+    let shown = if api.output.is_json() { &policy } else { &policy["document"] };
+    api.output.or_json(true).print(shown, Value::to_string)
 }
 
 /// Stores the document in `file` at the API path `path`.

@@ -64,9 +64,11 @@ async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult
         true => "",
         false => "\nAfter a restore, a target gets no events until you run `holdfast remote add` for it.\n",
     };
-    let notes: String = result.notes.iter().map(|note| format!("Note: {note}.\n")).collect();
-    let listed = output::plain(&json!(ProvisionResult { notes: Vec::new(), ..result.clone() }));
-    api.output.print(&result, |_| format!("{listed}{notes}{silent}{remark}"))
+    api.output.print(&result, |result| {
+        let notes: String = result.notes.iter().map(|note| format!("Note: {note}.\n")).collect();
+        let listed = output::plain(&json!(ProvisionResult { notes: Vec::new(), ..result.clone() }));
+        format!("{listed}{notes}{silent}{remark}")
+    })
 }
 
 /// Splits a provision that is too large for one request, with dependencies in the earlier parts.

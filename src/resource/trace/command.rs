@@ -7,6 +7,7 @@ use futures::StreamExt;
 
 use super::TraceLine;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
+use crate::command::print::Stream::Stdout;
 use crate::command::{CommandResult, Program, Run, examples};
 
 /// Show the S3 requests of one gateway as they complete
@@ -35,8 +36,8 @@ impl Run for TraceCommand {
                 while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
                     let line: Vec<u8> = buffer.drain(..=end).collect();
                     match serde_json::from_slice::<TraceLine>(&line) {
-                        Ok(_) if output.is_json() => print!("{}", String::from_utf8_lossy(&line)),
-                        Ok(line) => println!("{}", line.text()),
+                        Ok(_) if output.is_json() => Stdout.json(String::from_utf8_lossy(&line).trim_end()),
+                        Ok(line) => Stdout.line(line.text()),
                         Err(_) => return Err(client.unexpected_response().into()),
                     }
                 }

@@ -1,5 +1,7 @@
 //! Tests the web console with browsers, and with requests that no browser would send.
 
+mod records;
+
 use std::path::Path;
 use std::time::Duration;
 

@@ -11,6 +11,7 @@ mod docs;
 mod document_limits;
 mod page_cache;
 mod policy_differential;
+mod printing;
 mod s3_rules;
 mod sim;
 mod skips;

@@ -8,12 +8,12 @@ use std::process::Command;
 use holdfast_tests::prove::real::SUITES;
 use holdfast_tests::skip::{Need, report};
 
-fn root() -> &'static Path {
+pub fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("this crate is in a folder of the repository")
 }
 
 /// All Rust files of the workspace but this one, with their text.
-fn sources() -> Vec<(PathBuf, String)> {
+pub fn sources() -> Vec<(PathBuf, String)> {
     let mut open =
         ["src", "wire", "cluster", "replica", "gateway", "tests", "fuzz/src"].map(|dir| root().join(dir)).to_vec();
     let mut found = Vec::new();

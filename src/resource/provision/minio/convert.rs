@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use super::{ConvertedExport, Export};
+use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::{CommandResult, failed};
 use crate::text::Markup;
 use crate::{host, text};
@@ -37,10 +38,14 @@ pub fn run(export: &Path, file: &Path) -> CommandResult {
         write(&path, secret).map_err(|error| failed(format!("{}: {error}", path.display())))?;
     }
     let (users, groups, keys) = (provision.users.len(), provision.groups.len(), provision.keys.len());
-    println!("{}: {users} users, {groups} groups, {keys} keys, {} policies", file.display(), provision.policies.len());
-    notes.iter().for_each(|note| println!("  {note}"));
-    println!("review the file, then run: holdfast provision {}", file.display());
-    problems.iter().for_each(|problem| eprintln!("  {problem}"));
+    Stdout.line(format!(
+        "{}: {users} users, {groups} groups, {keys} keys, {} policies",
+        file.display(),
+        provision.policies.len()
+    ));
+    notes.iter().for_each(|note| Stdout.line(format!("  {note}")));
+    Stdout.line(format!("review the file, then run: holdfast provision {}", file.display()));
+    problems.iter().for_each(|problem| Stderr.line(format!("  {problem}")));
     match problems.is_empty() {
         true => Ok(ExitCode::SUCCESS),
         false => Err(failed(

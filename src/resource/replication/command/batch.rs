@@ -3,13 +3,14 @@
 use std::process::ExitCode;
 
 use futures::{StreamExt, stream};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::status::replication::ReplicationStatus;
 use crate::command::api::encode;
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stdout;
 use crate::command::{CommandError, CommandResult, FAILED, failed, print_error};
 use crate::text::printable;
 
@@ -17,7 +18,7 @@ use crate::text::printable;
 const CONCURRENCY: usize = 32;
 
 /// What a command has found and done for one bucket. It is printed even if the command then fails.
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct ReplicateReport {
     pub bucket: String,
     /// Why the command has failed.
@@ -70,10 +71,10 @@ pub async fn each(
     let (mut running, mut reports) = (stream::iter(names).map(run).buffer_unordered(CONCURRENCY), Vec::new());
     while let Some(report) = running.next().await {
         if !output.is_json() {
-            print!("{}", report.text);
+            Stdout.lines(&report.text);
         }
         if let Some(error) = &report.error {
-            print_error(FAILED, &printable(&format!("{}: {error}", report.bucket)));
+            print_error(FAILED, &format!("{}: {error}", report.bucket));
         }
         reports.push(report);
     }

@@ -5,13 +5,13 @@ use tokio::time::timeout;
 
 use super::batch::ReplicateReport;
 use crate::admin::client::AdminClient;
+use crate::command::print::Stream::Stderr;
 use crate::command::progress::ReportThrottle;
 use crate::command::table::table;
 use crate::command::{CommandError, failed};
 use crate::resource::replication::demotion::{
     DemoteRequest, DemotionKind, DemotionLine, DemotionView, NamedVersion, SILENCE_MAX, VersionDifference,
 };
-use crate::text::printable;
 
 const UNKNOWN_OUTCOME: &str = "the connection ended before the result was known: run the command again";
 
@@ -52,7 +52,7 @@ async fn follow(
                     let progress =
                         format!("{}: still working; {} versions differ so far", report.bucket, versions.len());
                     if throttle.is_due(&progress) {
-                        eprintln!("{progress}");
+                        Stderr.line(progress);
                     }
                 }
                 DemotionLine::Done(view) => return Ok(view),
@@ -78,7 +78,7 @@ fn listing(versions: &[NamedVersion]) -> String {
             VersionDifference::Differs => "tags, lock or ACL differ",
             VersionDifference::OnlyThere => "missing at this site; the primary sends it",
         };
-        let (key, id, time) = (printable(&version.key), version.version_id.clone(), version.time.clone());
+        let (key, id, time) = (version.key.clone(), version.version_id.clone(), version.time.clone());
         vec![key, id, time, size, late.to_owned(), lock, difference.to_owned()]
     };
     table(["KEY", "VERSION ID", "TIME", "SIZE", "AFTER LAST SYNC", "LOCK", "DIFFERENCE"], versions.iter().map(row))

@@ -9,6 +9,7 @@ use crate::admin::client::AdminClient;
 use crate::cluster::status::replication::NamedDifference;
 use crate::command::api::encode;
 use crate::command::confirm::confirm;
+use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::progress::ReportThrottle;
 use crate::command::{CommandError, failed};
 use crate::resource::replication::start::{OverwriteList, StartReplicationRequest, StartedReplication};
@@ -50,7 +51,7 @@ pub async fn start(
         if must_ask {
             describe(report, &preview);
             if !options.yes && options.may_ask {
-                print!("{}", std::mem::take(&mut report.text));
+                Stdout.lines(&std::mem::take(&mut report.text));
             }
             if !(options.yes || options.may_ask && confirm("Make these changes at the destination?")) {
                 return Err(failed(match is_suspended {
@@ -113,7 +114,7 @@ async fn preview(
         }
         let progress = format!("{}: compared {compared} keys with the destination", report.bucket);
         if throttle.is_due(&progress) {
-            eprintln!("{progress}");
+            Stderr.line(progress);
         }
     }
 }

@@ -9,10 +9,10 @@ use super::SENDING;
 use super::batch::{ReplicateReport, statuses};
 use crate::admin::client::AdminClient;
 use crate::cluster::status::replication::{PassStatus, ReplicationStatus};
+use crate::command::print::Stream::Stderr;
 use crate::command::progress::ReportThrottle;
 use crate::command::{CommandError, failed};
 use crate::resource::replication::VerifyReplicationRequest;
-use crate::text::printable;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// A pass can take hours, so the command must survive an election or a restart of the node that it polls.
@@ -69,9 +69,9 @@ async fn wait(client: &AdminClient, name: &str) -> Result<Option<PassStatus>, Co
         answered = Instant::now();
         let Some(pass) = status.pass else { return Ok(status.last_pass) };
         let error = status.error.map(|error| format!(" (waiting: {error})")).unwrap_or_default();
-        let progress = printable(&format!("{name}: running pass: {pass}{error}"));
+        let progress = format!("{name}: running pass: {pass}{error}");
         if throttle.is_due(&progress) {
-            eprintln!("{progress}");
+            Stderr.line(progress);
         }
     }
 }
