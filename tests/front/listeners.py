@@ -96,7 +96,7 @@ class Listeners(unittest.TestCase):
             for size, expected in ((limit, 400), (limit + 1, 413)):
                 with self.subTest(f"{target} {size}"), server.request(listener, method, target, credentials, [b" " * size]) as response:
                     self.assertEqual(response.status, expected)
-                    self.assertEqual(str(limit).encode() in response.read(), expected == 413)
+                    self.assertEqual(f"{limit} bytes".encode() in response.read(), expected == 413)
 
     def test_slow_anonymous_bodies_leave_room_for_everybody_else(self):
         server = self.server
