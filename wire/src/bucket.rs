@@ -118,9 +118,14 @@ impl Bucket {
         self.configuration.versioning
     }
 
-    /// Returns one of the bucket's configuration documents.
+    /// Returns one of the bucket's configuration documents. Its relations are not among them.
     pub fn document(&self, kind: Document) -> Option<&str> {
         self.configuration.documents.get(&kind).map(String::as_str)
+    }
+
+    /// Whether its objects are in a remote store.
+    pub fn is_remote(&self) -> bool {
+        self.configuration.relations.remote.is_some()
     }
 
     /// The acknowledgement mode that the bucket's tags select.

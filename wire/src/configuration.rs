@@ -10,10 +10,12 @@ use serde::{Deserialize, Serialize};
 use crate::feed::FeedChange;
 use crate::lifecycle::Lifecycle;
 use crate::lock::BucketLock;
+use crate::relations::{Relations, UnreadableRelation};
 use crate::usage::Quota;
 
 /// A bucket's whole configuration. The default is that of a new bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "StoredConfiguration", try_from = "StoredConfiguration")]
 pub struct Configuration {
     /// Whether objects have versions.
     pub versioning: Versioning,
@@ -23,6 +25,34 @@ pub struct Configuration {
     pub quota: Option<Quota>,
     /// Documents that only gateways read, as their handlers wrote them.
     pub documents: BTreeMap<Document, String>,
+    pub relations: Box<Relations>,
+}
+
+/// A [`Configuration`] as it is stored and sent, with its relations among the documents.
+#[derive(Serialize, Deserialize)]
+struct StoredConfiguration {
+    versioning: Versioning,
+    lock: Option<BucketLock>,
+    lifecycle: Option<Lifecycle>,
+    quota: Option<Quota>,
+    documents: BTreeMap<Document, String>,
+}
+
+impl From<Configuration> for StoredConfiguration {
+    fn from(Configuration { versioning, lock, lifecycle, quota, mut documents, relations }: Configuration) -> Self {
+        documents.extend(relations.documents());
+        Self { versioning, lock, lifecycle, quota, documents }
+    }
+}
+
+impl TryFrom<StoredConfiguration> for Configuration {
+    type Error = UnreadableRelation;
+
+    fn try_from(stored: StoredConfiguration) -> Result<Self, UnreadableRelation> {
+        let StoredConfiguration { versioning, lock, lifecycle, quota, mut documents } = stored;
+        let relations = Box::new(Relations::take_from(&mut documents)?);
+        Ok(Self { versioning, lock, lifecycle, quota, documents, relations })
+    }
 }
 
 /// The versioning state. A bucket never returns to `Off`.
@@ -37,7 +67,7 @@ pub enum Versioning {
     Suspended,
 }
 
-/// Kinds of documents.
+/// Kinds of documents. Five of them are only the stored form of a bucket's [`Relations`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "named after the S3 operations")]
 pub enum Document {

@@ -1,6 +1,6 @@
 //! Remotes (other S3 stores) and remote buckets. The root group owns the records, and gateways cache them.
 //!
-//! [`Remotes`] is a single record. A remote bucket's location is in its [`Document::Elsewhere`].
+//! [`Remotes`] is a single record. A remote bucket's location is among its [`Relations`](crate::relations::Relations).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::configuration::Document;
 use crate::feed::target::matches;
 
 /// Maximum number of remotes in a cluster.
@@ -135,9 +134,11 @@ pub struct RemoteBucket {
 impl RemoteBucket {
     /// Returns a bucket's remote location; `None` for a local bucket.
     pub fn of(bucket: &Bucket) -> Option<Self> {
-        let text = bucket.document(Document::Elsewhere)?;
-        // Text without a slash yields an invalid location, so the bucket is never mistaken for a local one.
-        let (remote, bucket) = text.split_once('/').unwrap_or((text, ""));
+        bucket.configuration.relations.remote.clone()
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        let (remote, bucket) = text.split_once('/')?;
         Some(Self { remote: remote.to_owned(), bucket: bucket.to_owned() })
     }
 }

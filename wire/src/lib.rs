@@ -40,6 +40,7 @@ pub mod object;
 pub mod placement;
 pub mod planted;
 pub mod race;
+pub mod relations;
 pub mod replication;
 pub mod request;
 pub mod rewrap;

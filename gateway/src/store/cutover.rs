@@ -11,9 +11,8 @@ use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::moving::{MigrationChange, MigrationStage};
+use holdfast_wire::moving::{MigrationChange, MigrationOrigin, MigrationStage};
 use holdfast_wire::request::RootRefusal;
 use s3s::S3Result;
 use tokio::time::{Instant, sleep};
@@ -51,7 +50,7 @@ impl Stores {
     pub(crate) async fn writable(&self, mut bucket: Arc<Bucket>) -> S3Result<(Arc<Bucket>, Option<RegisteredWrite>)> {
         let began = Instant::now();
         // The bucket may have been released during the lease, and its name given to a new one.
-        if bucket.document(Document::Elsewhere).is_some() && MigrationStage::of(&bucket).is_none() {
+        if bucket.is_remote() && MigrationStage::of(&bucket).is_none() {
             bucket = self.renew(&bucket.name).await.map_err(of_route)?;
         }
         while began.elapsed() < WAIT_MAX {
@@ -86,18 +85,18 @@ impl Stores {
         write: impl Future<Output = S3Result<T>>,
     ) -> S3Result<T> {
         // During a long write, a migration may be announced, aborted and announced again.
-        let mut known_to = registered.and(bucket.document(Document::Origin)).map(str::to_owned);
+        let mut known_to = registered.and(MigrationOrigin::of(bucket));
         let mut late = Vec::new();
         let watch = async {
             loop {
                 sleep(RENEW_AFTER).await;
                 if let Ok(now) = self.confirmed(&bucket.name).await
                     && MigrationStage::of(&now) == Some(MigrationStage::Announced)
-                    && now.document(Document::Origin) != known_to.as_deref()
+                    && MigrationOrigin::of(&now) != known_to
                     && let Ok(registered) = self.register(&now).await
                 {
                     late.push(registered);
-                    known_to = now.document(Document::Origin).map(str::to_owned);
+                    known_to = MigrationOrigin::of(&now);
                 }
             }
         };

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::moving::{MigrationOrigin, MigrationStage};
@@ -113,7 +112,7 @@ impl Stores {
     /// Looks up a bucket. If the record says that it is remote, a lease guarantees that it still is.
     pub(crate) async fn confirmed(&self, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
         let bucket = self.local.router.bucket(name).await?;
-        if bucket.document(Document::Elsewhere).is_none() {
+        if !bucket.is_remote() {
             return Ok(bucket);
         }
         let leased = self.leases.lock().get(&bucket.id).copied().filter(|_| MigrationStage::of(&bucket).is_none());

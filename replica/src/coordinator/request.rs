@@ -141,7 +141,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             if outcome == CommandOutcome::Done {
                 // A change of `strict` changes the buckets that use the remote.
                 let buckets = coordinator.member.group(GroupId::ROOT)?.index().buckets();
-                for bucket in buckets.iter().filter(|bucket| bucket.document(Document::Feed).is_some()) {
+                for bucket in buckets.iter().filter(|bucket| bucket.configuration.relations.feed.is_some()) {
                     if !coordinator.is_installed(bucket) {
                         install_everywhere(coordinator, bucket, deadline).await?;
                     }

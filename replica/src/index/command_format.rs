@@ -136,7 +136,9 @@ fn of_replication_change(change: &ReplicationChange) -> u8 {
 
 fn of_bucket(bucket: &Bucket) -> u8 {
     let documents = bucket.configuration.documents.iter().map(|(kind, text)| of_document(*kind, Some(text)).installed);
-    documents.fold(of_placement(&bucket.placement), u8::max)
+    let relations =
+        bucket.configuration.relations.documents().map(|(kind, text)| of_document(kind, Some(&text)).installed);
+    documents.chain(relations).fold(of_placement(&bucket.placement), u8::max)
 }
 
 /// The format versions of the commands that can carry a document.

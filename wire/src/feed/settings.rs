@@ -1,4 +1,4 @@
-//! A bucket's feed settings, which are stored in its [`Document::Feed`].
+//! A bucket's feed settings, which are among its [`Relations`](crate::relations::Relations).
 //!
 //! ```text
 //! keep=604800000 listen=1798311000000 reader=thumbs strict=ledger
@@ -10,7 +10,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::configuration::Document;
 
 /// Every feed keeps its changes at least this long, in milliseconds. A listener also enables a feed for this long.
 pub const KEEP_MIN_MS: u64 = 10 * 60 * 1000;
@@ -39,15 +38,19 @@ pub struct ReaderSettings {
 impl FeedSettings {
     /// Returns `None` if the bucket has no feed.
     pub fn of(bucket: &Bucket) -> Option<Self> {
+        bucket.configuration.relations.feed.clone()
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
         let mut settings = Self::default();
-        for (name, value) in bucket.document(Document::Feed)?.split(' ').filter_map(|word| word.split_once('=')) {
-            match name {
-                "keep" => settings.keep_ms = value.parse().ok(),
-                "listen" => settings.listen_until_ms = value.parse().ok(),
-                "reader" | "strict" => {
-                    settings.readers.insert(value.to_owned(), ReaderSettings { strict: name == "strict" });
+        for word in text.split(' ') {
+            match word.split_once('=')? {
+                ("keep", ms) => settings.keep_ms = Some(ms.parse().ok()?),
+                ("listen", ms) => settings.listen_until_ms = Some(ms.parse().ok()?),
+                (kind @ ("reader" | "strict"), name) => {
+                    settings.readers.insert(name.to_owned(), ReaderSettings { strict: kind == "strict" });
                 }
-                _ => {}
+                _ => return None,
             }
         }
         Some(settings)
@@ -60,10 +63,7 @@ impl FeedSettings {
 
     /// Stores the settings in the bucket, or removes its feed if nobody needs it.
     pub fn store_in(&self, bucket: &mut Bucket) {
-        match *self == Self::default() {
-            true => bucket.configuration.documents.remove(&Document::Feed),
-            false => bucket.configuration.documents.insert(Document::Feed, self.to_string()),
-        };
+        bucket.configuration.relations.feed = (*self != Self::default()).then(|| self.clone());
     }
 }
 
@@ -89,7 +89,7 @@ pub enum FeedChange {
     Listen,
     /// Clears the listeners' claim if its time has passed.
     EndListening,
-    /// Replaces [`Document::Notification`] and the readers atomically. A reader that is removed gives up its backlog.
+    /// Replaces the notification document and the readers atomically. A reader that is removed gives up its backlog.
     Notify {
         document: Option<String>,
         /// The names of the remotes that the document refers to.
@@ -138,7 +138,7 @@ mod tests {
             [("ledger", true), ("thumbs", false)].map(|(name, strict)| (name.into(), ReaderSettings { strict }));
         let settings = FeedSettings { keep_ms: Some(7), listen_until_ms: Some(9), readers: readers.into() };
         settings.store_in(&mut bucket);
-        assert_eq!(bucket.document(Document::Feed), Some("keep=7 listen=9 strict=ledger reader=thumbs"));
+        assert_eq!(settings.to_string(), "keep=7 listen=9 strict=ledger reader=thumbs");
         assert_eq!(FeedSettings::of(&bucket), Some(settings));
         FeedSettings::default().store_in(&mut bucket);
         assert_eq!(FeedSettings::of(&bucket), None);

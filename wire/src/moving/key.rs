@@ -6,7 +6,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::{MigrationOrigin, MigrationStage};
 use crate::bucket::Bucket;
 use crate::condition::WriteCondition;
-use crate::configuration::Document;
 use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
 use crate::object::{NewBody, Object};
 
@@ -97,7 +96,7 @@ impl ShardBucketState {
             Some(origin) if origin.stage.is_moving() || origin.stage == MigrationStage::Opening => {
                 Self::Moving(origin.id)
             }
-            _ if bucket.document(Document::Elsewhere).is_some() => Self::Away,
+            _ if bucket.is_remote() => Self::Away,
             _ => Self::Here,
         }
     }

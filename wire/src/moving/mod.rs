@@ -1,6 +1,6 @@
 //! Live migration of a bucket from a remote store while clients keep using it.
 //!
-//! The root group keeps one [`Migration`] per bucket. Its [`MigrationOrigin`] is also stored as a bucket document,
+//! The root group keeps one [`Migration`] per bucket. Its [`MigrationOrigin`] is also stored in the bucket,
 //! which is how shards and gateways learn the [`MigrationStage`]. Shards keep a [`KeyState`] per key and ingest
 //! versions with [`IngestVersion`].
 
@@ -19,7 +19,6 @@ pub use self::record::{
     Migration, MigrationChange, MigrationCounts, MigrationCursor, MigrationFindings, SourceSettings,
 };
 use crate::bucket::Bucket;
-use crate::configuration::Document;
 use crate::elsewhere::RemoteBucket;
 
 /// The stage of a migration.
@@ -76,8 +75,7 @@ impl MigrationStage {
 
     /// Reads it from a bucket; `None` if the bucket was never migrated or the migration was aborted.
     pub fn of(bucket: &Bucket) -> Option<Self> {
-        let word = bucket.document(Document::Origin)?.split(' ').next()?;
-        Self::NAMES.into_iter().find(|(_, name)| *name == word).map(|(stage, _)| stage)
+        bucket.configuration.relations.origin.as_ref().map(|origin| origin.stage)
     }
 
     pub fn as_str(self) -> &'static str {
@@ -124,11 +122,13 @@ impl RemoteBucket {
 impl MigrationOrigin {
     /// Reads it from a bucket; `None` if the bucket was never migrated or the migration was aborted.
     pub fn of(bucket: &Bucket) -> Option<Self> {
-        let mut words = bucket.document(Document::Origin)?.splitn(4, ' ').skip(1);
-        let (id, versioned) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
-        let (remote, name) = words.next()?.split_once('/')?;
-        let at = RemoteBucket { remote: remote.to_owned(), bucket: name.to_owned() };
-        Some(Self { stage: MigrationStage::of(bucket)?, id, versioned, at })
+        bucket.configuration.relations.origin.clone()
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        let [stage, id, versioned, at] = Vec::from_iter(text.splitn(4, ' ')).try_into().ok()?;
+        let (stage, _) = MigrationStage::NAMES.into_iter().find(|(_, name)| *name == stage)?;
+        Some(Self { stage, id: id.parse().ok()?, versioned: versioned.parse().ok()?, at: RemoteBucket::decode(at)? })
     }
 }
 

@@ -5,7 +5,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::configuration::Document;
 use crate::id::{GroupId, Seq};
 
 /// The number of bits of a version's group that identify the shard. The era has the others.
@@ -22,16 +21,20 @@ impl Era {
 
     /// The highest era that the bucket knows. A bucket that was never paired is in era 0.
     pub fn of(bucket: &Bucket) -> Self {
-        Self(bucket.document(Document::Era).and_then(|text| text.parse().ok()).unwrap_or(0))
+        bucket.configuration.relations.era.unwrap_or_default()
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        text.parse().ok().map(Self)
     }
 
     /// Whether the bucket is or was paired. Its sequence numbers may then be positions in another cluster's log.
     pub fn is_used_by(bucket: &Bucket) -> bool {
-        bucket.document(Document::Era).is_some()
+        bucket.configuration.relations.era.is_some()
     }
 
     pub fn store_in(self, bucket: &mut Bucket) {
-        bucket.configuration.documents.insert(Document::Era, self.to_string());
+        bucket.configuration.relations.era = Some(self);
     }
 
     pub fn is_odd(self) -> bool {

@@ -1,4 +1,4 @@
-//! A bucket's link to another bucket, which is stored in its [`Document::Link`].
+//! A bucket's link to another bucket, which is among its [`Relations`](crate::relations::Relations).
 //!
 //! ```text
 //! primary other=west/photos-dr since=1798311000000 round=41 complete=true odd=false until=0 partner=CLUSTER/7 key=AKIA…
@@ -9,7 +9,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::configuration::Document;
 use crate::elsewhere::RemoteBucket;
 use crate::id::{BucketId, ClusterId};
 
@@ -43,9 +42,7 @@ impl SiteRole {
 
     /// Returns `None` if the bucket is not replicated.
     pub fn of(bucket: &Bucket) -> Option<Self> {
-        let word = bucket.document(Document::Link)?.split(' ').next()?;
-        // A role that is not known here must not be mistaken for one that takes writes.
-        Some(Self::ALL.into_iter().find(|role| role.as_str() == word).unwrap_or(Self::Fenced))
+        bucket.configuration.relations.link.as_ref().map(|link| link.role)
     }
 
     /// The name that is stored and displayed.
@@ -123,30 +120,37 @@ impl ReplicationLink {
 
     /// Returns `None` if the bucket is not replicated.
     pub fn of(bucket: &Bucket) -> Option<Self> {
-        let text = bucket.document(Document::Link)?;
-        let (words, key) = text.split_once(" key=").unwrap_or((text, ""));
-        let value = |name: &str| words.split(' ').find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
-        let number = |name| value(name).and_then(|text| text.parse().ok()).unwrap_or(0);
-        let (remote, name) = value("other").and_then(|text| text.split_once('/')).unwrap_or_default();
-        let partner = |text: &str| {
-            let (cluster, bucket) = text.split_once('/')?;
-            Some(SiteId { cluster: cluster.parse().ok()?, bucket: bucket.parse().ok()? })
-        };
-        Some(Self {
-            role: SiteRole::of(bucket)?,
-            other: RemoteBucket { remote: remote.to_owned(), bucket: name.to_owned() },
-            since_ms: number("since"),
-            round: number("round"),
-            complete: value("complete") == Some("true"),
-            odd: value("odd") == Some("true"),
-            until_ms: number("until"),
-            partner: value("partner").and_then(partner),
-            key: key.to_owned(),
+        bucket.configuration.relations.link.clone()
+    }
+
+    pub(crate) fn decode(text: &str) -> Option<Self> {
+        let (role, rest) = text.split_once(" other=")?;
+        let role = SiteRole::ALL.into_iter().find(|known| known.as_str() == role)?;
+        // The other store decides which characters its bucket's name may have.
+        rest.match_indices(" since=").find_map(|(at, _)| {
+            let (words, key) = rest[at + 1..].split_once(" key=")?;
+            let mut words = words.split(' ');
+            let mut value = |name: &str| words.next()?.strip_prefix(name);
+            let link = Self {
+                role,
+                other: RemoteBucket::decode(&rest[..at])?,
+                since_ms: value("since=")?.parse().ok()?,
+                round: value("round=")?.parse().ok()?,
+                complete: value("complete=")?.parse().ok()?,
+                odd: value("odd=")?.parse().ok()?,
+                until_ms: value("until=")?.parse().ok()?,
+                partner: match value("partner=").and_then(|text| text.split_once('/')) {
+                    Some((cluster, id)) => Some(SiteId { cluster: cluster.parse().ok()?, bucket: id.parse().ok()? }),
+                    None => None,
+                },
+                key: key.to_owned(),
+            };
+            (link.to_string() == text).then_some(link)
         })
     }
 
     pub fn store_in(&self, bucket: &mut Bucket) {
-        bucket.configuration.documents.insert(Document::Link, self.to_string());
+        bucket.configuration.relations.link = Some(self.clone());
     }
 
     /// Stops a restored or salvaged bucket from sending and, if it is paired, from taking anything. Every group changes

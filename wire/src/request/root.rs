@@ -237,4 +237,7 @@ pub enum StateConflict {
     /// The bucket is paired, and is not the primary.
     #[error("this setting can only be changed at the bucket's primary site")]
     NotPrimary,
+    /// No release sends such a request.
+    #[error("the location or the link of the new bucket is unreadable")]
+    Unreadable,
 }

@@ -1,4 +1,3 @@
-use holdfast_wire::configuration::Document;
 use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 
 use super::*;
@@ -50,7 +49,7 @@ async fn a_rejected_configuration_changes_nothing_and_reveals_no_target() {
     let (status, message) = put("arn:minio:sqs::ours:redis", "s3:ObjectCreated:*").await;
     assert!(status == 400 && message.contains("ours:webhook"), "{message}");
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectRestore:*").await.0, 501);
-    gateway.replica.0.lock().configuration.documents.insert(Document::Elsewhere, "old/bucket".to_owned());
+    gateway.replica.away("old/bucket");
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectCreated:*").await.0, 501);
     assert_eq!(gateway.replica.0.lock().changes, 0);
 }

@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document};
-use holdfast_wire::elsewhere::Remotes;
+use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Actor, FeedChange};
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
@@ -79,10 +79,11 @@ impl Replica {
         tables.store(Seq::default(), &key, Attributes::default(), etag, None, Vec::new(), bytes);
     }
 
-    /// Makes the bucket remote, as described by its document.
+    /// Makes the bucket remote.
     pub fn away(&self, at: &str) {
         let mut tables = self.0.lock();
-        tables.configuration.documents.insert(Document::Elsewhere, at.to_owned());
+        let (remote, bucket) = at.split_once('/').expect("REMOTE/BUCKET");
+        tables.configuration.relations.remote = Some(RemoteBucket { remote: remote.into(), bucket: bucket.into() });
         tables.changes += 1;
     }
 

@@ -1,4 +1,3 @@
-use holdfast_wire::configuration::Document;
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 
 use super::*;
@@ -8,7 +7,7 @@ const PATH: &str = "/bucket?replication";
 
 fn set_role(gateway: &Gateway, role: SiteRole) {
     let mut tables = gateway.replica.0.lock();
-    tables.configuration.documents.insert(Document::Link, ReplicationLink { role, ..link() }.to_string());
+    tables.configuration.relations.link = Some(ReplicationLink { role, ..link() });
     tables.changes += 1;
 }
 

@@ -55,17 +55,14 @@ pub fn change(draft: &mut Draft<'_>, change: MigrationChange) -> Result<CommandO
 }
 
 fn configure(configuration: &mut Configuration, Migration { origin, settings, .. }: &Migration) {
-    let mut set = |kind, text: Option<String>| match text {
-        Some(text) => configuration.documents.insert(kind, text),
-        None => configuration.documents.remove(&kind),
-    };
-    set(Document::Origin, (origin.stage != MigrationStage::Aborted).then(|| origin.to_string()));
-    set(Document::Elsewhere, origin.stage.is_elsewhere().then(|| origin.at.to_string()));
+    configuration.relations.origin = (origin.stage != MigrationStage::Aborted).then(|| origin.clone());
+    configuration.relations.remote = origin.stage.is_elsewhere().then(|| origin.at.clone());
     let SourceSettings { versioning, lock, encryption } = match origin.stage {
         MigrationStage::Opening => settings.clone(),
         MigrationStage::Closing => SourceSettings::default(),
         _ => return,
     };
-    set(Document::Encryption, encryption);
+    configuration.documents.remove(&Document::Encryption);
+    configuration.documents.extend(encryption.map(|text| (Document::Encryption, text)));
     (configuration.versioning, configuration.lock, configuration.lifecycle) = (versioning, lock, None);
 }

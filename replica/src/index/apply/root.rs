@@ -12,6 +12,7 @@ use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::moving::MigrationStage;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::relations::Relations;
 use holdfast_wire::replication::{ReplicationLink, ReplicationRefusal, SiteRole};
 use holdfast_wire::request::{RootRefusal, StateConflict};
 
@@ -27,21 +28,8 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
     let result = match command {
         RootCommand::Genesis { cluster, layout, replicas } => Ok(genesis(draft, cluster, layout, replicas)),
         RootCommand::CreateBucket { name, owner, placement, tags, lock, documents } => {
-            // Only changes that check the targets and destinations set these.
-            let is_plain = |(kind, _): &(Document, String)| {
-                !matches!(kind, Document::Feed | Document::Notification | Document::Replication | Document::Era)
-            };
-            let documents = documents.into_iter().filter(is_plain).collect();
-            let configuration = match lock {
-                true => Configuration {
-                    versioning: Versioning::Enabled,
-                    lock: Some(BucketLock::default()),
-                    documents,
-                    ..Configuration::default()
-                },
-                false => Configuration { documents, ..Configuration::default() },
-            };
-            create(draft, name, owner, placement, tags, configuration)
+            initial_configuration(lock, documents)
+                .and_then(|configuration| create(draft, name, owner, placement, tags, configuration))
         }
         RootCommand::ActivateBucket { bucket } => by_id(draft, bucket, |state| match state {
             BucketState::Creating | BucketState::Active => Ok(BucketState::Active),
@@ -106,6 +94,19 @@ fn genesis(draft: &mut Draft<'_>, cluster: ClusterId, layout: Layout, replicas: 
         });
     }
     CommandOutcome::Done
+}
+
+fn initial_configuration(lock: bool, documents: Vec<(Document, String)>) -> Result<Configuration, RootRefusal> {
+    // Only changes that check the targets and destinations set these.
+    let is_plain = |(kind, _): &(Document, String)| {
+        !matches!(kind, Document::Feed | Document::Notification | Document::Replication | Document::Era)
+    };
+    let mut documents = documents.into_iter().filter(is_plain).collect();
+    let relations =
+        Relations::take_from(&mut documents).map_err(|_| RootRefusal::BucketState(StateConflict::Unreadable))?;
+    let (versioning, lock) =
+        if lock { (Versioning::Enabled, Some(BucketLock::default())) } else { (Versioning::Off, None) };
+    Ok(Configuration { versioning, lock, documents, relations: Box::new(relations), ..Configuration::default() })
 }
 
 fn create(
@@ -194,7 +195,7 @@ fn change_bucket(
 }
 
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
-    let elsewhere = bucket.document(Document::Elsewhere).is_some();
+    let elsewhere = bucket.is_remote();
     let moving = MigrationStage::of(bucket).is_some_and(MigrationStage::is_moving);
     let follows = SiteRole::of(bucket).is_some_and(|role| !role.takes_writes());
     let configuration = &mut bucket.configuration;

@@ -1,6 +1,6 @@
 //! A bucket that is being migrated. The model is a shard that had all versions from the start and gets the same writes.
 
-use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::configuration::Versioning;
 use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::{ChangeKind, FeedSettings};
 use holdfast_wire::id::Epoch;
@@ -48,9 +48,8 @@ impl Side {
             versioned: true,
             at: RemoteBucket { remote: "old".into(), bucket: "b".into() },
         };
-        let away = stage.is_elsewhere().then(|| (Document::Elsewhere, origin.at.to_string()));
-        self.bucket.configuration.documents =
-            away.into_iter().chain([(Document::Origin, origin.to_string())]).collect();
+        self.bucket.configuration.relations.remote = stage.is_elsewhere().then(|| origin.at.clone());
+        self.bucket.configuration.relations.origin = Some(origin.clone());
         self.install();
         assert_eq!(MigrationOrigin::of(&self.bucket), Some(origin));
     }

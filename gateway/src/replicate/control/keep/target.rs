@@ -99,6 +99,8 @@ mod tests {
     use holdfast_wire::lock::BucketLock;
     use holdfast_wire::placement::Placement;
 
+    use holdfast_wire::relations::Relations;
+
     use super::*;
     use crate::policy::condition::NoFacts;
     use crate::policy::principal::Caller;
@@ -119,6 +121,7 @@ mod tests {
         bucket.configuration.versioning = Versioning::Enabled;
         bucket.configuration.documents.insert(Document::Policy, root_only(&bucket.name).to_string());
         bucket.configuration.documents.extend(documents.iter().map(|(kind, text)| (*kind, (*text).to_owned())));
+        *bucket.configuration.relations = Relations::take_from(&mut bucket.configuration.documents).unwrap();
         bucket
     }
 
@@ -127,7 +130,10 @@ mod tests {
         let (mut source, mut plain) = (bucket("photos", &[]), bucket("kept", &[]));
         assert_eq!(suitability(&source, &plain), Ok(()));
         for (document, why) in [
-            ((Document::Link, "primary"), UnsuitableBucket::Replicated),
+            (
+                (Document::Link, "primary other=west/kept since=0 round=0 complete=true odd=false until=0 key="),
+                UnsuitableBucket::Replicated,
+            ),
             ((Document::Elsewhere, "west/kept"), UnsuitableBucket::NotLocal),
             ((Document::Policy, "{}"), UnsuitableBucket::Policy),
             ((Document::OwnershipControls, "ObjectWriter"), UnsuitableBucket::Access),

@@ -188,7 +188,8 @@ impl LinkedBucket {
             }
             era.next(link.odd).ok_or(ReplicationRefusal::NoEraLeft)?.store_in(&mut bucket);
         }
-        bucket.configuration.documents.retain(|kind, _| !matches!(kind, Document::Link | Document::Replication));
+        bucket.configuration.documents.remove(&Document::Replication);
+        bucket.configuration.relations.link = None;
         set_reader(&mut bucket, None);
         bucket.revision += 1;
         draft.remove(key::bucket(Table::Replications, bucket.id));

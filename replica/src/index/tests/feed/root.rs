@@ -119,6 +119,7 @@ fn a_new_bucket_cannot_bring_its_own_feed() {
     root.create("fresh", kinds.map(|kind| (kind, "text".to_owned())).to_vec()).unwrap();
     let bucket = root.index.bucket_named(&"fresh".parse().unwrap()).unwrap();
     assert_eq!(kinds.map(|kind| bucket.document(kind)), [None, None, Some("text")]);
+    assert_eq!(FeedSettings::of(&bucket), None);
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use holdfast_wire::condition::{ETags, WriteCondition};
-use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::configuration::Versioning;
+use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::ChangeKind::{
     AclChanged, Completed, Copied, Covered, Expired, ExpiredCovered, LegalHoldChanged, Put, Removed, RetentionChanged,
     Tagged, Untagged,
@@ -264,7 +265,9 @@ fn a_feed_that_was_off_expires_its_cursors_and_leaves_no_row() {
 fn a_bucket_that_becomes_remote_again_has_a_gap() {
     let mut shard = Shard::with_readers(&[THUMBS]);
     let discarded = shard.put("a");
-    shard.install(|home| drop(home.configuration.documents.insert(Document::Elsewhere, "old/b".to_owned())));
+    shard.install(|home| {
+        home.configuration.relations.remote = Some(RemoteBucket { remote: "old".into(), bucket: "b".into() })
+    });
     assert_eq!(shard.page(THUMBS).gap.map(|gap| gap.cause), Some(GapCause::MigrationAborted));
     assert_eq!(shard.pull(pull_after(BUCKET, Some(discarded.id.index))), FeedResponse::Expired);
 }

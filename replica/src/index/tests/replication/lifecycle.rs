@@ -82,7 +82,7 @@ fn expiry_waits_while_a_version_is_in_the_backlog_parked_lost_or_not_covered_by_
     });
     tagged.pass(None);
     let mut stopped = waits(|_| {});
-    stopped.install(|home| drop(home.configuration.documents.remove(&Document::Link)));
+    stopped.install(|home| home.configuration.relations.link = None);
     assert_eq!([sent, covered, tagged, stopped].map(|mut side| side.expire()), [1; 4]);
 }
 

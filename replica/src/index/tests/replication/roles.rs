@@ -152,6 +152,7 @@ fn a_source_uses_only_what_the_operator_offers_and_keeps_it_in_place() {
     let in_use = Err(RootRefusal::Remote(RemoteRefusal::Replicates { bucket: "photos".to_owned() }));
     assert_eq!((root.offer(None), root.offer(Some("photos=copies"))), (in_use.clone(), in_use));
     root.change(Change::Stop { force: false }).unwrap();
+    assert_eq!(root.bucket().configuration.relations, Default::default());
     assert_eq!((root.bucket().configuration.documents.len(), root.offer(None)), (0, Ok(())));
 }
 

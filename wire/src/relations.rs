@@ -1,0 +1,124 @@
+//! A bucket's relations to other stores and to the readers of its changes, which the state machine interprets.
+//!
+//! They are stored as text among the bucket's [`Document`]s, and decoded once, together with the bucket. Text that
+//! would not be written again byte for byte is an error, because no default is safe: it could make a remote bucket
+//! local, let a standby take writes, or repeat an era.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use crate::configuration::Document;
+use crate::elsewhere::RemoteBucket;
+use crate::feed::FeedSettings;
+use crate::moving::MigrationOrigin;
+use crate::replication::{Era, ReplicationLink};
+
+/// The default is that of a local bucket without a feed that was never migrated or paired.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Relations {
+    /// Where the objects of a remote bucket are.
+    pub remote: Option<RemoteBucket>,
+    /// The source of a running or finished migration.
+    pub origin: Option<MigrationOrigin>,
+    pub feed: Option<FeedSettings>,
+    pub link: Option<ReplicationLink>,
+    /// The highest era of a bucket that is or was paired.
+    pub era: Option<Era>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the bucket's {0:?} document is unreadable")]
+pub struct UnreadableRelation(pub Document);
+
+impl Relations {
+    /// Decodes the relations among `documents`, and removes them there.
+    pub fn take_from(documents: &mut BTreeMap<Document, String>) -> Result<Self, UnreadableRelation> {
+        Ok(Self {
+            remote: take(documents, Document::Elsewhere, RemoteBucket::decode)?,
+            origin: take(documents, Document::Origin, MigrationOrigin::decode)?,
+            feed: take(documents, Document::Feed, FeedSettings::decode)?,
+            link: take(documents, Document::Link, ReplicationLink::decode)?,
+            era: take(documents, Document::Era, Era::decode)?,
+        })
+    }
+
+    /// The documents as which they are stored.
+    pub fn documents(&self) -> impl Iterator<Item = (Document, String)> {
+        let Self { remote, origin, feed, link, era } = self;
+        let texts = [
+            (Document::Elsewhere, remote.as_ref().map(ToString::to_string)),
+            (Document::Origin, origin.as_ref().map(ToString::to_string)),
+            (Document::Feed, feed.as_ref().map(ToString::to_string)),
+            (Document::Link, link.as_ref().map(ToString::to_string)),
+            (Document::Era, era.as_ref().map(ToString::to_string)),
+        ];
+        texts.into_iter().filter_map(|(kind, text)| Some((kind, text?)))
+    }
+}
+
+fn take<T: Display>(
+    documents: &mut BTreeMap<Document, String>,
+    kind: Document,
+    decode: fn(&str) -> Option<T>,
+) -> Result<Option<T>, UnreadableRelation> {
+    let exact = |text: String| decode(&text).filter(|value| value.to_string() == text).ok_or(UnreadableRelation(kind));
+    documents.remove(&kind).map(exact).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::configuration::{Configuration, Versioning};
+    use crate::replication::SiteRole;
+
+    /// A configuration as every release stores it.
+    fn stored(documents: &[(Document, &str)]) -> Vec<u8> {
+        let documents: BTreeMap<_, _> = documents.iter().copied().collect();
+        postcard::to_stdvec(&(Versioning::Enabled, None::<()>, None::<()>, None::<()>, documents)).unwrap()
+    }
+
+    #[test]
+    fn stored_bytes_stay_as_they_are() {
+        let link = "primary other=west/photos-dr since=17 round=41 complete=true odd=false until=0 \
+                    partner=0000000000000000000000000000000a/7 key=a key=b";
+        let bytes = stored(&[
+            (Document::Policy, "{}"),
+            (Document::Elsewhere, "old/photos"),
+            (Document::Origin, "announced 9 true old/photos"),
+            (Document::Feed, "keep=7 listen=9 strict=ledger reader=thumbs"),
+            (Document::Link, link),
+            (Document::Era, "3"),
+            (Document::KeyMap, "a=b"),
+        ]);
+        let configuration: Configuration = postcard::from_bytes(&bytes).unwrap();
+        assert_eq!(Vec::from_iter(configuration.documents.keys().copied()), [Document::Policy, Document::KeyMap]);
+        assert_eq!(configuration.relations.era, Some(Era(3)));
+        assert_eq!(configuration.relations.link.as_ref().unwrap().key, "a key=b");
+        assert_eq!(postcard::to_stdvec(&configuration).unwrap(), bytes);
+    }
+
+    #[test]
+    fn an_unreadable_relation_is_an_error() {
+        for document in [
+            (Document::Elsewhere, "old"),
+            (Document::Origin, "paused 9 true old/photos"),
+            (Document::Feed, "keep=7 mirror=thumbs"),
+            (Document::Feed, "keep=soon"),
+            (Document::Link, "primary other=west/photos"),
+            (Document::Era, ""),
+            (Document::Era, "-1"),
+        ] {
+            assert!(postcard::from_bytes::<Configuration>(&stored(&[document])).is_err(), "{document:?}");
+        }
+    }
+
+    #[test]
+    fn a_link_is_readable_whatever_the_other_bucket_is_called() {
+        for name in ["", "a b", "a key=b", "a since=1", "a/b"] {
+            let other = RemoteBucket { remote: "west".to_owned(), bucket: name.to_owned() };
+            let link = Some(ReplicationLink::new(SiteRole::Source, other, 5));
+            let relations = Relations { link, ..Relations::default() };
+            assert_eq!(Relations::take_from(&mut relations.documents().collect()), Ok(relations));
+        }
+    }
+}
