@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::feed::target::matches;
+use crate::format::{FEED_FORMAT, REMOTES_FORMAT};
 
 /// Maximum number of remotes in a cluster.
 pub const REMOTES_MAX: usize = 64;
@@ -85,7 +86,7 @@ impl Remote {
 
     /// The oldest format version that has all of the remote's settings.
     pub fn form(&self) -> u8 {
-        if self.settings.keys().any(|setting| *setting >= RemoteSetting::Kind) { crate::feed::FORMAT } else { 2 }
+        if self.settings.keys().any(|setting| *setting >= RemoteSetting::Kind) { FEED_FORMAT } else { REMOTES_FORMAT }
     }
 }
 

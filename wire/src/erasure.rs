@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
 
-/// The format version of everything that belongs to erasure coding.
-pub const FORMAT: u8 = 3;
 /// The fewest voters with which a shard can be coded.
 pub const VOTERS_MIN: usize = 3;
 /// The most voters with which a shard can be coded, and the number of seats.

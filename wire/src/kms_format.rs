@@ -5,16 +5,13 @@ use crate::moving::MigrationChange;
 use crate::request::{RootRequest, Write};
 use crate::sealed::SealedBy;
 
-/// The format version of SSE-KMS, of master keys in a KMS, and of rewrapping.
-pub const FORMAT: u8 = 3;
-
 /// Whether a stored document makes SSE-KMS the bucket's default. An older gateway would apply SSE-S3 instead.
 pub fn is_kms_default(kind: Document, text: Option<&str>) -> bool {
     kind == Document::Encryption && text.is_some_and(|text| text.contains("<SSEAlgorithm>aws:kms"))
 }
 
 impl Write {
-    /// Whether the write requires [`FORMAT`] because of its keys.
+    /// Whether the write requires [`KMS_FORMAT`](crate::format::KMS_FORMAT) because of its keys.
     pub fn needs_kms_format(&self) -> bool {
         let seal = match self {
             Self::Rewrap(_) => return true,

@@ -23,6 +23,7 @@ pub mod erasure;
 pub mod error;
 pub mod fault;
 pub mod feed;
+pub mod format;
 pub mod frame;
 pub mod handover;
 pub mod handshake;

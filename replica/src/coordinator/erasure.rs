@@ -3,8 +3,9 @@
 //! Proposing either command raises the format version for good, even if the root group then refuses it. A request that
 //! would change nothing is therefore answered without a proposal.
 
-use holdfast_wire::erasure::{ErasureRefusal, FORMAT};
+use holdfast_wire::erasure::ErasureRefusal;
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::ERASURE_FORMAT;
 use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
 use tokio::time::Instant;
@@ -47,9 +48,10 @@ async fn propose_checked(
     deadline: Instant,
 ) -> Result<Response, CallError> {
     // Once the format is raised, only the log decides, so that a repeated request gets its first outcome.
-    if coordinator.format.form() < u32::from(FORMAT) {
+    if coordinator.format.form() < u32::from(ERASURE_FORMAT) {
         let root = coordinator.member.group(GroupId::ROOT)?.index().root().unwrap_or_default();
-        let too_early = upgrade_needed(coordinator, FORMAT)?.map(|older| ErasureRefusal::TooEarly(older.to_string()));
+        let too_early =
+            upgrade_needed(coordinator, ERASURE_FORMAT)?.map(|older| ErasureRefusal::TooEarly(older.to_string()));
         if let Some(refusal) = check(&root).err().or(too_early) {
             return Ok(Response::RootRefused(RootRefusal::Erasure(refusal)));
         }

@@ -4,9 +4,9 @@
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
+use holdfast_wire::format::KMS_FORMAT;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::kms_format;
 use holdfast_wire::request::{FORMAT_NEEDS_SIGNATURE, Request, Response, RootRefusal, RootRequest};
 use tokio::time::Instant;
 
@@ -52,7 +52,7 @@ pub fn read_by_all(coordinator: &Coordinator, form: u8) -> Result<(), FormatUpgr
 /// Has the root leader raise the format version for keys in a KMS, unless this node is at that version already. Returns
 /// the reason if that is not possible yet.
 pub async fn raise_for_kms(coordinator: &Coordinator, deadline: Instant) -> Result<Option<String>, CallError> {
-    raise(coordinator, kms_format::FORMAT, RootRequest::RaiseKmsFormat, deadline).await
+    raise(coordinator, KMS_FORMAT, RootRequest::RaiseKmsFormat, deadline).await
 }
 
 /// Raises the format version of the cluster, and then that of a shard which this node leads, to `form`, which is at

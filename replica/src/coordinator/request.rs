@@ -5,9 +5,11 @@ use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::{self, FeedRefusal};
+use holdfast_wire::feed::FeedRefusal;
+use holdfast_wire::format::{
+    FEED_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, REMOTES_FORMAT, REPLICATION_FORMAT, SPLIT_FORMAT,
+};
 use holdfast_wire::id::{BucketId, BucketName, GroupId, RequestId};
-use holdfast_wire::kms_format;
 use holdfast_wire::moving::MigrationChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
@@ -27,7 +29,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         return Err(CallError::Unavailable { reason: "the root group is still bootstrapping".to_owned() });
     }
     if request.needs_kms_format()
-        && let Some(blocked) = upgrade_needed(coordinator, kms_format::FORMAT)?
+        && let Some(blocked) = upgrade_needed(coordinator, KMS_FORMAT)?
     {
         return Ok(Response::RootRefused(RootRefusal::KmsTooEarly(blocked.to_string())));
     }
@@ -45,7 +47,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         }
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
             if documents.iter().any(|(kind, _)| *kind == Document::Elsewhere)
-                && let Some(refused) = refuse_before_upgrade(coordinator, 2)?
+                && let Some(refused) = refuse_before_upgrade(coordinator, REMOTES_FORMAT)?
             {
                 return Ok(refused);
             }
@@ -55,7 +57,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
                 return Ok(refused);
             }
             let placement = match placement {
-                Placement::RootDirectory if format::read_by_all(coordinator, 2).is_ok() => {
+                Placement::RootDirectory if format::read_by_all(coordinator, SPLIT_FORMAT).is_ok() => {
                     Placement::nested(coordinator.member.layout().map.shards().count())
                 }
                 placement => placement,
@@ -68,7 +70,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         }
         RootRequest::ChangeBucket { request, name, change } => {
             if matches!(change, BucketChange::Feed(_))
-                && let Some(blocked) = upgrade_needed(coordinator, feed::FORMAT)?
+                && let Some(blocked) = upgrade_needed(coordinator, FEED_FORMAT)?
             {
                 return Ok(Response::RootRefused(RootRefusal::Feed(FeedRefusal::TooEarly(blocked.to_string()))));
             }
@@ -78,7 +80,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
                 return Ok(refused);
             }
             if matches!(change, BucketChange::Owner { .. })
-                && let Some(refused) = refuse_before_upgrade(coordinator, 4)?
+                && let Some(refused) = refuse_before_upgrade(coordinator, OWNER_FORMAT)?
             {
                 return Ok(refused);
             }
@@ -241,7 +243,7 @@ async fn change_replication(
         }
     }
     if change == ReplicationChange::PrepareMoves
-        && let Some(older) = upgrade_needed(coordinator, 4)?
+        && let Some(older) = upgrade_needed(coordinator, LOCKED_MOVE_FORMAT)?
     {
         return Ok(replication_refused(ReplicationRefusal::TooEarly(older.to_string())));
     }
@@ -256,7 +258,7 @@ async fn change_replication(
 }
 
 fn refuse_replication_before_upgrade(coordinator: &Coordinator) -> Result<Option<Response>, CallError> {
-    let older = upgrade_needed(coordinator, feed::FORMAT)?;
+    let older = upgrade_needed(coordinator, REPLICATION_FORMAT)?;
     Ok(older.map(|older| replication_refused(ReplicationRefusal::TooEarly(older.to_string()))))
 }
 

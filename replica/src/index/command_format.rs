@@ -7,10 +7,11 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::elsewhere::Remote;
-use holdfast_wire::kms_format::{self, is_kms_default};
+use holdfast_wire::format::{HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT};
+use holdfast_wire::kms_format::is_kms_default;
 use holdfast_wire::placement::Placement;
-use holdfast_wire::replication::{HISTORY_FORMAT, ReplicationChange};
-use holdfast_wire::request::{PIN_FORMAT, Write};
+use holdfast_wire::replication::ReplicationChange;
+use holdfast_wire::request::Write;
 
 use super::command::{Command, FeedCommand, RootCommand};
 use crate::format::NEWEST;
@@ -110,7 +111,7 @@ fn of_bucket_change(change: &BucketChange) -> u8 {
         | BucketChange::Lifecycle(_)
         | BucketChange::Quota(_) => 1,
         BucketChange::Feed(_) => 3,
-        BucketChange::Owner { .. } => 4,
+        BucketChange::Owner { .. } => OWNER_FORMAT,
     }
 }
 
@@ -130,7 +131,7 @@ fn of_replication_change(change: &ReplicationChange) -> u8 {
         | ReplicationChange::Promote { .. }
         | ReplicationChange::Fence
         | ReplicationChange::Rejoin(_) => 3,
-        ReplicationChange::PrepareMoves => 4,
+        ReplicationChange::PrepareMoves => LOCKED_MOVE_FORMAT,
     }
 }
 
@@ -179,5 +180,5 @@ fn of_placement(placement: &Placement) -> u8 {
 }
 
 fn of_kms(is_needed: bool) -> u8 {
-    if is_needed { kms_format::FORMAT } else { 1 }
+    if is_needed { KMS_FORMAT } else { 1 }
 }

@@ -2,12 +2,13 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{BucketId, ObjectKey, VersionId};
 use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    DatedRecords, Era, KeyView, LIFECYCLE_FORMAT, ListRecords, ProgressSelection, ReadPoint, ReplicaStep,
-    ReplicaVersion, ReplicaWrite, ReplicationLink, ReplicationProgress, SiteRole, VersionDelivery,
+    DatedRecords, Era, KeyView, ListRecords, ProgressSelection, ReadPoint, ReplicaStep, ReplicaVersion, ReplicaWrite,
+    ReplicationLink, ReplicationProgress, SiteRole, VersionDelivery,
 };
 use holdfast_wire::request::TrailingField;
 

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
+use holdfast_wire::format::{LIFECYCLE_FORMAT, PIN_FORMAT};
 use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::replication::{LIFECYCLE_FORMAT, SiteRole};
-use holdfast_wire::request::{ObjectPin, PIN_FORMAT, Refusal, Response, Write, WriteOutcome, WriteRequest};
+use holdfast_wire::replication::SiteRole;
+use holdfast_wire::request::{ObjectPin, Refusal, Response, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
 use super::Handler;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedSettings, FeedStatus};
+use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::{HISTORY_FORMAT, SiteRole};
+use holdfast_wire::replication::SiteRole;
 use tokio::time::Instant;
 
 use crate::coordinator::{Coordinator, format};

@@ -9,8 +9,8 @@ use std::time::Duration;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::replication::LIFECYCLE_FORMAT;
 use tokio::time::Instant;
 
 use crate::coordinator::{Coordinator, format};

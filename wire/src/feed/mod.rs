@@ -16,6 +16,3 @@ pub use change::{Change, ChangeId, ChangeKind};
 pub use request::*;
 pub use settings::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, READERS_MAX, ReaderSettings};
 pub use status::{FeedStatus, Gap, GapCause, ReaderStatus, ShardFeeds};
-
-/// The format version of everything that belongs to feeds.
-pub const FORMAT: u8 = 3;

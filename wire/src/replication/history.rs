@@ -10,9 +10,6 @@ use crate::id::GroupId;
 use crate::object::Summary;
 use crate::placement::HashRange;
 
-/// The format version from which a shard records its [`Resumptions`].
-pub const HISTORY_FORMAT: u8 = 4;
-
 /// The number of resumptions that a shard keeps for each bucket.
 const RESUMPTIONS_MAX: usize = 256;
 

@@ -28,7 +28,7 @@ pub use self::backlog::{ReplicationBacklog, ShardPosition};
 pub use self::change::{ReplicationChange, ReplicationRefusal};
 pub use self::dated::DatedRecords;
 pub use self::era::Era;
-pub use self::history::{HISTORY_FORMAT, Resumptions, ShardHistory};
+pub use self::history::{Resumptions, ShardHistory};
 pub use self::link::{DEMOTE_TIMEOUT_MS, ReplicationLink, SiteId, SiteRole};
 pub use self::progress::{PassCause, ProgressSelection, ReplicationPass, ReplicationProgress};
 pub use self::read::{DeliveryState, KeyView, ListRecords, ListedRecord, RecordPage, VersionDelivery};
@@ -40,10 +40,6 @@ pub use self::write::{
 
 /// The name of the feed reader. No remote can have this name.
 pub const READER: &str = "@replication";
-
-/// The format version from which a shard lets lifecycle expiration wait for delivery, and a standby's shard takes the
-/// time at which a version became noncurrent from the primary. A shard is raised to it when it first needs either.
-pub const LIFECYCLE_FORMAT: u8 = 4;
 
 /// The error text of a change that is parked only because its transfer takes long.
 pub const IN_PROGRESS: &str = "the transfer is in progress";

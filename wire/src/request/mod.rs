@@ -26,7 +26,7 @@ use crate::rewrap::SealPage;
 use crate::usage::BucketUsage;
 
 pub use crate::trailing::TrailingField;
-pub use pin::{ObjectPin, PIN_FORMAT};
+pub use pin::ObjectPin;
 pub use read::*;
 pub use root::*;
 pub use write::*;

@@ -5,9 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ObjectKey, Seq, VersionId};
 use crate::object::Object;
 
-/// The format version in which a log entry can carry an [`ObjectPin`].
-pub const PIN_FORMAT: u8 = 4;
-
 /// An object as the access check saw it. A write that carries it is refused with
 /// [`SourceChanged`](super::Refusal::SourceChanged) if the object was replaced or tagged differently since.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

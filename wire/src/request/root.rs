@@ -160,7 +160,7 @@ pub enum RootRequest {
         request: RequestId,
         replicas: u8,
     },
-    /// Raises the cluster's format version to [`kms_format::FORMAT`](crate::kms_format::FORMAT), which excludes older
+    /// Raises the cluster's format version to [`KMS_FORMAT`](crate::format::KMS_FORMAT), which excludes older
     /// releases for good. A shard sends it before its first write that needs that version.
     RaiseKmsFormat,
     /// Returns a bucket once every shard has its current settings. An interrupted change is visible in the root group

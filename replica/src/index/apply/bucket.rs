@@ -1,6 +1,7 @@
 //! A shard's copies of the bucket records, and its hash range.
 
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::format::SPLIT_FORMAT;
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
@@ -51,8 +52,8 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, Ind
     let gone = key::bucket(Table::Gone, id);
     match draft.bucket(id) {
         // A shard split needs the placement to assign the deleted objects that are still retained.
-        Some(bucket) if draft.form() > 1 => draft.put(gone, &bucket.placement),
-        None if draft.form() > 1 && draft.has(&gone)? => {}
+        Some(bucket) if draft.form() >= SPLIT_FORMAT => draft.put(gone, &bucket.placement),
+        None if draft.form() >= SPLIT_FORMAT && draft.has(&gone)? => {}
         _ => draft.mark(gone),
     }
     if draft.bucket(id).is_some() {

@@ -9,12 +9,13 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::feed::ChangeKind;
+use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, UploadId};
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::moving::ShardBucketState;
 use holdfast_wire::object::{Object, Upload};
-use holdfast_wire::replication::{LIFECYCLE_FORMAT, SiteRole};
+use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document, Versioning};
-use holdfast_wire::erasure::FORMAT as ERASURE_FORMAT;
 use holdfast_wire::feed::FeedChange;
+use holdfast_wire::format::{ERASURE_FORMAT, REMOTES_FORMAT, REPLICATION_FORMAT};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
@@ -249,10 +249,10 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, 
         None => {}
         Some(BucketState::Deleting | BucketState::Creating) => {
             // Members that run a release without migrations must compute the same changes.
-            if draft.form() > 1 {
+            if draft.form() >= REMOTES_FORMAT {
                 draft.remove(key::bucket(Table::Moves, id));
             }
-            if draft.form() > 2 {
+            if draft.form() >= REPLICATION_FORMAT {
                 draft.remove(key::bucket(Table::Replications, id));
             }
             draft.remove_bucket(id);

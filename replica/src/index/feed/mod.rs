@@ -7,8 +7,8 @@ mod status;
 
 use std::sync::Arc;
 
+use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::HISTORY_FORMAT;
 
 use super::Index;
 

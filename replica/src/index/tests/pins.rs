@@ -1,7 +1,8 @@
 //! Writes that are tied to the object whose tags authorized them.
 
+use holdfast_wire::format::PIN_FORMAT;
 use holdfast_wire::id::RequestId;
-use holdfast_wire::request::{Amend, Amendment, ObjectPin, PIN_FORMAT, Refusal, RenameObject, Write};
+use holdfast_wire::request::{Amend, Amendment, ObjectPin, Refusal, RenameObject, Write};
 
 use super::support::*;
 use super::writes::{is_stored, ready, refused};

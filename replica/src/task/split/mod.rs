@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::SPLIT_FORMAT;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::split::{MIDDLE, Prepared, Split, SplitPoint, SplitProgress, SplitRefusal, SplitRequest};
@@ -100,7 +101,7 @@ impl Splitting {
         if !root.leads() {
             return Err(CallError::NotLeader { leader: member.leader_of(GroupId::ROOT) });
         }
-        if let Err(older) = format::read_by_all(&self.coordinator, 2) {
+        if let Err(older) = format::read_by_all(&self.coordinator, SPLIT_FORMAT) {
             return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
         }
         if let Err(pending) = custody::all_nodes_upgraded(member) {

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use holdfast_wire::configuration::{BucketChange, Versioning};
+use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule, RuleFilter};
-use holdfast_wire::replication::{DatedRecords, LIFECYCLE_FORMAT};
+use holdfast_wire::replication::DatedRecords;
 use holdfast_wire::request::{Request, Response, RootRequest};
 use http::Method;
 use tokio::time::Instant;

@@ -7,12 +7,13 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::feed::ChangeKind;
+use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{ObjectKey, Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, Piece};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    Era, LIFECYCLE_FORMAT, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
+    Era, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
 };
 use holdfast_wire::request::{Refusal, WriteOutcome};
 use holdfast_wire::sealed::{KmsChoice, SealedBy};

@@ -1,9 +1,10 @@
 //! Expiry waits for delivery, and a standby has the times from which lifecycle rules count.
 
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::VersionId;
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
-use holdfast_wire::replication::{DatedRecords, DeliveryState, LIFECYCLE_FORMAT, ListRecords, RecordPage, SiteRole};
+use holdfast_wire::replication::{DatedRecords, DeliveryState, ListRecords, RecordPage, SiteRole};
 use holdfast_wire::request::{Amend, Amendment, RenameObject, Write};
 
 use super::{BUCKET, Side};
