@@ -62,7 +62,7 @@ pub use list::{token, untoken};
 
 use self::replication::{CheckedPrimaries, ReplicationRulesCache};
 use crate::cache::BodyCache;
-use crate::feed::target::TargetRegistry;
+use crate::feed::targets::TargetRegistry;
 use crate::minio::MinioDefaults;
 use crate::ownership::Ownership;
 use crate::replicate::Replicator;

@@ -19,7 +19,7 @@ use super::S3Service;
 use crate::error::{of_feed, of_route, slow_down};
 use crate::feed::event::{Event, EventFormat, EventSource};
 use crate::feed::rules::{NotificationRules, TargetArn};
-use crate::feed::target::{TargetError, TargetRegistry};
+use crate::feed::targets::{TargetError, TargetRegistry};
 use crate::feed::watch::require_local;
 use crate::xml::stored;
 

@@ -1,6 +1,6 @@
 //! Remotes that receive the events of bucket notifications.
 
-use holdfast_gateway::feed::target::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
+use holdfast_gateway::feed::targets::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
 use holdfast_gateway::policy::principal::ACCOUNT;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::elsewhere::{Remote, RemoteSetting, Remotes};

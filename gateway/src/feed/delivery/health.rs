@@ -157,7 +157,7 @@ pub fn doubled(first: Duration, times: u32) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::feed::target::TargetError;
+    use crate::feed::targets::TargetError;
 
     #[test]
     fn probes_are_1_to_30_seconds_apart() {

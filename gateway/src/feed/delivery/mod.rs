@@ -45,7 +45,7 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use self::counters::DeliveryCounters;
 use self::slots::SlotRegistry;
-use super::target::TargetRegistry;
+use super::targets::TargetRegistry;
 use crate::metrics::GatewayMetrics;
 use crate::replicate::Replicator;
 

@@ -1,6 +1,6 @@
 //! The result of a send, reduced to what the window needs to know. Pure.
 
-use crate::feed::target::TargetError;
+use crate::feed::targets::TargetError;
 
 pub type SendResult = Result<SendReceipt, SendError>;
 

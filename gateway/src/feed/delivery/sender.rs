@@ -23,7 +23,7 @@ use super::outlet::{BucketRules, EventOutlet, Outlet, OutletLimits, ReplicationO
 use super::policy::{SMALL_MAX, SendPolicy};
 use super::slots::{Slot, Slots};
 use super::window::{Class, Job, Window};
-use crate::feed::target::TargetLimits;
+use crate::feed::targets::TargetLimits;
 
 /// The interval at which a sender checks whether the target's limits have changed.
 const LIMITS_INTERVAL: Duration = Duration::from_secs(2);

@@ -10,7 +10,7 @@ use crate::feed::delivery::policy::SendPolicy;
 use crate::feed::delivery::window::Load;
 use crate::feed::event::{Event, EventSource};
 use crate::feed::rules::NotificationRules;
-use crate::feed::target::TargetRegistry;
+use crate::feed::targets::TargetRegistry;
 
 pub struct EventOutlet<'a> {
     pub targets: &'a TargetRegistry,

@@ -14,7 +14,7 @@ pub use self::replication::ReplicationOutlet;
 use super::outcome::SendResult;
 use super::policy::SendPolicy;
 use super::window::Load;
-use crate::feed::target::TargetLimits;
+use crate::feed::targets::TargetLimits;
 
 /// A bucket record, and what it means for one reader.
 pub struct BucketRules<O: Outlet> {

@@ -12,7 +12,7 @@ use crate::body::IntakeError;
 use crate::feed::delivery::outcome::{SendError, SendFault, SendReceipt, SendResult};
 use crate::feed::delivery::policy::SendPolicy;
 use crate::feed::delivery::window::Load;
-use crate::feed::target::TargetLimits;
+use crate::feed::targets::TargetLimits;
 use crate::replicate::rules::ReplicationRules;
 use crate::replicate::{PartnerRefusal, ReplicationError, Replicator};
 use crate::store::{RemoteError, RemoteRequestError, SOURCE_MARK, StoreError};

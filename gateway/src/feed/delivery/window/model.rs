@@ -17,7 +17,7 @@ use super::{CAPACITY, Class, Job, Load, Request, Window};
 use crate::feed::delivery::outcome::{SendError, SendFault, SendReceipt, SendResult};
 use crate::feed::delivery::policy::SendPolicy;
 use crate::feed::fixtures;
-use crate::feed::target::{SEND_TIMEOUT, TargetError};
+use crate::feed::targets::{SEND_TIMEOUT, TargetError};
 
 const TICK: Duration = Duration::from_millis(10);
 const IN_FLIGHT: usize = 32;

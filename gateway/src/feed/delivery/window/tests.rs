@@ -7,7 +7,7 @@ use proptest::prelude::{Just, ProptestConfig, Strategy, any};
 use proptest::{prop_oneof, proptest};
 
 use super::model::{Sender, World};
-use crate::feed::target::TargetError;
+use crate::feed::targets::TargetError;
 
 fn outages() -> [TargetError; 3] {
     let (refused, unavailable) = ("connection refused".to_owned(), "status 503".to_owned());

@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use super::{Peer, events, input, open};
 use crate::feed::event::{Event, EventFormat, message};
-use crate::feed::target::{SEND_TIMEOUT, SigningSecret, TargetError, TargetInput};
+use crate::feed::targets::{SEND_TIMEOUT, SigningSecret, TargetError, TargetInput};
 
 const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
 

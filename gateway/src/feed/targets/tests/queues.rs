@@ -2,7 +2,7 @@ use holdfast_wire::feed::target::TargetKind::{Kafka, Nats, Redis};
 
 use super::{Peer, Server, events, input, open};
 use crate::feed::event::{EventFormat, message};
-use crate::feed::target::TargetError;
+use crate::feed::targets::TargetError;
 
 /// The end of a request that carries an event.
 const EVENT_END: &str = "}]}\r\n";

@@ -5,7 +5,7 @@ use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::OsRandom;
 
 use super::input;
-use crate::feed::target::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
+use crate::feed::targets::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
 
 #[test]
 fn secrets_are_encrypted_and_bound_to_the_name_and_the_endpoint() {

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
 use super::{input, shared};
-use crate::feed::target::{TargetConfig, TargetRegistry};
+use crate::feed::targets::{TargetConfig, TargetRegistry};
 use crate::store::RemoteError;
 use crate::store::remote::registry::{RemoteRegistry, RemotesSource};
 
