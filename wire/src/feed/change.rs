@@ -68,7 +68,8 @@ pub struct Change {
     pub version: Option<VersionId>,
     /// The size of that version in bytes; 0 for a delete marker.
     pub size: u64,
-    /// Its ETag without quotes; empty for a delete marker.
+    /// Its ETag without quotes; empty for a delete marker and for the finding of a pass. An expiry's marker that replaces a
+    /// primary's `null` version has that version's, and the difference that a rewrap causes has the rewrapped one's.
     pub etag: String,
     /// `None` for lifecycle rules, operator commands, and the first writes after a feed was enabled.
     pub actor: Option<Arc<Actor>>,

@@ -6,6 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Era;
 use crate::id::GroupId;
 use crate::object::Summary;
 use crate::placement::HashRange;
@@ -13,9 +14,10 @@ use crate::placement::HashRange;
 /// The number of resumptions that a shard keeps for each bucket.
 const RESUMPTIONS_MAX: usize = 256;
 
-/// No version above the log index `index` has a time between `after_ms` and `before_ms`, both exclusive.
+/// No version of `era` above the log index `index` has a time between `after_ms` and `before_ms`, both exclusive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Resumption {
+    era: Era,
     index: u64,
     after_ms: u64,
     before_ms: u64,
@@ -28,11 +30,11 @@ pub struct Resumptions(Vec<Resumption>);
 impl Resumptions {
     /// Records that every change above the log index `index` is made at `now_ms` or later. Earlier records
     /// from a clock that was ahead are narrowed, or they would deny those changes.
-    pub fn resume(&mut self, index: u64, now_ms: u64) {
+    pub fn resume(&mut self, era: Era, index: u64, now_ms: u64) {
         self.0.iter_mut().for_each(|earlier| earlier.before_ms = earlier.before_ms.min(now_ms));
-        match self.0.last_mut().filter(|last| last.index == index) {
+        match self.0.last_mut().filter(|last| (last.era, last.index) == (era, index)) {
             Some(last) => last.before_ms = now_ms,
-            None => self.0.push(Resumption { index, after_ms: 0, before_ms: now_ms }),
+            None => self.0.push(Resumption { era, index, after_ms: 0, before_ms: now_ms }),
         }
         self.0.drain(..self.0.len().saturating_sub(RESUMPTIONS_MAX));
     }
@@ -65,13 +67,14 @@ pub struct ShardHistory {
 }
 
 impl ShardHistory {
-    /// Whether the shard cannot have written this version of the bucket's current era. The version must have been seen
-    /// before the history was read.
-    pub fn contradicts(&self, version: &Summary) -> bool {
-        let index = version.seq.index;
-        let denies = |resumption: &Resumption| index > resumption.index && resumption.excludes(version.modified_ms);
+    /// Whether the shard cannot have written this version. The version must have been seen before the history was read.
+    /// Versions of eras before the `current` one may come from another cluster, for whose eras there are no resumptions.
+    pub fn contradicts(&self, version: &Summary, current: Era) -> bool {
+        let (era, index) = (version.seq.era(), version.seq.index);
+        let denies = |it: &Resumption| it.era == era && index > it.index && it.excludes(version.modified_ms);
+        let is_beyond = era >= current && index > self.last;
         // Migrated versions have no position in a shard's log.
-        version.seq.group != GroupId::ROOT && (index > self.last || self.resumptions.0.iter().any(denies))
+        version.seq.group != GroupId::ROOT && (is_beyond || self.resumptions.0.iter().any(denies))
     }
 }
 
@@ -82,8 +85,8 @@ mod tests {
     #[test]
     fn only_the_latest_resumptions_are_kept_and_an_idle_shard_adds_none() {
         let mut resumptions = Resumptions::default();
-        (0..1000).for_each(|at| resumptions.resume(at / 2, at));
+        (0..1000).for_each(|at| resumptions.resume(Era(0), at / 2, at));
         assert_eq!(resumptions.0.len(), RESUMPTIONS_MAX);
-        assert_eq!(resumptions.0[0], Resumption { index: 244, after_ms: 0, before_ms: 489 });
+        assert_eq!(resumptions.0[0], Resumption { era: Era(0), index: 244, after_ms: 0, before_ms: 489 });
     }
 }

@@ -169,9 +169,9 @@ impl Replicator {
         // A gap is in the backlog until its pass has been requested.
         let lacks_changes = unread == Unread::Parked || self.backlog_now(bucket).await?.gap;
         let progress = self.progress_now(bucket).await?;
-        let began_ms = progress.pass.filter(|it| it.cause.is_repair()).map(|it| it.began_ms);
+        let began_ms = progress.pass.as_ref().filter(|it| it.cause.is_repair()).map(|it| it.began_ms);
         if let Some(before_ms) = lacks_changes.then_some(u64::MAX).or(began_ms) {
-            Repair::new(self, bucket, before_ms, progress.started_ms).prove(key, &mut losses).await?;
+            Repair::new(self, bucket, before_ms, &progress).prove(key, &mut losses).await?;
         }
         if unread == Unread::Backlog && !losses.is_empty() {
             return Err(ReplicationError::Unsendable(PROOF_NOT_REACHED));

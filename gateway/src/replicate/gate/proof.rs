@@ -37,9 +37,9 @@ pub enum Proof<'a> {
     Change(&'a Change),
     /// The version that is sent to an ordinary bucket.
     Replacement(&'a Summary),
-    /// A standby is being repaired because changes were lost before this time, or because it has joined in this era
-    /// after its differences were named. What was written since `started_ms` must fit the history of its shard.
-    Repair { before_ms: u64, started_ms: u64, era: Era, history: &'a ShardHistory },
+    /// A standby is being repaired because changes were lost before this time, and the version fits the history of its
+    /// shard. `joined_ms` is set until the standby has been complete once: what it had by then was named when it joined.
+    Repair { before_ms: u64, joined_ms: Option<u64>, era: Era, history: &'a ShardHistory },
     /// An operator has seen the list of an ordinary bucket's objects up to this time, by the store's clock.
     Named { until_ms: u64 },
 }
@@ -83,9 +83,9 @@ impl Loss {
     pub fn is_proven_by(&self, proof: Proof<'_>) -> bool {
         match (self, proof) {
             (_, Proof::Change(change)) => self.is_caused_by(change),
-            (Self::Version(it) | Self::Lock(it, _), Proof::Repair { before_ms, started_ms, era, history }) => {
-                let is_known = it.modified_ms <= started_ms || !history.contradicts(it);
-                it.seq.era() < era || it.modified_ms <= before_ms && is_known
+            (Self::Version(it) | Self::Lock(it, _), Proof::Repair { before_ms, joined_ms, era, history }) => {
+                let is_before = |time_ms| it.seq.era() < era || it.modified_ms <= time_ms;
+                is_before(before_ms) && (joined_ms.is_some_and(is_before) || !history.contradicts(it, era))
             }
             (Self::Object { source: Some(seq), .. }, Proof::Replacement(sent)) => *seq < sent.seq,
             (Self::Object { source: None, modified_ms }, Proof::Replacement(sent)) => {
@@ -97,22 +97,29 @@ impl Loss {
         }
     }
 
-    /// A pass at a standby passes the gate before it records a difference, so that difference is a proof too.
+    /// A pass at a standby passes the gate before it records a difference, so that difference is a proof too. That of
+    /// a rewrap, which has an ETag, is not.
     fn is_caused_by(&self, change: &Change) -> bool {
         use ChangeKind::{Completed, Copied, Covered, Expired, ExpiredCovered, Put, Removed};
         let (named, kind) = (change.version.unwrap_or(VersionId::Null), change.kind);
         let writes = matches!(kind, Put | Copied | Completed | Covered | ExpiredCovered);
         let removes = matches!(kind, Removed | Expired);
+        let is_finding = kind.is_difference() && change.etag.is_empty();
         match self {
             Self::Version(it) => {
                 // A lifecycle rule means only the object that it has evaluated, even if a later one has the same ID.
-                let is_exact = it.versioned || kind == Expired;
-                let destroys = if is_exact { removes && change.etag == it.etag } else { removes || writes };
-                named == it.version() && precedes(it.seq, change) && (destroys || kind.is_difference())
+                let destroys = match kind {
+                    _ if it.versioned => removes && change.etag == it.etag,
+                    Expired => change.etag == it.etag,
+                    // Changes from before format 4 do not name the replaced version.
+                    ExpiredCovered => it.marker || change.etag.is_empty() || change.etag == it.etag,
+                    _ => removes || writes,
+                };
+                named == it.version() && precedes(it.seq, change) && (destroys || is_finding)
             }
             Self::Lock(it, _) => {
                 let amends = matches!(kind, ChangeKind::RetentionChanged | ChangeKind::LegalHoldChanged);
-                named == it.version() && precedes(it.seq, change) && (amends || kind.is_difference())
+                named == it.version() && precedes(it.seq, change) && (amends || is_finding)
             }
             Self::Object { source: Some(seq), .. } => {
                 let reaches = !matches!(named, VersionId::Of(removed) if removed < *seq);
@@ -203,12 +210,36 @@ mod tests {
     #[test]
     fn a_repair_covers_only_what_is_older_than_its_cause() {
         let covers = |before_ms, started_ms, era, last| {
+            let joined_ms = Some(started_ms);
             let history = &ShardHistory { range: HashRange::ALL, last, resumptions: Resumptions::default() };
-            Loss::Version(version(5)).is_proven_by(Proof::Repair { before_ms, started_ms, era: Era(era), history })
+            Loss::Version(version(5)).is_proven_by(Proof::Repair { before_ms, joined_ms, era: Era(era), history })
         };
         assert_eq!([covers(5, 0, 0, 9), covers(4, 0, 0, 9), covers(4, 0, 1, 9)], [true, false, true]);
         // The shard has never reached the version's position.
         assert_eq!([covers(5, 4, 0, 4), covers(5, 5, 0, 4), covers(5, 4, 1, 4)], [false, true, true]);
+    }
+
+    #[test]
+    fn once_a_standby_was_complete_old_eras_and_old_times_must_fit_the_history_too() {
+        let covers = |joined_ms, resumed_in, era| {
+            let mut history = ShardHistory { range: HashRange::ALL, last: 9, resumptions: Resumptions::default() };
+            history.resumptions.resume(Era(resumed_in), 4, 6);
+            let repair = Proof::Repair { before_ms: 9, joined_ms, era: Era(era), history: &history };
+            Loss::Version(version(5)).is_proven_by(repair)
+        };
+        assert_eq!([covers(Some(5), 0, 0), covers(None, 0, 0)], [true, false], "a lost rename keeps its time");
+        assert_eq!([covers(Some(0), 0, 2), covers(None, 0, 2)], [true, false], "a failback has no pass");
+        assert!(covers(None, 2, 2), "a rebuilt site has not written the versions of era 0");
+    }
+
+    #[test]
+    fn a_rewrap_or_the_expiry_of_a_suspended_version_does_not_replace_another() {
+        let loss = Loss::Version(Summary { etag: "newer".to_owned(), ..null("k", 5).summary });
+        let proves = |kind, etag: &str| {
+            loss.is_proven_by(Proof::Change(&Change { etag: etag.to_owned(), ..change(kind, "k", 9, None) }))
+        };
+        assert_eq!(["", "older"].map(|etag| proves(ChangeKind::Differs, etag)), [true, false]);
+        assert_eq!(["newer", "older"].map(|etag| proves(ChangeKind::ExpiredCovered, etag)), [true, false]);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedRequest, FeedResponse};
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::placement;
-use holdfast_wire::replication::{Era, ShardHistory};
+use holdfast_wire::replication::{Era, ReplicationProgress, ShardHistory};
 
 use super::pending;
 use super::proof::{Loss, Proof};
@@ -19,22 +19,22 @@ pub struct Repair<'a> {
     replicator: &'a Replicator,
     bucket: &'a Bucket,
     before_ms: u64,
-    started_ms: u64,
+    joined_ms: Option<u64>,
     /// The histories of the shards that have been asked.
     histories: Vec<ShardHistory>,
 }
 
 impl<'a> Repair<'a> {
-    /// `started_ms` is when the bucket got its current role.
-    pub fn new(replicator: &'a Replicator, bucket: &'a Bucket, before_ms: u64, started_ms: u64) -> Self {
-        Self { replicator, bucket, before_ms, started_ms, histories: Vec::new() }
+    pub fn new(replicator: &'a Replicator, bucket: &'a Bucket, before_ms: u64, progress: &ReplicationProgress) -> Self {
+        let joined_ms = progress.complete_ms.is_none().then_some(progress.started_ms);
+        Self { replicator, bucket, before_ms, joined_ms, histories: Vec::new() }
     }
 
     /// Removes the losses of one key that the repair explains.
     pub async fn prove(&mut self, key: &ObjectKey, losses: &mut Vec<Loss>) -> Result<(), RouteError> {
-        let (before_ms, started_ms, era) = (self.before_ms, self.started_ms, Era::of(self.bucket));
+        let (before_ms, joined_ms, era) = (self.before_ms, self.joined_ms, Era::of(self.bucket));
         let history = self.history_of(key).await?;
-        losses.retain(|loss| !loss.is_proven_by(Proof::Repair { before_ms, started_ms, era, history }));
+        losses.retain(|loss| !loss.is_proven_by(Proof::Repair { before_ms, joined_ms, era, history }));
         Ok(())
     }
 

@@ -52,9 +52,8 @@ impl PassStep {
             }
         }
         if self.pass.cause.is_repair() && !losses.is_empty() {
-            let started_ms =
-                self.replicator.progress_now(&self.bucket).await.map_err(ReplicationError::from)?.started_ms;
-            let mut repair = Repair::new(&self.replicator, &self.bucket, self.pass.began_ms, started_ms);
+            let progress = self.replicator.progress_now(&self.bucket).await.map_err(ReplicationError::from)?;
+            let mut repair = Repair::new(&self.replicator, &self.bucket, self.pass.began_ms, &progress);
             for (key, losses) in &mut losses {
                 repair.prove(key, losses).await.map_err(ReplicationError::from)?;
             }

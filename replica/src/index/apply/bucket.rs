@@ -5,6 +5,7 @@ use holdfast_wire::format::SPLIT_FORMAT;
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
 use super::{feed, lifecycle, multipart, quota};
@@ -28,6 +29,9 @@ pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<CommandOutcome, 
         }
         if bucket.configuration.quota.is_none() {
             quota::forget(draft, id)?;
+        }
+        if SiteRole::of(&bucket) == Some(SiteRole::Fenced) {
+            super::replication::history::forget(draft, id)?;
         }
         feed::configure(draft, &bucket);
         draft.put_bucket(bucket);

@@ -2,6 +2,7 @@
 //! Object Lock, quotas, migrations and a bucket's replication role restrict only a change of the key ID.
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::object::Upload;
 use holdfast_wire::replication::{Difference, SiteRole};
 use holdfast_wire::request::{Deleted, Refusal, WriteOutcome};
@@ -41,7 +42,8 @@ fn swap_one(draft: &mut Draft<'_>, bucket: &Bucket, swap: &SealSwap) -> Result<(
             draft.put_object_at(version::row(bucket.id, key, seq, current), &object);
             if swap.changes_key_id() && SiteRole::of(bucket).is_some_and(SiteRole::sends) {
                 let (version, modified_ms) = (object.summary.version(), draft.place.now_ms);
-                feed::record_difference(draft, bucket, key, Difference { version, modified_ms, damaged: false });
+                let etag = if draft.form() >= HISTORY_FORMAT { object.summary.etag } else { String::new() };
+                feed::record_difference(draft, bucket, key, Difference { version, modified_ms, damaged: false }, etag);
             }
         }
         SealHolder::Deleted(seq) => {

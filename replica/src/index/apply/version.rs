@@ -9,8 +9,10 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
 use holdfast_wire::feed::ChangeKind;
+use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
+use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
 use super::{feed, lifecycle, undelete};
@@ -113,6 +115,7 @@ pub fn cover(
     current: Option<Object>,
     why: DeletionCause,
 ) -> Result<Summary, IndexError> {
+    let etag = expired_etag(draft, bucket, key, current.as_ref(), why)?;
     make_way(draft, bucket, key, current, why)?;
     let summary = Summary {
         seq: draft.version_seq(bucket),
@@ -125,8 +128,28 @@ pub fn cover(
     let marker = Object { summary, ..Object::default() };
     insert(draft, bucket.id, key, &marker, false);
     let kind = if why == DeletionCause::Expired { ChangeKind::ExpiredCovered } else { ChangeKind::Covered };
-    feed::record(draft, bucket, kind, key, &marker.summary);
+    feed::record(draft, bucket, kind, key, &Summary { etag, ..marker.summary.clone() });
     Ok(marker.summary)
+}
+
+/// With suspended versioning, an expiry's delete marker replaces the `null` version. Its change names that version, or
+/// else the expired one, so that a standby does not give up another.
+fn expired_etag(
+    draft: &Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    current: Option<&Object>,
+    why: DeletionCause,
+) -> Result<String, IndexError> {
+    let is_needed = why == DeletionCause::Expired
+        && bucket.versioning() == Versioning::Suspended
+        && SiteRole::of(bucket).is_some_and(SiteRole::sends_to_standby);
+    if !is_needed || draft.form() < HISTORY_FORMAT {
+        return Ok(String::new());
+    }
+    let null = find(draft, bucket.id, key, VersionId::Null)?.map(|found| found.object);
+    let named = null.as_ref().filter(|null| !null.summary.marker).or(current);
+    Ok(named.map(|object| object.summary.etag.clone()).unwrap_or_default())
 }
 
 /// Deletes the current object in an unversioned bucket, and retains it for undelete.

@@ -53,12 +53,18 @@ pub fn record(draft: &mut Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &Ob
     append(draft, bucket.id, feed, change);
 }
 
-/// Adds a finding of a replication pass to the bucket's feed.
-pub fn record_difference(draft: &mut Draft<'_>, bucket: &Bucket, key: &ObjectKey, difference: Difference) {
+/// Adds a difference to the bucket's feed. `etag` is empty for the finding of a pass; see [`Change::etag`].
+pub fn record_difference(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    difference: Difference,
+    etag: String,
+) {
     let Some(mut feed) = draft.feed(bucket.id).filter(|feed| feed.extent.enabled) else { return };
     let kind = if difference.damaged { ChangeKind::Damaged } else { ChangeKind::Differs };
     let time_ms = difference.modified_ms.min(draft.place.now_ms);
-    let change = Change { version: Some(difference.version), time_ms, ..next_change(draft, bucket, kind, key) };
+    let change = Change { version: Some(difference.version), time_ms, etag, ..next_change(draft, bucket, kind, key) };
     let earlier_ms = feed.readers.cursors.get(READER).and_then(|cursor| feed.extent.oldest_difference_after(cursor));
     feed.extent.difference_ms = earlier_ms.map_or(time_ms, |earlier_ms| earlier_ms.min(time_ms));
     feed.extent.last_difference = change.id.index;

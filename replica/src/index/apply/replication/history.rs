@@ -1,7 +1,7 @@
 //! Keeps the [`Resumptions`] of the buckets that send to a standby.
 
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::{Resumptions, SiteRole};
+use holdfast_wire::replication::{Era, Resumptions, SiteRole};
 
 use crate::index::IndexError;
 use crate::index::apply::Draft;
@@ -13,7 +13,7 @@ pub fn resume(draft: &mut Draft<'_>) -> Result<CommandOutcome, IndexError> {
         let Some(feed) = draft.feed(bucket.id) else { continue };
         let row = key::bucket(Table::Resumptions, bucket.id);
         let mut resumptions: Resumptions = draft.record(&row)?.unwrap_or_default();
-        resumptions.resume(feed.extent.end(), draft.place.now_ms);
+        resumptions.resume(Era::of(bucket), feed.extent.end(), draft.place.now_ms);
         draft.put(row, &resumptions);
     }
     Ok(CommandOutcome::Done)
@@ -30,6 +30,7 @@ pub fn allow_time(draft: &mut Draft<'_>, bucket: BucketId, modified_ms: u64) -> 
     Ok(())
 }
 
+/// Must also be called for a fenced bucket, which may get back the versions that it has lost.
 pub fn forget(draft: &mut Draft<'_>, bucket: BucketId) -> Result<(), IndexError> {
     let row = key::bucket(Table::Resumptions, bucket);
     if draft.has(&row)? {

@@ -58,7 +58,7 @@ pub(super) fn differs(
         return Err(Refusal::Replica(ReplicaRefusal::WrongSize).into());
     }
     for difference in found.differences {
-        feed::record_difference(draft, bucket, &found.key, difference);
+        feed::record_difference(draft, bucket, &found.key, difference, String::new());
     }
     Ok(done(draft))
 }

@@ -3,7 +3,7 @@
 use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::object::Summary;
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::{RenameObject, Write};
 
 use super::{BUCKET, Side};
@@ -22,7 +22,7 @@ impl Side {
     }
 
     fn contradicts(&self, version: &Summary) -> bool {
-        self.index.reader().history(BUCKET).unwrap().unwrap().contradicts(version)
+        self.index.reader().history(BUCKET).unwrap().unwrap().contradicts(version, Era(0))
     }
 }
 
@@ -59,4 +59,15 @@ fn a_clock_that_was_ahead_does_not_deny_later_versions() {
     let corrected = side.put_at(3000, "corrected");
     let lost = Summary { modified_ms: 2999, ..corrected.clone() };
     assert_eq!([&ahead, &corrected, &lost].map(|version| side.contradicts(version)), [false, false, true]);
+}
+
+#[test]
+fn a_fenced_bucket_forgets_its_resumptions() {
+    let mut side = Side::new(SiteRole::Primary, Versioning::Off);
+    side.now_ms = 3000;
+    side.apply(Command::Resume);
+    let lost = Summary { modified_ms: 2999, ..side.put_at(3000, "new") };
+    assert!(side.contradicts(&lost));
+    side.relink(|link| link.role = SiteRole::Fenced);
+    assert!(!side.contradicts(&lost));
 }

@@ -1,10 +1,11 @@
 //! Expiry waits for delivery, and a standby has the times from which lifecycle rules count.
 
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::VersionId;
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
-use holdfast_wire::replication::{DatedRecords, DeliveryState, ListRecords, RecordPage, SiteRole};
+use holdfast_wire::replication::{DatedRecords, DeliveryState, ListRecords, READER, RecordPage, SiteRole};
 use holdfast_wire::request::{Amend, Amendment, RenameObject, Write};
 
 use super::{BUCKET, Side};
@@ -173,4 +174,18 @@ fn a_standby_takes_the_time_at_which_a_version_became_noncurrent() {
     standby.apply(RAISE);
     send(&mut standby);
     assert_eq!(standby.dated(), primary.dated());
+}
+
+#[test]
+fn an_expiry_with_suspended_versioning_names_the_null_version_that_it_replaces() {
+    let mut side = Side::expiring(Versioning::Suspended);
+    side.relink(|link| link.role = SiteRole::Primary);
+    side.apply(RAISE);
+    side.put("k", "x");
+    side.pass(None);
+    let etag = side.index.object(BUCKET, &key("k")).unwrap().unwrap().summary.etag;
+    assert_eq!(side.expire(), 1);
+    let (change, _) = side.index.reader().backlog(BUCKET, READER, 0, 9).unwrap().unwrap().changes.remove(0);
+    assert!(!etag.is_empty());
+    assert_eq!((change.kind, change.etag), (ChangeKind::ExpiredCovered, etag));
 }
