@@ -10,11 +10,11 @@ use parking_lot::Mutex;
 use super::activity::ConnectionActivity;
 use crate::limits::Limits;
 
-/// A body of up to this size, such as a sign-in or an STS request, always replaces the slowest, so that a flood cannot
-/// keep users from getting credentials.
-const SMALL: u64 = 64 << 10;
-/// A larger body replaces only one that is this far behind. Otherwise uploads to a busy public bucket would abort each
-/// other.
+/// A body of up to this size, such as a sign-in or an STS request, always replaces the slowest of its kind, so
+/// that a flood cannot keep users from getting credentials. Larger bodies leave it an eighth of the room.
+pub const SMALL: u64 = 64 << 10;
+/// A larger body replaces, and is replaced by, another only if that one is this far behind. Otherwise any request could
+/// abort an upload to a busy public bucket.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// The anonymous bodies that are being received.
@@ -45,7 +45,7 @@ impl AnonymousBodies {
     pub fn new(limits: &Limits) -> Self {
         Self {
             max_count: limits.max_in_flight.div_ceil(2) as usize,
-            max_bytes: (limits.max_in_flight_bytes / 2).max(limits.body_window),
+            max_bytes: (limits.max_in_flight_bytes / 2).max(limits.body_window + SMALL),
             window: limits.body_window,
             state: Mutex::default(),
         }
@@ -55,12 +55,18 @@ impl AnonymousBodies {
     /// necessary. Returns `None` if there is no room.
     pub fn enter(self: &Arc<Self>, pulse: &Arc<ConnectionActivity>, length: u64) -> Option<AnonymousPlace> {
         let bytes = length.min(self.window);
-        let grace = if bytes <= SMALL { Duration::ZERO } else { GRACE };
+        let (max_count, max_bytes) = match bytes {
+            ..=SMALL => (self.max_count, self.max_bytes),
+            _ => (self.max_count - self.max_count / 8, (self.max_bytes - self.max_bytes / 8).max(self.window)),
+        };
         let mut state = self.state.lock();
-        while state.bodies.len() >= self.max_count || state.bytes + bytes > self.max_bytes {
+        while state.bodies.len() >= max_count || state.bytes + bytes > max_bytes {
             let others = state.bodies.iter().filter(|(_, (_, other))| !Arc::ptr_eq(other, pulse));
-            let slowest = others.filter_map(|(id, (_, other))| Some((other.waiting()?.1, *id))).min();
-            let (_, id) = slowest.filter(|(since, _)| since.elapsed() >= grace)?;
+            let replaceable = others.filter_map(|(id, (other_bytes, other))| {
+                let since = other.waiting()?.1;
+                (bytes.max(*other_bytes) <= SMALL || since.elapsed() >= GRACE).then_some((since, *id))
+            });
+            let (_, id) = replaceable.min()?;
             state.remove(id)?.shed.notify_one();
         }
         state.next_id += 1;
@@ -97,25 +103,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_small_body_replaces_the_slowest_at_once_and_a_large_one_after_a_second() {
+    async fn small_bodies_replace_each_other_at_once_and_a_large_one_only_after_a_second() {
         let limits = Limits { max_in_flight_bytes: 4 << 20, ..Limits::default() };
         let bodies = Arc::new(AnonymousBodies::new(&limits));
-        let first = stalled();
-        let _first = bodies.enter(&first, u64::MAX).unwrap();
+        let (large, small) = (stalled(), stalled());
+        let _large = bodies.enter(&large, u64::MAX).unwrap();
+        assert!(bodies.enter(&stalled(), u64::MAX).is_none(), "an eighth is left for small bodies");
         tokio::time::advance(GRACE / 4).await;
-        let second = stalled();
-        let _second = bodies.enter(&second, 1 << 30).unwrap();
-        assert!(bodies.enter(&stalled(), SMALL + 1).is_none());
-        assert!(!is_shed(&first));
+        let _small = bodies.enter(&small, SMALL).unwrap();
+        let flood: Vec<_> = (0..100).map(|_| bodies.enter(&stalled(), SMALL).unwrap()).collect();
+        assert!(is_shed(&small) && !is_shed(&large));
 
-        let small = bodies.enter(&stalled(), SMALL).unwrap();
-        assert!(is_shed(&first) && !is_shed(&second));
-        drop(small);
-        tokio::time::advance(GRACE / 4).await;
-        let _third = bodies.enter(&stalled(), u64::MAX).unwrap();
-        assert!(bodies.enter(&stalled(), u64::MAX).is_none());
+        drop(flood);
         tokio::time::advance(GRACE).await;
-        assert!(bodies.enter(&stalled(), u64::MAX).is_some() && is_shed(&second));
+        assert!(bodies.enter(&stalled(), u64::MAX).is_some() && is_shed(&large));
     }
 
     #[tokio::test]

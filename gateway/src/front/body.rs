@@ -10,7 +10,7 @@ use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
 use super::Client;
-use super::anonymous::AnonymousPlace;
+use super::anonymous::{AnonymousPlace, SMALL};
 use crate::call::{Call, CallerIdentity};
 use crate::throughput::ThroughputMeter;
 
@@ -38,6 +38,10 @@ pub enum Sender {
 }
 
 impl Sender {
+    fn may_authenticate(&self) -> bool {
+        matches!(self, Self::CallerOf(call) if call.who().is_none())
+    }
+
     pub(super) fn is_anonymous(&self) -> bool {
         match self {
             Self::Anonymous => true,
@@ -52,7 +56,9 @@ pub struct LimitedBody<B = Incoming> {
     inner: B,
     client: Client,
     sender: Sender,
-    place: Option<AnonymousPlace>,
+    /// With the length for which it was taken.
+    place: Option<(u64, AnonymousPlace)>,
+    length: Option<u64>,
     pace: ThroughputMeter,
     max_bytes: usize,
     received: u64,
@@ -68,6 +74,7 @@ impl<B> LimitedBody<B> {
             client,
             sender,
             place: None,
+            length: None,
             pace,
             max_bytes: max_bytes.unwrap_or(usize::MAX),
             received: 0,
@@ -91,9 +98,15 @@ impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> Body for LimitedBody<B
         let Client { shared, pulse, .. } = &this.client;
         if !this.sender.is_anonymous() || this.ended || this.inner.is_end_stream() {
             this.place = None;
-        } else if this.place.is_none() {
-            let length = this.inner.size_hint().exact().unwrap_or(this.max_bytes as u64);
-            this.place = shared.anonymous.enter(pulse, length);
+        } else {
+            let length = *this.length.get_or_insert(this.inner.size_hint().exact().unwrap_or(this.max_bytes as u64));
+            // The signature of a form is near its beginning, so only that part counts at first.
+            let length =
+                if this.sender.may_authenticate() && this.received < SMALL { length.min(SMALL) } else { length };
+            if this.place.as_ref().is_none_or(|(taken_for, _)| *taken_for != length) {
+                this.place = None;
+                this.place = shared.anonymous.enter(pulse, length).map(|place| (length, place));
+            }
             if this.place.is_none() {
                 return Poll::Ready(Some(Err(BodyError::Busy)));
             }
