@@ -226,7 +226,11 @@ impl Authorizer {
             seen = Some(buckets.record(bucket, required.place.key, required.place.version).await?);
         }
         let of = |record: &Option<ObjectAccessRecord>| {
-            let tags = seen.as_ref().map(|seen| seen.as_ref().map(|record| record.tags.clone()).unwrap_or_default());
+            // Tags that only statements about other actions test must not make concurrent writes of this one fail.
+            let mut statements = all().flat_map(|policy| &policy.statements);
+            let is_tested = statements.any(|it| it.covers_action(required.action) && it.asks_for(EXISTING_TAGS));
+            let tested = seen.as_ref().filter(|_| is_tested);
+            let tags = tested.map(|seen| seen.as_ref().map(|record| record.tags.clone()).unwrap_or_default());
             Some(DecisionSubject(record.as_ref().map(|record| record.basis.clone()), tags))
         };
         // A caller who is denied because of an object's tags must not learn whether the object exists.
