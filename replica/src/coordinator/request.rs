@@ -7,7 +7,8 @@ use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::format::{
-    FEED_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, REMOTES_FORMAT, REPLICATION_FORMAT, SPLIT_FORMAT,
+    FEED_FORMAT, HISTORY_FORMAT, KMS_FORMAT, LIFECYCLE_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, REMOTES_FORMAT,
+    REPLICATION_FORMAT, SPLIT_FORMAT,
 };
 use holdfast_wire::id::{BucketId, BucketName, GroupId, RequestId};
 use holdfast_wire::moving::MigrationChange;
@@ -75,12 +76,19 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
                 return Ok(Response::RootRefused(RootRefusal::Feed(FeedRefusal::TooEarly(blocked.to_string()))));
             }
             if matches!(change, BucketChange::Document(Document::KeyMap, _))
-                && let Some(refused) = refuse_before_upgrade(coordinator, 3)?
+                && let Some(refused) = refuse_before_upgrade(coordinator, KMS_FORMAT)?
             {
                 return Ok(refused);
             }
             if matches!(change, BucketChange::Owner { .. })
                 && let Some(refused) = refuse_before_upgrade(coordinator, OWNER_FORMAT)?
+            {
+                return Ok(refused);
+            }
+            if matches!(change, BucketChange::Lifecycle(Some(_)))
+                && let Some(bucket) = coordinator.member.group(GroupId::ROOT)?.index().bucket_named(&name)
+                && SiteRole::of(&bucket).is_some()
+                && let Some(refused) = refuse_later_raise(coordinator, LIFECYCLE_FORMAT)?
             {
                 return Ok(refused);
             }
@@ -221,6 +229,13 @@ async fn change_replication(
     deadline: Instant,
 ) -> Result<Response, CallError> {
     let root = coordinator.member.group(GroupId::ROOT)?;
+    if let ReplicationChange::Start { standby, .. } = &change {
+        let has_lifecycle = root.index().bucket(bucket).is_some_and(|bucket| bucket.configuration.lifecycle.is_some());
+        let form = if standby.is_some() { Some(HISTORY_FORMAT) } else { has_lifecycle.then_some(LIFECYCLE_FORMAT) };
+        if let Some(refused) = form.map(|form| refuse_later_raise(coordinator, form)).transpose()?.flatten() {
+            return Ok(refused);
+        }
+    }
     match (root.index().bucket(bucket).filter(|bucket| SiteRole::of(bucket).is_some()), &change) {
         (Some(_), _) => {}
         (None, ReplicationChange::Start { .. }) => {
@@ -255,6 +270,12 @@ async fn change_replication(
         install_everywhere(coordinator, bucket, deadline).await?;
     }
     respond(coordinator, outcome)
+}
+
+/// Refuses an anonymous change of replication or lifecycle after which a worker would raise the format version to `form`.
+fn refuse_later_raise(coordinator: &Coordinator, form: u8) -> Result<Option<Response>, CallError> {
+    let blocked = upgrade_needed(coordinator, form)?.filter(|blocked| *blocked == FormatUpgradeBlocked::Anonymous);
+    Ok(blocked.map(|blocked| replication_refused(ReplicationRefusal::TooEarly(blocked.to_string()))))
 }
 
 fn refuse_replication_before_upgrade(coordinator: &Coordinator) -> Result<Option<Response>, CallError> {

@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::sync::Notify;
 
 use super::{put, run};
-use crate::elsewhere::{Test, client, done, must};
+use crate::elsewhere::{Test, client, done, must, one, works};
 use crate::identities::policy;
 use crate::replication::kms::with_keys;
 
@@ -18,6 +18,8 @@ const KMS_DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServer
     </ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
 const REPLICATION: &str = "<ReplicationConfiguration><Role></Role><Rule><Status>Enabled</Status><Prefix></Prefix>\
     <Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination></Rule></ReplicationConfiguration>";
+const LIFECYCLE: &str = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter></Filter>\
+    <Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>";
 const TAGS: &str = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
 
 fn anonymous(call: Call) -> Call {
@@ -73,6 +75,32 @@ async fn only_a_signed_request_raises_the_data_format() {
             ended = s3.stream(anonymous(listen), take) => must(false, format!("the stream ended: {ended:?}")),
             () = heartbeat.notified() => has_format("3"),
         }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_anonymous_request_cannot_combine_lifecycle_and_replication_first() {
+    on_cluster(one(), async |cluster: &mut Cluster| -> Test {
+        let mut s3 = client(cluster);
+        let everything =
+            json!({ "Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": "arn:aws:s3:::open" });
+        for call in [Call::bucket(Method::PUT, "open"), Call::bucket(Method::PUT, "copy")] {
+            done(&mut s3, call).await?;
+        }
+        done(&mut s3, configure("policy", policy(&[everything]))).await?;
+        let (endpoint, keys) = (format!("http://{}", cluster.gateways()[0]), cluster.keys().clone());
+        let add = format!("remote add store --endpoint {endpoint} --access-key {} --secret-key-file -", keys.access);
+        works(cluster, &add.split(' ').chain(["--for", "open=copy"]).collect::<Vec<_>>(), &keys.secret).await?;
+
+        let (lifecycle, replication) = (("lifecycle", LIFECYCLE), ("replication", REPLICATION));
+        for (first, second) in [(lifecycle, replication), (replication, lifecycle)] {
+            done(&mut s3, configure(first.0, first.1)).await?;
+            let reply = s3.call(anonymous(configure(second.0, second.1))).await?;
+            must(reply.status == 403 && reply.text().contains("raises the data format"), reply.text())?;
+            done(&mut s3, Call::bucket(Method::DELETE, "open").query(first.0, "")).await?;
+        }
+        Ok(())
     })
     .await;
 }
