@@ -1,4 +1,4 @@
-use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteSetting};
 
 use super::*;
 
@@ -49,7 +49,8 @@ async fn a_rejected_configuration_changes_nothing_and_reveals_no_target() {
     let (status, message) = put("arn:minio:sqs::ours:redis", "s3:ObjectCreated:*").await;
     assert!(status == 400 && message.contains("ours:webhook"), "{message}");
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectRestore:*").await.0, 501);
-    gateway.replica.away("old/bucket");
+    let remote = RemoteBucket { remote: "old".to_owned(), bucket: "bucket".to_owned() };
+    gateway.replica.0.lock().configuration.relations.remote = Some(remote);
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectCreated:*").await.0, 501);
     assert_eq!(gateway.replica.0.lock().changes, 0);
 }
