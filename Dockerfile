@@ -32,7 +32,7 @@ COPY packaging packaging
 ARG PROFILE=dist
 ARG REVISION=unknown
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/target \
-    HOLDFAST_COMMIT="$REVISION" CARGO_TARGET_DIR=/target packaging/image root /out
+    BUILD_COMMIT="$REVISION" CARGO_TARGET_DIR=/target packaging/image root /out
 
 FROM ${DEBIAN_IMAGE} AS minio-tools
 WORKDIR /src

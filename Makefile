@@ -42,8 +42,8 @@ export TOOLS ?= $(HOME)/.cache/holdfast-tools
 # Find the venv of an earlier run, and cargo where rustup installs it.
 export PATH := $(TOOLS)/venv/bin:$(TOOLS)/bin:$(HOME)/.cargo/bin:$(HOME)/.local/bin:$(PATH)
 export CARGO_TERM_COLOR ?= auto
-# For `holdfast --version` and `holdfast cluster status`.
-export HOLDFAST_COMMIT ?= $(shell [ -e .git ] && git rev-parse HEAD)
+# For `holdfast --version` and `holdfast cluster status`. The program refuses unknown variables that begin with HOLDFAST_.
+export BUILD_COMMIT ?= $(shell [ -e .git ] && git rev-parse HEAD)
 TOOLCHAIN := $(shell sed -n 's/^channel = "\(.*\)"/\1/p' rust-toolchain.toml)
 AWSCLI := 1.45.11
 BOTO3 := 1.44.8

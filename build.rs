@@ -1,4 +1,4 @@
-//! Records the commit in optimized builds, such as that of `cargo install`, unless `HOLDFAST_COMMIT` names it already.
+//! Records the commit in optimized builds, such as that of `cargo install`, unless `BUILD_COMMIT` names it already.
 //!
 //! Unoptimized builds rely on that variable alone, because a rerun of this script rebuilds the library and its tests.
 
@@ -9,15 +9,15 @@ fn main() {
     if !std::env::var("PROFILE").is_ok_and(|profile| profile == "release") {
         return;
     }
-    println!("cargo::rerun-if-env-changed=HOLDFAST_COMMIT");
+    println!("cargo::rerun-if-env-changed=BUILD_COMMIT");
     // An unpacked archive may lie inside another project's repository.
-    if std::env::var_os("HOLDFAST_COMMIT").is_none()
+    if std::env::var_os("BUILD_COMMIT").is_none()
         && git(&["rev-parse", "--show-prefix"]).is_some_and(|prefix| prefix.is_empty())
         && let Some(commit) = git(&["rev-parse", "HEAD"])
         && let Some(reflog) = git(&["rev-parse", "--git-path", "logs/HEAD"])
     {
         println!("cargo::rerun-if-changed={reflog}");
-        println!("cargo::rustc-env=HOLDFAST_COMMIT={commit}");
+        println!("cargo::rustc-env=BUILD_COMMIT={commit}");
     }
 }
 

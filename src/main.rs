@@ -25,6 +25,6 @@ fn main() -> ExitCode {
     #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
     resolve_without_libraries();
     // The Makefile, the Dockerfile and `build.rs` set the variable.
-    let commit = option_env!("HOLDFAST_COMMIT").filter(|commit| !["", "unknown"].contains(commit));
+    let commit = option_env!("BUILD_COMMIT").filter(|commit| !["", "unknown"].contains(commit));
     holdfast::main(Release { commit: commit.map(|commit| commit.get(..8).unwrap_or(commit)), ..Release::CURRENT })
 }
