@@ -1,5 +1,7 @@
 //! A rollback that loses no announcement goes unnoticed at first. The repair of a later gap must spare what it has lost.
 
+use std::time::Duration;
+
 use holdfast_tests::client::raw::Call;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
@@ -53,6 +55,8 @@ async fn the_repair_of_a_gap_spares_what_a_brief_rollback_has_lost() {
 async fn write_between_announcements(sites: &mut Sites) -> Result<DiskSnapshot, Failure> {
     for _ in 0..5 {
         let heard = last_heard(sites).await?;
+        // The status has whole seconds, so it would hide another announcement in the same second.
+        tokio::time::sleep(Duration::from_secs(1)).await;
         let snapshot = DiskSnapshot::take_live(&mut sites.east)?;
         done(&mut sites.east.client(), put(PRIMARY, "lost", "only at west")).await?;
         let probe = async || {
