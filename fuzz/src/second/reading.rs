@@ -101,7 +101,7 @@ pub fn range(text: &str, size: u64) -> Ranged {
 pub fn texts(xml: &[u8], path: &[&str]) -> Option<Vec<String>> {
     let mut reader = quick_xml::Reader::from_reader(xml);
     let (mut open, mut found, mut text) = (Vec::new(), Vec::new(), String::new());
-    let name = |name: quick_xml::name::QName<'_>| String::from_utf8_lossy(name.local_name().as_ref()).into_owned();
+    let name = |name: quick_xml::name::QName<'_>| name.local_name().as_ref().to_owned();
     loop {
         match reader.read_event().ok()? {
             Event::Start(start) => {
@@ -122,11 +122,11 @@ pub fn texts(xml: &[u8], path: &[&str]) -> Option<Vec<String>> {
                 open.pop();
                 text.clear();
             }
-            Event::Text(piece) => text += &piece.decode().ok()?,
-            Event::CData(piece) => text += &String::from_utf8_lossy(&piece),
+            Event::Text(piece) => text += &piece,
+            Event::CData(piece) => text += &piece,
             Event::GeneralRef(entity) => match entity.resolve_char_ref().ok()? {
                 Some(c) => text.push(c),
-                None => text.push(match &*entity.decode().ok()? {
+                None => text.push(match &*entity {
                     "lt" => '<',
                     "gt" => '>',
                     "amp" => '&',

@@ -40,7 +40,7 @@ pub fn element(document: &[u8]) -> Option<String> {
 }
 
 fn name(start: &BytesStart<'_>) -> String {
-    String::from_utf8_lossy(start.name().as_ref()).chars().take(NAME_MAX).collect()
+    start.name().as_ref().chars().take(NAME_MAX).collect()
 }
 
 fn path(elements: &[String]) -> Option<String> {

@@ -52,11 +52,11 @@ fn marked(document: &[u8]) -> Result<Option<Cow<'_, str>>, XmlEncodingError> {
 
 /// The encoding that a document's XML declaration names.
 fn declared(document: &[u8]) -> Option<String> {
-    match Reader::from_reader(document).read_event() {
-        Ok(Event::Decl(declaration)) => {
-            let name = declaration.encoding()?.ok()?;
-            Some(String::from_utf8_lossy(&name).into_owned())
-        }
+    // The parser accepts only UTF-8, which the document may not be.
+    let end = document.strip_prefix(b"<?xml")?.windows(2).position(|pair| pair == b"?>")?;
+    let start = String::from_utf8_lossy(&document[..end + "<?xml?>".len()]);
+    match Reader::from_str(&start).read_event() {
+        Ok(Event::Decl(declaration)) => Some(declaration.encoding()?.ok()?.into_owned()),
         _ => None,
     }
 }

@@ -148,16 +148,16 @@ fn by_another_parser(document: &str) -> Vec<String> {
             }
         };
         match reader.read_event().expect("well-formed") {
-            Event::Start(start) if start.name().as_ref() == "Key".as_bytes() => {
+            Event::Start(start) if start.name().as_ref() == "Key" => {
                 found.push(String::new());
                 inside = true;
             }
-            Event::End(end) if end.name().as_ref() == "Key".as_bytes() => inside = false,
-            Event::Text(text) => add(&text.xml10_content().unwrap()),
-            Event::CData(text) => add(&text.xml10_content().unwrap()),
+            Event::End(end) if end.name().as_ref() == "Key" => inside = false,
+            Event::Text(text) => add(&text.xml10_content()),
+            Event::CData(text) => add(&text.xml10_content()),
             Event::GeneralRef(reference) => match reference.resolve_char_ref().unwrap() {
                 Some(character) => add(character.encode_utf8(&mut [0; 4])),
-                None => add(quick_xml::escape::resolve_xml_entity(&reference.decode().unwrap()).unwrap()),
+                None => add(quick_xml::escape::resolve_xml_entity(&reference).unwrap()),
             },
             Event::Eof => return found,
             _ => {}

@@ -54,19 +54,19 @@ pub fn is_expected(operation: Operation, method: &Method) -> bool {
 }
 
 /// Returns the local replacement for an element's text. `open` is the element's path from the root.
-fn replaced<'a>(open: &[Vec<u8>], ours: &LocalNames<'a>) -> Option<&'a str> {
-    let names: Vec<&[u8]> = open.iter().map(Vec::as_slice).collect();
+fn replaced<'a>(open: &[String], ours: &LocalNames<'a>) -> Option<&'a str> {
+    let names: Vec<&str> = open.iter().map(String::as_str).collect();
     match names[..] {
-        [b"ListBucketResult" | b"ListVersionsResult", b"Name"] => Some(ours.bucket),
+        ["ListBucketResult" | "ListVersionsResult", "Name"] => Some(ours.bucket),
         [
-            b"ListMultipartUploadsResult"
-            | b"ListPartsResult"
-            | b"InitiateMultipartUploadResult"
-            | b"CompleteMultipartUploadResult",
-            b"Bucket",
+            "ListMultipartUploadsResult"
+            | "ListPartsResult"
+            | "InitiateMultipartUploadResult"
+            | "CompleteMultipartUploadResult",
+            "Bucket",
         ] => Some(ours.bucket),
-        [b"CompleteMultipartUploadResult", b"Location"] => Some(ours.location),
-        [.., b"Owner" | b"Initiator", b"ID" | b"DisplayName"] => Some(ours.owner),
+        ["CompleteMultipartUploadResult", "Location"] => Some(ours.location),
+        [.., "Owner" | "Initiator", "ID" | "DisplayName"] => Some(ours.owner),
         _ => None,
     }
 }
@@ -75,7 +75,7 @@ fn replaced<'a>(open: &[Vec<u8>], ours: &LocalNames<'a>) -> Option<&'a str> {
 pub fn read(operation: Operation, text: &str, ours: &LocalNames<'_>) -> Result<RemoteDocument, RemoteError> {
     let not_whole = || RemoteError::invalid_response("the document is incomplete");
     let mut reader = Reader::from_str(text);
-    let mut open: Vec<Vec<u8>> = Vec::new();
+    let mut open: Vec<String> = Vec::new();
     let mut written = String::with_capacity(text.len() + 64);
     // The end of the text copied so far, and the start of a text that is being replaced.
     let (mut taken, mut begins) = (0, None);
@@ -88,13 +88,13 @@ pub fn read(operation: Operation, text: &str, ours: &LocalNames<'_>) -> Result<R
                     if found.is_some() {
                         return Err(not_whole());
                     }
-                    found = Some(String::from_utf8_lossy(start.local_name().as_ref()).into_owned());
+                    found = Some(start.local_name().as_ref().to_owned());
                 }
-                open.push(start.local_name().as_ref().to_vec());
+                open.push(start.local_name().as_ref().to_owned());
                 begins = replaced(&open, ours).map(|text| (reader.buffer_position() as usize, text));
             }
             Event::Empty(empty) if open.is_empty() && found.is_none() => {
-                found = Some(String::from_utf8_lossy(empty.local_name().as_ref()).into_owned());
+                found = Some(empty.local_name().as_ref().to_owned());
             }
             Event::End(_) => {
                 if let Some((begin, new)) = begins.take() {
