@@ -9,12 +9,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
-use holdfast_gateway::document_limits::ADMIN_BYTES;
 use holdfast_gateway::front::{
     BodyError, Client, Front, FrontConfig, FrontendBody, Handler, Sender, Traffic, WatchedBody,
 };
-use holdfast_gateway::limits::Limits;
-use holdfast_gateway::policy::value::IpNetwork;
+use holdfast_gateway_iam::policy::value::IpNetwork;
+use holdfast_gateway_protocol::document_limits::ADMIN_BYTES;
+use holdfast_gateway_protocol::limits::Limits;
 use holdfast_wire::seam::{Listener, Seams};
 use http::{Request, Response, StatusCode, header};
 use http_body::Frame;

@@ -3,12 +3,12 @@
 
 use std::net::IpAddr;
 
+use holdfast_gateway_iam::policy::{Decision, StatementSource};
+use holdfast_gateway_protocol::operation::Operation;
 use http::StatusCode;
 use serde::Serialize;
 
 use crate::call::CallNotes;
-use crate::operation::Operation;
-use crate::policy::{Decision, StatementSource};
 
 /// One line of the audit log.
 #[derive(Clone, Debug, Serialize)]

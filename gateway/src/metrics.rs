@@ -4,16 +4,17 @@
 //! Counting costs a few relaxed additions per request.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::RefusalCause;
+use holdfast_gateway_sync::feed::delivery::DeliveryCounters;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 use http::StatusCode;
 
-use crate::feed::delivery::DeliveryCounters;
-use crate::guard::refusal::RefusalCause;
-use crate::operation::Operation;
 use crate::trace::RequestTap;
 
 const OPERATIONS: usize = Operation::ALL.len();
@@ -42,7 +43,7 @@ pub struct GatewayMetrics {
     accepted: AtomicU64,
     in_flight: AtomicU64,
     tap: RequestTap,
-    deliveries: DeliveryCounters,
+    deliveries: Arc<DeliveryCounters>,
 }
 
 impl Default for GatewayMetrics {
@@ -57,7 +58,7 @@ impl Default for GatewayMetrics {
             accepted: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
             tap: RequestTap::default(),
-            deliveries: DeliveryCounters::default(),
+            deliveries: Arc::default(),
         }
     }
 }
@@ -91,7 +92,7 @@ impl GatewayMetrics {
     }
 
     /// The counters of event deliveries.
-    pub(crate) fn deliveries(&self) -> &DeliveryCounters {
+    pub fn deliveries(&self) -> &Arc<DeliveryCounters> {
         &self.deliveries
     }
 
@@ -186,7 +187,7 @@ impl OperationCounters {
 
 /// The text of one scrape.
 #[cfg(test)]
-pub(crate) fn render(metrics: std::sync::Arc<GatewayMetrics>) -> String {
+pub(crate) fn render(metrics: Arc<GatewayMetrics>) -> String {
     let mut registry = holdfast_wire::metrics::MetricsRegistry::default();
     registry.register(move |page| collect(page, &metrics));
     registry.render()

@@ -8,12 +8,11 @@
 use std::fmt;
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::NoFacts;
+use holdfast_gateway_iam::policy::pattern::Pattern;
+use holdfast_gateway_protocol::operation::Operation;
 use http::{HeaderMap, header};
 use s3s::dto::{CORSConfiguration, CORSRule};
-
-use crate::operation::Operation;
-use crate::policy::NoFacts;
-use crate::policy::pattern::Pattern;
 
 /// The bucket name under which MinIO has its own endpoints.
 pub const RESERVED_BUCKET: &str = "minio";

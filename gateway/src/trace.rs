@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::operation::Operation;
 use http::{Method, StatusCode};
 use tokio::sync::broadcast;
-
-use crate::operation::Operation;
 
 /// The number of requests that a subscriber may lag behind. Older ones are skipped.
 const BACKLOG_MAX: usize = 4096;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use holdfast_gateway::outbound::{HttpClient, buffered};
+use holdfast_gateway_store::outbound::{HttpClient, buffered};
 use holdfast_wire::seam::Net;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyDataStream, BodyExt, Limited};

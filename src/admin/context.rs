@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway::auth::directory::KEYS;
-use holdfast_gateway::auth::records;
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::replicate::Replicator;
-use holdfast_gateway::seal::KeyProvider;
-use holdfast_gateway::store::remote::RemoteShared;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::records;
+use holdfast_gateway_store::encryption::KeyProvider;
+use holdfast_gateway_store::remote::RemoteShared;
+use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::{BucketName, RequestId};
 use holdfast_wire::identity::{Identities, IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
-use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::Seams;
 
 use super::error::AdminError;
@@ -65,7 +65,7 @@ pub struct RemoteAccess {
 
 impl RemoteAccess {
     pub fn new(common: Arc<RemoteShared>, secret: &ClusterSecret) -> Self {
-        Self { common, seal: Seal::new(secret, holdfast_wire::elsewhere::KEYS) }
+        Self { common, seal: Seal::new(secret, holdfast_wire::remote::KEYS) }
     }
 }
 

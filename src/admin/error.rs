@@ -1,6 +1,6 @@
 //! Errors of admin operations, and their HTTP status codes.
 
-use holdfast_gateway::policy::MalformedPolicy;
+use holdfast_gateway_iam::policy::MalformedPolicy;
 use holdfast_wire::id::BucketNameError;
 use holdfast_wire::identity::{EntityKind, IdentityRefusal};
 use http::StatusCode;

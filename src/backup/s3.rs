@@ -4,9 +4,9 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use holdfast_gateway::body::Intake;
-use holdfast_gateway::checksum::claim::ChecksumClaim;
-use holdfast_gateway::store::{ObjectHead, ObjectSink, PartPlan, StoredPart};
+use holdfast_gateway_protocol::body::Intake;
+use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
+use holdfast_gateway_store::{ObjectHead, ObjectSink, PartPlan, StoredPart};
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind};
 use tokio::sync::OnceCell;
 

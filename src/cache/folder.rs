@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_gateway::cache::BLOCK;
-use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
+use holdfast_gateway_store::cache::BLOCK;
+use holdfast_gateway_store::cache::tier::{BlockName, Tier, TierError};
 use holdfast_replica::file::{self, Files, Lane, OpenMode};
 use quick_cache::sync::Cache;
 use quick_cache::{DefaultHashBuilder, Lifecycle, Weighter};

@@ -5,8 +5,8 @@ mod redis;
 
 use std::sync::Arc;
 
-use holdfast_gateway::cache::BodyCache;
-use holdfast_gateway::cache::tier::Tier;
+use holdfast_gateway_store::cache::BodyCache;
+use holdfast_gateway_store::cache::tier::Tier;
 use holdfast_replica::file::Files;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::Random;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
+use holdfast_gateway_store::cache::tier::{BlockName, Tier, TierError};
 use holdfast_replica::file::{Files, Lane};
 use parking_lot::Mutex;
 use redis::{Client, Connection, RedisResult, cmd};

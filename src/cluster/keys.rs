@@ -6,10 +6,10 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::key_report::{
+use holdfast_wire::encryption::key_report::{
     FoundReports, KEYS_FIND, KEYS_PUBLISH, KeyReport, KeyReports, REPORT_INTERVAL, REPORT_LEASE,
 };
+use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Cluster, WATCH_INTERVAL};

@@ -15,13 +15,13 @@ use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_cluster::membership::{Membership, MembershipView};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
-use holdfast_gateway::store::remote::RemoteRegistry;
+use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_wire::balance::{BALANCE, Balance};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId, ObjectKey};
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{Read, Refusal, Request, Response, RootRequest, Write, WriteOutcome};
 use holdfast_wire::seam::{Clock, Random, Seams};
 use holdfast_wire::service::Body;
@@ -31,11 +31,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
+pub use self::error::{OperationError, RemovalRisk};
 use self::status::history::StatusHistory;
 use self::status::storage::StorageSample;
 use self::status::{ClusterStatus, Health};
-
-pub use self::error::{OperationError, RemovalRisk};
 
 /// How often the status history is updated.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,7 +1,7 @@
 //! Configuration errors.
 
 use holdfast_gateway::guard::host::DomainError;
-use holdfast_gateway::seal::KeyRingError;
+use holdfast_gateway_store::encryption::KeyRingError;
 use holdfast_replica::index::engine::RedisUrlError;
 use holdfast_wire::id::BucketNameError;
 

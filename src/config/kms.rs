@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::kms::{KmsAuth, KmsConfig};
-use holdfast_gateway::seal::key_name;
+use holdfast_gateway_store::encryption::key_name;
+use holdfast_gateway_store::encryption::kms::{KmsAuth, KmsConfig};
 
 use super::console::is_local;
 use super::key::KEYS;

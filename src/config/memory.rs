@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::limits::Limits;
+use holdfast_gateway_protocol::limits::Limits;
 use holdfast_replica::index::engine::LsmOptions;
 use holdfast_replica::log::LogOptions;
 

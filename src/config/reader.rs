@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_gateway::access_log::AccessLog;
-use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::policy::TextPosition;
-use holdfast_gateway::policy::value::IpNetwork;
-use holdfast_gateway::seal::KeyRing;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::TextPosition;
+use holdfast_gateway_iam::policy::value::IpNetwork;
+use holdfast_gateway_store::encryption::KeyRing;
 use holdfast_replica::index::engine::check_url;
 use holdfast_replica::node::Bootstrap;
 

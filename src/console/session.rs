@@ -13,7 +13,7 @@ use holdfast_gateway::auth::sign::SigningIdentity;
 use holdfast_gateway::auth::{Keyring, session as sts};
 use holdfast_gateway::call::CallerIdentity;
 use holdfast_gateway::sts::federated_user::FederatedUser;
-use holdfast_wire::seal::Seal;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::seam::Random;
 use http::{HeaderMap, header};
 use serde::{Deserialize, Serialize};

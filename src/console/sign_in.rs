@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use holdfast_gateway::auth::rights::ADMIN_WRITE;
 use holdfast_gateway::call::CallerIdentity;
-use holdfast_gateway::document_limits::SIGN_IN_BYTES;
 use holdfast_gateway::sts;
 use holdfast_gateway::sts::code::{AuthorizationCode, RelyingParty};
 use holdfast_gateway::sts::federated_user::FederatedUser;
+use holdfast_gateway_protocol::document_limits::SIGN_IN_BYTES;
 use http::{HeaderValue, Response, StatusCode, header};
 use serde::{Deserialize, Serialize};
 use serde_json::json as object;

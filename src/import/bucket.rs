@@ -6,9 +6,9 @@ use aws_sdk_s3::types::{
     BucketVersioningStatus, ServerSideEncryption, ServerSideEncryptionByDefault, ServerSideEncryptionConfiguration,
     ServerSideEncryptionRule, Tagging, VersioningConfiguration,
 };
-use holdfast_gateway::migrate::notifications::add_command;
-use holdfast_gateway::store::{KmsKeyMap, StoreError};
-use holdfast_wire::sealed::KmsChoice;
+use holdfast_gateway_store::{KmsKeyMap, StoreError};
+use holdfast_gateway_sync::migration::notifications::add_command;
+use holdfast_wire::encryption::KmsChoice;
 
 use super::options::ImportOptions;
 use crate::sdk::{SdkBucket, read_error, status, write_error};

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use aws_sdk_s3::config::Credentials;
 use clap::{Args, value_parser};
-use holdfast_gateway::store::KmsKeyMap;
+use holdfast_gateway_store::KmsKeyMap;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 

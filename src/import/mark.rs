@@ -1,7 +1,7 @@
 //! Decides whether an object has to be copied, without comparing clocks. Every copy carries the source's ETag and a
 //! hash of its attributes in its metadata. Pure.
 
-use holdfast_gateway::store::{IMPORT_MARKS, ObjectHead, STORAGE_CLASSES, ServerEncryption, request_headers};
+use holdfast_gateway_store::{IMPORT_MARKS, ObjectHead, STORAGE_CLASSES, ServerEncryption, request_headers};
 use holdfast_wire::object::Attributes;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -122,7 +122,7 @@ mod tests {
         let mut copy = ObjectHead { encryption: ServerEncryption::Managed, ..ObjectHead::default() };
         copy.object.detail.metadata = marked(&source).metadata;
         assert_eq!(relation(&source, &copy, true), Relation::Outdated);
-        let map: holdfast_gateway::store::KmsKeyMap = "*=AES256".parse().unwrap();
+        let map: holdfast_gateway_store::KmsKeyMap = "*=AES256".parse().unwrap();
         assert_eq!(relation(&map.apply(&source), &copy, true), Relation::Same);
     }
 

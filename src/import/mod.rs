@@ -10,7 +10,7 @@ mod progress;
 mod report;
 
 use futures::{StreamExt, stream};
-use holdfast_gateway::store::StoreError;
+use holdfast_gateway_store::StoreError;
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::outbound::backoff;
-use holdfast_gateway::store::transfer::Transfer;
-use holdfast_gateway::store::{ObjectHead, ObjectStore, StoreError};
+use holdfast_gateway_store::outbound::backoff;
+use holdfast_gateway_store::transfer::Transfer;
+use holdfast_gateway_store::{ObjectHead, ObjectStore, StoreError};
 use holdfast_wire::object::Summary;
 use tokio_util::sync::CancellationToken;
 

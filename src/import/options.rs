@@ -1,6 +1,6 @@
 //! What to import, and how.
 
-use holdfast_gateway::store::KmsKeyMap;
+use holdfast_gateway_store::KmsKeyMap;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImportOptions {

@@ -1,6 +1,6 @@
 //! `mc admin user svcacct`. A service account is an access key whose ID is not the name of its user.
 
-use holdfast_gateway::auth::records;
+use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange};
 use http::StatusCode;
 use serde::Deserialize;

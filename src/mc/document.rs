@@ -3,9 +3,9 @@
 //! The translation expects what MinIO exports, so a document is first read as MinIO reads it. The original is stored
 //! next to its translation, because clients read policies back to compare or edit them.
 
-use holdfast_gateway::auth::records;
-use holdfast_gateway::policy::action;
-use holdfast_gateway::policy::pattern::Pattern;
+use holdfast_gateway_iam::policy::action;
+use holdfast_gateway_iam::policy::pattern::Pattern;
+use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{Identities, IdentityChange};
 use serde_json::{Map, Value, json};
 

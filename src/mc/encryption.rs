@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use argon2::{Argon2, Params, Version};
 use bytes::Bytes;
-use holdfast_gateway::auth::SigningSecret;
+use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::seam::Random;
 use ring::aead::{AES_256_GCM, Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use ring::pbkdf2;

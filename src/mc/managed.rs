@@ -1,14 +1,13 @@
 //! The user and the policies that reproduce MinIO's rules in Holdfast. `mc` can neither see nor change them.
 
-use holdfast_gateway::policy::evaluate::OWNER_ACCESS;
+use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, User};
 use serde_json::json;
 
 use crate::admin::AdminError;
-use crate::resource::provision::minio::whole_policy;
-
 /// The user who has the service accounts of the root key, and that user's policy, as in `provision --from-minio`.
 pub use crate::resource::provision::minio::ROOT;
+use crate::resource::provision::minio::whole_policy;
 
 /// The policy of every user that `mc` creates. In MinIO, the creator of a bucket keeps no access to it once its
 /// policies are detached.

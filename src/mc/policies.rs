@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway::auth::records;
+use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use http::StatusCode;
 use parking_lot::Mutex;

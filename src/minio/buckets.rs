@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use holdfast_cluster::router::Router;
 use holdfast_gateway::minio::{MinioDefaults, PendingBuckets, RESERVED_BUCKET};
-use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_replica::file::Files;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::Document;

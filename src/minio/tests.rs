@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use holdfast_gateway::policy::Policy;
+use holdfast_gateway_iam::policy::Policy;
 
 use super::arguments::{self, Invocation};
 use super::translation::{Machine, translate};

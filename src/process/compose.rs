@@ -7,14 +7,14 @@ use futures::FutureExt;
 use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway::feed::delivery::Delivery;
 use holdfast_gateway::front::Front;
 use holdfast_gateway::http::Gateway;
 use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
-use holdfast_gateway::migrate::MigrationJob;
-use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::replicate::job::ReplicationJob;
-use holdfast_gateway::store::remote::{RemoteRegistry, RemoteShared};
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_gateway_store::remote::{RemoteRegistry, RemoteShared};
+use holdfast_gateway_sync::feed::delivery::Delivery;
+use holdfast_gateway_sync::migration::MigrationJob;
+use holdfast_gateway_sync::replication::job::ReplicationJob;
 use holdfast_replica::file::Files;
 use holdfast_replica::group::Timings;
 use holdfast_replica::log::LogOptions;
@@ -32,14 +32,12 @@ use crate::admin::server::{AdminServer, Api};
 use crate::admin::{Admin, RemoteAccess};
 use crate::audit::activity::AuditExchange;
 use crate::audit::log::AuditLog;
-use crate::cache;
 use crate::cluster::Cluster;
 use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
 use crate::config::cgroup::MemoryLimit;
 use crate::config::key::CommandRole;
 use crate::console::{Console, ConsoleParts};
-use crate::host;
 use crate::http::{self, HttpHandler};
 use crate::mc::McAdmin;
 use crate::minio::buckets::BucketCreator;
@@ -54,9 +52,9 @@ use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
 use crate::process::startup::{StartingNode, Startup};
 use crate::process::{gateway, index, metrics};
-use crate::resource;
 use crate::resource::provision::Provision;
 use crate::tls::{self, Port, Tls};
+use crate::{cache, host, resource};
 
 /// Shutdown timeout for tasks that outlive their client's request.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -238,7 +236,14 @@ impl Process {
                     let job = ReplicationJob::new(replicator.clone()).run(seams.clone());
                     tasks.spawn(stop.clone().run_until_cancelled_owned(job));
                     let (region, counters) = (config.region.clone(), counters.clone());
-                    let delivery = Delivery::new(router.clone(), targets, replicator, region, counters, seams.clone());
+                    let delivery = Delivery::new(
+                        router.clone(),
+                        targets,
+                        replicator,
+                        region,
+                        counters.deliveries().clone(),
+                        seams.clone(),
+                    );
                     tasks.spawn(stop.clone().run_until_cancelled_owned(delivery.run()));
                 }
             }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_gateway::seal::{KeyRing, KeyRingError};
+use holdfast_gateway_store::encryption::{KeyRing, KeyRingError};
 use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::{Bootstrap, NodeConfig};
 use holdfast_wire::seam::Random;

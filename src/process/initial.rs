@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway::audit::{AuditRecord, AuditSink};
-use holdfast_gateway::ownership::Ownership;
+use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use holdfast_gateway::kms::{KmsFiles, KmsKeys};
-use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::seal::{KeyProvider, KeyRing};
+use holdfast_gateway_store::encryption::kms::{KmsFiles, KmsKeys};
+use holdfast_gateway_store::encryption::{KeyProvider, KeyRing};
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
 use holdfast_replica::file;
-use holdfast_wire::key_report::{KeyReport, KeySetup};
+use holdfast_wire::encryption::key_report::{KeyReport, KeySetup};
 use holdfast_wire::seam::{Net, Seams};
 use holdfast_wire::transport::encode;
 use xxhash_rust::xxh3::xxh3_64;
@@ -93,7 +93,7 @@ pub fn distinguished(report: KeyReport) -> KeyReport {
 mod tests {
     use std::time::Duration;
 
-    use holdfast_wire::key_report::KeyReports;
+    use holdfast_wire::encryption::key_report::KeyReports;
     use tokio::time::Instant;
 
     use super::*;

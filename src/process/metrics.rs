@@ -14,7 +14,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_cluster::router::{RetryCause, RouterMetrics};
-use holdfast_gateway::cache::TierCounters;
+use holdfast_gateway_store::cache::TierCounters;
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
 use crate::tls::CertificateExpiry;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway::auth::records;
-use holdfast_gateway::document_limits::IDENTITY_NAME_CHARS;
+use holdfast_gateway_iam::records;
+use holdfast_gateway_protocol::document_limits::IDENTITY_NAME_CHARS;
 use holdfast_wire::identity::{EntityKind, IdentityChange};
 
 use crate::admin::AdminError;

@@ -1,7 +1,7 @@
 //! Deletes a user or a role permanently: a later holder of the name inherits no session, bucket, object or grant.
 
-use holdfast_gateway::auth::records;
-use holdfast_gateway::policy::principal::Principals;
+use holdfast_gateway_iam::policy::principal::Principals;
+use holdfast_gateway_iam::records;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, Role};
 use schemars::JsonSchema;

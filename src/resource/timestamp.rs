@@ -1,6 +1,6 @@
 //! Times as the admin API reads and writes them.
 
-use holdfast_gateway::policy::value;
+use holdfast_gateway_iam::policy::value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 

@@ -12,8 +12,8 @@ use aws_smithy_http_client::proxy::ProxyConfig;
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use aws_smithy_http_client::{Builder, Connector, ConnectorBuilder};
-use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::store::remote::endpoint::regional_host;
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_gateway_store::remote::endpoint::regional_host;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
-use holdfast_gateway::store::StoreError;
+use holdfast_gateway_store::StoreError;
 
 /// The HTTP status of a failed request.
 pub fn status(error: &StoreError) -> Option<u16> {

@@ -9,10 +9,10 @@ use aws_sdk_s3::primitives;
 use aws_sdk_s3::types::{self, ChecksumType, CompletedMultipartUpload, CompletedPart};
 use bytes::Bytes;
 use futures::StreamExt;
-use holdfast_gateway::body::{Intake, ReceivedBody};
-use holdfast_gateway::checksum;
-use holdfast_gateway::store::remote::upload::verified_stream;
-use holdfast_gateway::store::{
+use holdfast_gateway_protocol::body::{Intake, ReceivedBody};
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_store::remote::upload::verified_stream;
+use holdfast_gateway_store::{
     ByteStream, KmsKeyMap, ObjectHead, ObjectSink, PartPlan, StoreError, StoredPart, request_headers,
 };
 use holdfast_wire::error::CallError;

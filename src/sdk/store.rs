@@ -1,14 +1,13 @@
 //! Reads, lists and deletes the objects of one bucket.
 
 use async_trait::async_trait;
-use aws_sdk_s3::Client;
 use aws_sdk_s3::operation::head_object::builders::HeadObjectFluentBuilder;
-use aws_sdk_s3::primitives;
 use aws_sdk_s3::types::ChecksumMode;
+use aws_sdk_s3::{Client, primitives};
 use futures::{StreamExt, stream};
-use holdfast_gateway::store::remote::description::ObjectDescription;
-use holdfast_gateway::store::remote::response::{is_region, is_transcoded};
-use holdfast_gateway::store::{ByteRange, ByteStream, ObjectHead, ObjectStore, PartSize, RemoteError, StoreError};
+use holdfast_gateway_store::remote::description::ObjectDescription;
+use holdfast_gateway_store::remote::response::{is_region, is_transcoded};
+use holdfast_gateway_store::{ByteRange, ByteStream, ObjectHead, ObjectStore, PartSize, RemoteError, StoreError};
 use holdfast_wire::error::CallError;
 use holdfast_wire::object::Summary;
 use http::HeaderMap;

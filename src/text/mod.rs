@@ -17,12 +17,12 @@ pub mod size;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use holdfast_gateway::policy::TextPosition;
-use holdfast_gateway::xml::encoding::{self, XmlEncodingError};
-use serde::{Deserialize, Deserializer};
-
+use holdfast_gateway_iam::policy::TextPosition;
+use holdfast_gateway_protocol::xml::encoding;
+use holdfast_gateway_protocol::xml::encoding::XmlEncodingError;
 pub use markup::Markup;
 pub use printable::{is_unprintable, printable, printable_json, printable_value};
+use serde::{Deserialize, Deserializer};
 
 /// Reads a whole small file.
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>;

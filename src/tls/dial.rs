@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use holdfast_gateway::store::remote::TlsClient;
+use holdfast_gateway_store::remote::TlsClient;
 use holdfast_wire::seam::{Clock, Connection, Listener, Net};
 use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;

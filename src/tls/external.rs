@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::store::remote::{RemoteNets, TlsClient};
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_gateway_store::remote::{RemoteNets, TlsClient};
 use holdfast_wire::seam::Net;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_gateway::guard::error_xml;
-use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::outbound::{HttpClient, OutboundBody, buffered};
-use holdfast_gateway::store::remote::endpoint::Endpoint;
-use holdfast_gateway::store::remote::request::OutgoingRequest;
-use holdfast_gateway::store::remote::{PayloadSigning, RemoteNets, RemoteSecret, RemoteSigner, SignableRequest};
+use holdfast_gateway_protocol::{error_xml, xml};
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_gateway_store::outbound::{HttpClient, OutboundBody, buffered};
+use holdfast_gateway_store::remote::endpoint::Endpoint;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
+use holdfast_gateway_store::remote::{PayloadSigning, RemoteNets, RemoteSecret, RemoteSigner, SignableRequest};
 use holdfast_wire::feed::WAIT_MAX;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::seam::{Clock, OutsideNet, SystemClock};
@@ -96,7 +96,7 @@ impl ChangesClient {
 }
 
 fn interpret(status: StatusCode, body: &[u8]) -> Result<ChangesPage, ChangesError> {
-    let message = error_xml::message(body);
+    let message = xml::error_message(body);
     let cause = match error_xml::code(body) {
         Some(code) => format!("{code} ({}): {message}", status.as_u16()),
         None => format!("HTTP status {status}"),

@@ -80,9 +80,9 @@ pub enum Document {
     Notification,
     Logging,
     Acl,
-    /// The location of a remote bucket: [`RemoteBucket`](crate::elsewhere::RemoteBucket).
-    Elsewhere,
-    /// The source of a running or finished migration: [`MigrationOrigin`](crate::moving::MigrationOrigin).
+    /// The location of a remote bucket: [`RemoteBucket`](crate::remote::RemoteBucket).
+    Remote,
+    /// The source of a running or finished migration: [`MigrationOrigin`](crate::migration::MigrationOrigin).
     Origin,
     /// Why and for how long changes are recorded: [`FeedSettings`](crate::feed::FeedSettings).
     Feed,

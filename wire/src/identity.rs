@@ -54,7 +54,7 @@ pub struct Role {
 pub struct AccessKey {
     /// The user who owns the key.
     pub user: String,
-    /// The secret key, [encrypted](crate::seal) with the access key ID as context.
+    /// The secret key, [encrypted](crate::encryption::secrets) with the access key ID as context.
     pub sealed: Vec<u8>,
     pub enabled: bool,
     /// When the key expires, in Unix milliseconds.

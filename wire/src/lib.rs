@@ -1,8 +1,8 @@
 //! The protocol between gateways and replicas, and the seams that both are built on.
 //!
 //! This crate depends on neither the S3 library nor the Raft library. From the bottom up: [`seam`] (network, clock,
-//! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`sealed`], [`identity`],
-//! [`elsewhere`], [`feed`], [`replication`] and [`condition`] (records); [`request`] and [`error`] (requests and
+//! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`encryption`], [`identity`],
+//! [`remote`], [`feed`], [`replication`] and [`condition`] (records); [`request`] and [`error`] (requests and
 //! responses); [`heartbeat`] (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and
 //! [`transport`] (authenticated connections); and [`service`] (the trait for a replica, in this process or on another
 //! node).
@@ -17,8 +17,7 @@ pub mod configuration;
 pub mod context;
 pub mod deleted;
 pub mod due;
-pub mod elsewhere;
-mod encryption;
+pub mod encryption;
 pub mod erasure;
 pub mod error;
 pub mod fault;
@@ -31,23 +30,19 @@ pub mod heartbeat;
 pub mod histogram;
 pub mod id;
 pub mod identity;
-pub mod key_report;
-pub mod kms_format;
 pub mod lifecycle;
 pub mod lock;
 pub mod metrics;
-pub mod moving;
+pub mod migration;
 pub mod object;
 pub mod placement;
 pub mod planted;
 pub mod race;
 pub mod relations;
+pub mod remote;
 pub mod replication;
 pub mod request;
-pub mod rewrap;
 pub mod scrub;
-pub mod seal;
-pub mod sealed;
 pub mod seam;
 pub mod service;
 pub mod split;

@@ -98,7 +98,7 @@ pub struct Detail {
     /// The parts of a multipart object, ascending; empty for a simple one.
     pub parts: Vec<ObjectPart>,
     /// The locations of the data, in order. The lengths add up to the size, or to the encrypted size (see
-    /// [`crate::sealed`]).
+    /// [`crate::encryption`]).
     pub pieces: Vec<Piece>,
     pub lock: ObjectLock,
     /// When it became noncurrent, in Unix milliseconds.

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use crate::configuration::Document;
-use crate::elsewhere::RemoteBucket;
 use crate::feed::FeedSettings;
-use crate::moving::MigrationOrigin;
+use crate::migration::MigrationOrigin;
+use crate::remote::RemoteBucket;
 use crate::replication::{Era, ReplicationLink};
 
 /// The default is that of a local bucket without a feed that was never migrated or paired.
@@ -34,7 +34,7 @@ impl Relations {
     /// Decodes the relations among `documents`, and removes them there.
     pub fn take_from(documents: &mut BTreeMap<Document, String>) -> Result<Self, UnreadableRelation> {
         Ok(Self {
-            remote: take(documents, Document::Elsewhere, RemoteBucket::decode)?,
+            remote: take(documents, Document::Remote, RemoteBucket::decode)?,
             origin: take(documents, Document::Origin, MigrationOrigin::decode)?,
             feed: take(documents, Document::Feed, FeedSettings::decode)?,
             link: take(documents, Document::Link, ReplicationLink::decode)?,
@@ -46,7 +46,7 @@ impl Relations {
     pub fn documents(&self) -> impl Iterator<Item = (Document, String)> {
         let Self { remote, origin, feed, link, era } = self;
         let texts = [
-            (Document::Elsewhere, remote.as_ref().map(ToString::to_string)),
+            (Document::Remote, remote.as_ref().map(ToString::to_string)),
             (Document::Origin, origin.as_ref().map(ToString::to_string)),
             (Document::Feed, feed.as_ref().map(ToString::to_string)),
             (Document::Link, link.as_ref().map(ToString::to_string)),
@@ -83,7 +83,7 @@ mod tests {
                     partner=0000000000000000000000000000000a/7 key=a key=b";
         let bytes = stored(&[
             (Document::Policy, "{}"),
-            (Document::Elsewhere, "old/photos"),
+            (Document::Remote, "old/photos"),
             (Document::Origin, "announced 9 true old/photos"),
             (Document::Feed, "keep=7 listen=9 strict=ledger reader=thumbs"),
             (Document::Link, link),
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn an_unreadable_relation_is_an_error() {
         for document in [
-            (Document::Elsewhere, "old"),
+            (Document::Remote, "old"),
             (Document::Origin, "paused 9 true old/photos"),
             (Document::Feed, "keep=7 mirror=thumbs"),
             (Document::Feed, "keep=soon"),

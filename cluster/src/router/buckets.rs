@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
 use holdfast_wire::service::Body;
 use tokio::time::Instant;

@@ -16,7 +16,7 @@ mod leader;
 mod list;
 mod merge;
 mod metrics;
-mod moving;
+mod migration;
 mod query;
 mod read;
 mod replication;

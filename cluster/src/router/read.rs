@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use holdfast_wire::bucket::{Bucket, ReadMode};
+use holdfast_wire::encryption;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, UploadId};
 use holdfast_wire::object::{Part, Upload};
 use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Request, Response};
-use holdfast_wire::sealed;
 use tokio::time::Instant;
 
 use super::body::ResumableBody;
@@ -103,7 +103,7 @@ impl Router {
                     let seq = object.summary.seq;
                     let stored = match read.range {
                         RangeSpec::Stored { .. } => range,
-                        _ => sealed::stored_range(&object, range),
+                        _ => encryption::stored_range(&object, range),
                     };
                     ResumableBody::new(core.clone(), point, (seq, seen), read, stored, asked.body, asked.open)
                         .into_stream()

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use holdfast_wire::bucket::ReadMode;
+use holdfast_wire::encryption::rewrap::{CENSUS_WORKING, Census, SealPage};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Freshness, NotRead, Read, ReadRequest, Request, Response, TrailingField};
-use holdfast_wire::rewrap::{CENSUS_WORKING, Census, SealPage};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::decode;
 use tokio::time::{Instant, sleep, timeout};

@@ -1,6 +1,6 @@
 //! A request at a limit is accepted, and the refusal of one past it names the limit.
 
-use holdfast_gateway::document_limits as limits;
+use holdfast_gateway_protocol::document_limits as limits;
 
 use super::inputs::{
     ask, completion, cors, deletion, each, form, lifecycle, namespaces, notifications, policy, put, tags,

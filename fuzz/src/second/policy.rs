@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use holdfast_gateway::policy::ConditionFacts;
+use holdfast_gateway_iam::policy::ConditionFacts;
 use serde_json::Value;
 
 /// The context of a request, with keys in lower case.

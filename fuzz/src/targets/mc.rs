@@ -3,8 +3,9 @@
 
 use arbitrary::Unstructured;
 use holdfast::fuzzing::{command, decrypt, encrypt, translate_policy};
-use holdfast_gateway::auth::{RootKey, SigningSecret, root_signature};
-use holdfast_gateway::policy::{AccessQuery, Caller, Decision, NoFacts, Policy, PolicySet, evaluate};
+use holdfast_gateway::auth::{RootKey, root_signature};
+use holdfast_gateway_iam::policy::{AccessQuery, Caller, Decision, NoFacts, Policy, PolicySet, evaluate};
+use holdfast_gateway_protocol::secret::SigningSecret;
 use serde_json::{Value, json};
 
 use super::configuration::sent;

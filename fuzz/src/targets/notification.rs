@@ -2,9 +2,9 @@
 //! a plain reading of the rules selects.
 
 use arbitrary::Unstructured;
-use holdfast_gateway::feed::rules::NotificationRules;
+use holdfast_gateway_sync::feed::rules::NotificationRules;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+use holdfast_wire::remote::{Remote, RemoteSetting};
 
 use super::configuration::{AFFIXES, KEYS, leaf, put, sent, text, within, written};
 use super::{one, signed};

@@ -4,14 +4,16 @@
 use arbitrary::Unstructured;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast_gateway::replicate::protocol::frame::{IncomingData, OutgoingFrame, PartnerFrameError, decode_response};
-use holdfast_gateway::replicate::protocol::{
+use holdfast_gateway_sync::replication::protocol::frame::{
+    IncomingData, OutgoingFrame, PartnerFrameError, decode_response,
+};
+use holdfast_gateway_sync::replication::protocol::{
     PartnerCall, PartnerRequest, SentContent, SentStep, SentVersion, StagedVersion, StepRequest, validate,
 };
+use holdfast_wire::encryption::{Encryption, Salt, SealedBy};
 use holdfast_wire::id::{BucketId, ClusterId, Seq};
 use holdfast_wire::object::{Object, ObjectPart};
 use holdfast_wire::replication::{Era, ReadPoint, SharedSettings, SiteAnnouncement, SiteId};
-use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
 
 use super::{Edit, one, wait, word};
 use crate::bounds::measured;

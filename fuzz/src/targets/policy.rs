@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use arbitrary::Unstructured;
-use holdfast_gateway::policy::{AccessQuery, Caller, Policy, PolicySet, evaluate};
+use holdfast_gateway_iam::policy::{AccessQuery, Caller, Policy, PolicySet, evaluate};
 use serde_json::{Value, json};
 
 use super::{Edit, one, word};

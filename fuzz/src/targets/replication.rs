@@ -2,9 +2,10 @@
 //! reading of the rules selects.
 
 use arbitrary::Unstructured;
-use holdfast_gateway::operation::Operation;
-use holdfast_gateway::replicate::rules::ReplicationRules;
-use holdfast_gateway::xml::{self, stored};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::xml;
+use holdfast_gateway_protocol::xml::stored;
+use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use s3s::dto::ReplicationConfiguration;
 
 use super::configuration::{AFFIXES, KEYS, leaf, optional, sent, text, within, written};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arbitrary::Unstructured;
 use holdfast_gateway::guard::host::Domains;
 use holdfast_gateway::guard::{self, InspectedRequest};
-use holdfast_gateway::limits::Limits;
+use holdfast_gateway_protocol::limits::Limits;
 use parking_lot::Mutex;
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};

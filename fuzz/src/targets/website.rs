@@ -3,7 +3,7 @@
 
 use arbitrary::Unstructured;
 use holdfast_gateway::website::{RequestedUrl, Route, route};
-use holdfast_gateway::xml::stored;
+use holdfast_gateway_protocol::xml::stored;
 use holdfast_wire::configuration::Document;
 use http::HeaderValue;
 

@@ -6,7 +6,7 @@ use arbitrary::Unstructured;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use holdfast_gateway::checksum;
+use holdfast_gateway_protocol::checksum;
 use holdfast_wire::object::ChecksumAlgorithm;
 
 use super::sigv4::{scope, sign};

@@ -12,8 +12,12 @@ mod standing;
 
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::{Decision, StatementSource};
+use holdfast_gateway_protocol::error::slow_down;
+use holdfast_gateway_protocol::operation::{Operation, OperationSupport, RequirementCondition, RequirementTarget};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
@@ -24,13 +28,10 @@ use super::keyring::Keyring;
 use super::required::{RequiredAction, RequirementReason, ResourceRef, alternative, required};
 use super::upload;
 use crate::call::{
-    Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params, SignedHead,
+    AccessPermit, Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params,
+    SignedHead,
 };
-use crate::error::slow_down;
 use crate::guard::query;
-use crate::operation::{Operation, OperationSupport, RequirementCondition, RequirementTarget};
-use crate::policy::keys::ActionKey;
-use crate::policy::{Decision, StatementSource};
 
 /// The access check. Cheap to clone.
 #[derive(Clone)]
@@ -41,41 +42,10 @@ pub struct AccessChecker {
     region: Arc<str>,
 }
 
-/// Proof that the caller may carry out an [`Intent`].
-#[derive(Debug)]
-pub struct AccessPermit {
-    intent: Intent,
-    based_on: Option<DecisionSubject>,
-    /// Whether each object of the batch may be deleted.
-    allowed: Vec<bool>,
-    /// When the request was authorized, in Unix milliseconds.
-    now_ms: u64,
-    region: Arc<str>,
-}
-
 impl AccessPermit {
-    pub fn intent(&self) -> &Intent {
-        &self.intent
-    }
-
     /// The context in which the request was authorized, for the checks that its handler makes.
     pub(super) fn context<'a>(&'a self, call: &'a Call, who: &'a CallerIdentity) -> CallerContext<'a> {
-        CallerContext::of(call, who, self.now_ms, &self.region)
-    }
-
-    /// The object on which the permission depended, if it did.
-    pub fn based_on(&self) -> Option<&DecisionSubject> {
-        self.based_on.as_ref()
-    }
-
-    /// Whether each object of DeleteObjects may be deleted, in the order of the request.
-    pub fn allowed(&self) -> &[bool] {
-        &self.allowed
-    }
-
-    /// The objects of DeleteObjects that may not be deleted.
-    pub fn refused(&self) -> impl Iterator<Item = &ObjectName> {
-        self.intent.batch.iter().zip(&self.allowed).filter(|(_, allowed)| !**allowed).map(|(one, _)| &one.target)
+        CallerContext::of(call, who, self.now_ms(), self.region())
     }
 }
 
@@ -136,7 +106,9 @@ impl AccessChecker {
         if matches!(who, CallerIdentity::Anonymous) && !allowed.is_empty() && !allowed.contains(&true) {
             return Err(denied("Access Denied"));
         }
-        Ok(call.grant(AccessPermit { intent, based_on, allowed, now_ms, region: self.region.clone() }))
+        #[expect(clippy::disallowed_methods, reason = "this is the access check")]
+        let permit = AccessPermit::issue(intent, based_on, allowed, now_ms, self.region.clone());
+        Ok(call.grant(permit))
     }
 
     /// Removes the response headers that the caller of a read has no right to see.
@@ -149,7 +121,7 @@ impl AccessChecker {
             if !headers.contains_key(name) {
                 continue;
             }
-            let place = ResourceRef::from(&permit.intent.target);
+            let place = ResourceRef::from(&permit.intent().target);
             let required = match (action, place.version) {
                 ("s3:GetObjectTagging", Some(_)) => {
                     RequiredAction { action: "s3:GetObjectVersionTagging", place, reason: RequirementReason::Implied }
@@ -172,7 +144,7 @@ impl AccessChecker {
 
     /// Whether the caller may learn that the object which the request reads or changes does not exist.
     pub async fn may_learn_absence(&self, call: &Call) -> S3Result<bool> {
-        let (Ok(context), Ok(AccessPermit { intent, .. })) = (self.context(call), call.permit()) else {
+        let (Ok(context), Ok(intent)) = (self.context(call), call.permit().map(AccessPermit::intent)) else {
             return Ok(true);
         };
         let place = ResourceRef::from(intent.source.as_ref().unwrap_or(&intent.target));

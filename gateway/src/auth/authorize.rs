@@ -4,26 +4,27 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use holdfast_cluster::router::{RequestModes, RouteError, Router};
+use holdfast_gateway_iam::ownership;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::acl::{AclVerdict, Acls, OwnedAcl};
+use holdfast_gateway_iam::policy::evaluate::{EXISTING_TAGS, SHOW_BUCKET, SHOW_BY_PREFIX, evaluate_concealing_tags};
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::{AccessQuery, Decision, Policy, PolicySet, acl, evaluate, public};
+use holdfast_gateway_iam::public_access::PublicAccess;
+use holdfast_gateway_sync::feed::FeedSource;
+use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use parking_lot::Mutex;
 
 use super::facts::{CallerContext, RequestFacts};
 use super::required::{RequiredAction, RequirementReason, ResourceRef};
 use crate::call::{CallerIdentity, DecisionSubject, ObjectFingerprint, Params, Tags, named};
-use crate::feed::FeedSource;
-use crate::ownership::{self, Ownership};
-use crate::policy::acl::{self, AclVerdict, Acls, OwnedAcl};
-use crate::policy::evaluate::{EXISTING_TAGS, SHOW_BUCKET, SHOW_BY_PREFIX, evaluate_concealing_tags};
-use crate::policy::keys::ActionKey;
-use crate::policy::{AccessQuery, Decision, Policy, PolicySet, evaluate, public};
-use crate::public_access::PublicAccess;
-use crate::replicate::Replicator;
 
 /// The result of looking up a bucket.
 pub enum BucketLookup {
@@ -91,7 +92,7 @@ impl ObjectAccessRecord {
                 acl: detail.acl,
                 tags: detail.tags,
             })),
-            Err(RouteError::NotRead(NotRead::Elsewhere)) => Err(RecordUnavailable),
+            Err(RouteError::NotRead(NotRead::Remote)) => Err(RecordUnavailable),
             Err(RouteError::NotRead(_) | RouteError::Absent(_)) => Ok(None),
             Err(_) => Err(RecordUnavailable),
         }

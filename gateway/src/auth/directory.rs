@@ -4,17 +4,18 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::Policy;
+use holdfast_gateway_iam::records;
+use holdfast_gateway_protocol::secret::SigningSecret;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::{self, Identities};
-use holdfast_wire::seal::Seal;
 use sha2::{Digest, Sha256};
 
-use super::keys::{RootKey, SigningSecret};
-use super::records;
+use super::keys::RootKey;
 use crate::call::{CallerIdentity, Federation, Policies, Provenance};
-use crate::policy::Policy;
 
-/// The purpose for which secret keys are [encrypted](holdfast_wire::seal).
+/// The purpose for which secret keys are [encrypted](holdfast_wire::encryption::secrets).
 pub const KEYS: &str = "access keys";
 
 /// A SHA-256 hash.

@@ -3,9 +3,15 @@
 
 use std::borrow::Cow;
 
+use holdfast_gateway_iam::policy::condition::{Condition, fold};
+use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::{Caller, ConditionFacts, kms, value, version};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_store::encryption::key_name;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::RemoteBucket;
-use holdfast_wire::moving;
+use holdfast_wire::migration;
+use holdfast_wire::remote::RemoteBucket;
 use http::HeaderMap;
 use time::format_description::well_known::Rfc3339;
 use time::macros::format_description;
@@ -13,15 +19,8 @@ use time::{OffsetDateTime, PrimitiveDateTime};
 
 use super::required::{RequiredAction, RequirementReason};
 use super::upload;
-use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, Params, Provenance, Tags};
-use crate::form;
+use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, FormFields, Params, Provenance, Tags};
 use crate::guard::query;
-use crate::operation::Operation;
-use crate::policy::condition::{Condition, fold};
-use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
-use crate::policy::principal::ACCOUNT;
-use crate::policy::{Caller, ConditionFacts, kms, value, version};
-use crate::seal::key_name;
 
 const DAY_MS: i128 = 86_400_000;
 const ANONYMOUS: &str = "anonymous";
@@ -148,7 +147,7 @@ impl SignatureLocation<'_> {
             Self::Query(call) => {
                 query::pairs(call.head.uri.query().unwrap_or_default()).any(|pair| pair.name == "Signature")
             }
-            Self::Form(call) => call.form().is_some_and(form::version_2::is_used),
+            Self::Form(call) => call.form().is_some_and(FormFields::is_version_2),
         }
     }
 
@@ -256,8 +255,8 @@ impl RequestFacts<'_> {
     fn holds_for_version(&self, condition: &Condition, denies: bool) -> Option<bool> {
         let id = self.values(&condition.key)?.pop()?;
         // The IDs that an aborted migration has issued stay valid in the remote bucket.
-        let is_migrated = self.bucket.and_then(moving::MigrationOrigin::of).is_some_and(|origin| origin.versioned)
-            || moving::ingested_seq(&id).is_some();
+        let is_migrated = self.bucket.and_then(migration::MigrationOrigin::of).is_some_and(|origin| origin.versioned)
+            || migration::ingested_seq(&id).is_some();
         version::holds_for_version(condition, &id, is_migrated.then_some(denies), self)
     }
 }
@@ -322,7 +321,7 @@ mod tests {
     fn a_key_id_is_compared_by_the_name_of_its_key() {
         let text = r#"{"Statement":{"Effect":"Deny","Action":"s3:PutObject","Resource":"*","Condition":
             {"StringEquals":{"s3:x-amz-server-side-encryption-aws-kms-key-id":"arn:aws:kms:a:1:key/red"}}}}"#;
-        let policy = crate::policy::Policy::identity(text).unwrap();
+        let policy = holdfast_gateway_iam::policy::Policy::identity(text).unwrap();
         let (who, headers) = (&CallerIdentity::Anonymous, &HeaderMap::new());
         let context = &CallerContext { who, origin: None, headers, call: None, now_ms: 0, region: "r", given: &[] };
         let required = &RequiredAction::new("s3:PutObject", ResourceRef::default());

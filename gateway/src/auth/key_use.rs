@@ -5,55 +5,52 @@
 
 use std::borrow::Cow;
 
-use holdfast_wire::sealed::KmsChoice;
+use holdfast_gateway_iam::policy::condition::{Condition, fold};
+use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey};
+use holdfast_gateway_iam::policy::kms::{DECRYPT, GENERATE_DATA_KEY};
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::{AccessQuery, ConditionFacts, Decision, Effect, PolicySet, evaluate};
+use holdfast_gateway_protocol::body::ReceivedBody;
+use holdfast_gateway_store::encryption::{KeyAction, KeyUse};
+use holdfast_gateway_store::local::{KeyCaller, KeyUser};
+use holdfast_wire::encryption::KmsChoice;
+use holdfast_wire::id::RequestId;
+use http::Extensions;
 use s3s::S3Result;
 
 use super::access::reject;
 use super::facts::CallerContext;
 use super::required::ResourceRef;
-use crate::call::{Call, CallerIdentity, ObjectName, named};
-use crate::policy::condition::{Condition, fold};
-use crate::policy::keys::{ActionKey, ConditionKey};
-use crate::policy::kms::{DECRYPT, GENERATE_DATA_KEY};
-use crate::policy::principal::ACCOUNT;
-use crate::policy::{AccessQuery, ConditionFacts, Decision, Effect, PolicySet, evaluate};
+use crate::call::{Call, CallerIdentity, Invocation, ObjectName, named};
 
 /// The entry that S3 adds to every encryption context.
 const S3_ARN: &str = "aws:s3:arn";
 
-/// What a request does with a key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum KeyAction {
-    /// It encrypts an object.
-    GenerateDataKey,
-    /// It decrypts an object, or the data key of an upload.
-    Decrypt,
-}
+impl KeyCaller for Call {
+    fn is_root(&self) -> bool {
+        self.who().is_some_and(CallerIdentity::is_root)
+    }
 
-impl KeyAction {
-    /// The action as policies spell it.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::GenerateDataKey => GENERATE_DATA_KEY,
-            Self::Decrypt => DECRYPT,
-        }
+    fn authorize(&self, used: &KeyUse<'_>) -> S3Result<()> {
+        authorize(self, used)
+    }
+
+    fn authorize_remote(&self, object: (&str, &str), choice: Option<&KmsChoice>) -> S3Result<()> {
+        check_decryption(self, &ObjectName::new(object.0, object.1), choice)
+    }
+
+    fn request_id_with(&self, body: &ReceivedBody) -> Option<RequestId> {
+        Invocation::of(self).map(|invocation| invocation.request_id_with(body))
     }
 }
 
-/// One use of a master key for one object.
-#[derive(Clone, Copy, Debug)]
-pub struct KeyUse<'a> {
-    pub action: KeyAction,
-    /// The [name](crate::seal::key_name) of the master key.
-    pub name: &'a str,
-    pub choice: &'a KmsChoice,
-    pub bucket: &'a str,
-    /// The object key.
-    pub key: &'a str,
+/// The caller of the request with these extensions, who reads or writes this object.
+pub fn key_user<'a>(extensions: &'a Extensions, bucket: &'a str, key: &'a str) -> KeyUser<'a> {
+    Call::of(extensions).map_or(KeyUser::Unidentified, |call| KeyUser::Caller { call: &**call, bucket, key })
 }
 
 /// Fails with AccessDenied, and notes the reason for the audit log, unless the caller may use the key.
-pub fn authorize(call: &Call, used: &KeyUse<'_>) -> S3Result<()> {
+fn authorize(call: &Call, used: &KeyUse<'_>) -> S3Result<()> {
     let who = call.who().unwrap_or(&CallerIdentity::Anonymous);
     if who.is_root() {
         return Ok(());
@@ -95,6 +92,14 @@ pub fn authorize_remote(
         decision @ Decision::Denied(_) => Err(reject(call, who, action.name(), key_arn(&context, name), decision)),
         Decision::Allowed(_) | Decision::NotAllowed | Decision::NotInSession => Ok(()),
     }
+}
+
+/// Checks `kms:Decrypt` for an object with these SSE-KMS parameters. Not every store reveals the encryption context,
+/// so an empty one counts as unknown.
+pub fn check_decryption(call: &Call, object: &ObjectName, choice: Option<&KmsChoice>) -> S3Result<()> {
+    let check =
+        |choice: &KmsChoice| authorize_remote(call, KeyAction::Decrypt, (choice, !choice.context.is_empty()), object);
+    choice.map_or(Ok(()), check)
 }
 
 /// The name in a key ID of a remote store, which may allow more partitions and characters than this cluster does.
@@ -184,12 +189,12 @@ impl ConditionFacts for KeyFacts<'_> {
 mod tests {
     use std::sync::Arc;
 
+    use holdfast_gateway_iam::policy::{Policy, PolicyKind};
     use http::HeaderMap;
     use serde_json::{Value, json};
 
     use super::*;
     use crate::call::Policies;
-    use crate::policy::{Policy, PolicyKind};
 
     fn policies(statements: &[Value]) -> Policies {
         let read = |statement: &Value| {

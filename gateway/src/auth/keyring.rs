@@ -10,10 +10,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use holdfast_cluster::router::{RouteError, Router};
+use holdfast_gateway_iam::records;
+use holdfast_gateway_protocol::error::slow_down;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::Identities;
-use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
@@ -23,10 +25,8 @@ use tokio::time::{Instant, sleep};
 
 use super::directory::{Fingerprint, IdentityDirectory, KEYS};
 use super::keys::RootKey;
-use super::records;
 use super::session::{SessionClaims, SessionIssuer};
 use crate::call::CallerIdentity;
-use crate::error::slow_down;
 
 /// The interval at which the copy is refreshed.
 pub const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);

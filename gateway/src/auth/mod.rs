@@ -1,7 +1,7 @@
 //! Authentication and authorization.
 //!
 //! [`keyring`] identifies the owner of a key, [`required`] lists the permissions that a request needs, and [`access`]
-//! evaluates both against the [policies](crate::policy).
+//! evaluates both against the [policies](holdfast_gateway_iam::policy).
 
 pub mod access;
 pub mod authorize;
@@ -10,7 +10,6 @@ pub mod facts;
 pub mod key_use;
 pub mod keyring;
 pub mod keys;
-pub mod records;
 pub mod required;
 pub mod reserved_name;
 pub mod rights;
@@ -20,9 +19,9 @@ pub mod sign;
 pub(crate) mod slashes;
 mod upload;
 
-pub use self::access::{AccessChecker, AccessPermit, FeedGrant, StandingAccess};
+pub use self::access::{AccessChecker, FeedGrant, StandingAccess};
 pub use self::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 pub use self::keyring::{IdentitySource, Keyring, SecretProvider};
-pub use self::keys::{KeyError, RootKey, SigningSecret};
+pub use self::keys::{KeyError, RootKey};
 pub use self::rights::{Requester, Rights};
 pub use self::sign::KeyringSigner;

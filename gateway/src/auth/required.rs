@@ -1,16 +1,13 @@
-//! The permissions that a request needs: those of its [operation](crate::operation), on the resources that it names.
+//! The permissions that a request needs: those of its [operation](holdfast_gateway_protocol::operation), on the resources that it names.
 
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::action::TAG_RESOURCE;
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_protocol::operation::{Operation, RequirementCondition, RequirementTarget};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 
 use crate::call::{Intent, ObjectName};
-use crate::operation::{Operation, RequirementCondition, RequirementTarget};
-use crate::ownership::Ownership;
-use crate::policy::keys::ActionKey;
-
-/// AWS's action for the tags of a new bucket. It is not in the [list](crate::policy::action) that bucket policies may
-/// use: none applies to a new bucket, and older gateways could not load it.
-pub const TAG_RESOURCE: &str = "s3:TagResource";
 
 /// An object or a bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,14 +3,14 @@
 //! Such a grant is given to a name, and the creator of a bucket becomes its owner, who may use it. The name is therefore
 //! reserved whenever no bucket has it. This needs no stored state, so it covers the grants of every release.
 
-use holdfast_wire::elsewhere::{Remote, Remotes};
+use holdfast_gateway_iam::policy::{AccessQuery, Decision, Effect};
+use holdfast_wire::remote::{Remote, Remotes};
 use s3s::{S3Result, s3_error};
 
 use super::facts::{CallerContext, RequestFacts};
 use super::required::{RequiredAction, ResourceRef};
 use super::rights::{ADMIN_WRITE, decide_without_bucket};
 use crate::call::{Call, DeniedAction, Params};
-use crate::policy::{AccessQuery, Decision, Effect};
 
 const CREATE_BUCKET: &str = "s3:CreateBucket";
 
@@ -66,13 +66,13 @@ fn arn(bucket: &str) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use holdfast_wire::elsewhere::RemoteSetting;
+    use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+    use holdfast_wire::remote::RemoteSetting;
     use http::HeaderMap;
     use serde_json::{Value, json};
 
     use super::*;
     use crate::call::{CallerIdentity, Policies};
-    use crate::policy::{Policy, PolicyKind};
 
     fn remote(kind: Option<&str>, buckets: &str) -> Remote {
         let kind = kind.map(|kind| (RemoteSetting::Kind, kind.to_owned()));

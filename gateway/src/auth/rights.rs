@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::{AccessQuery, Decision, PolicySet, evaluate};
 use holdfast_wire::bucket::Bucket;
 use http::HeaderMap;
 
@@ -10,8 +12,6 @@ use super::facts::CallerContext;
 use super::keyring::Keyring;
 use super::required::{RequiredAction, ResourceRef};
 use crate::call::{CallerIdentity, ClientOrigin, Params, named};
-use crate::policy::keys::ActionKey;
-use crate::policy::{AccessQuery, Decision, PolicySet, evaluate};
 
 /// The permission to read the cluster's state: nodes, users and policies.
 pub const ADMIN_READ: &str = "admin:Read";

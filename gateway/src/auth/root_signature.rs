@@ -83,9 +83,10 @@ pub fn verify(parts: &Parts, root: &RootKey, now_ms: u64) -> Result<[u8; 32], Ro
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::secret::SigningSecret;
+
     use super::RootSignatureError::{Malformed, Mismatch, NotRoot, Skewed};
     use super::*;
-    use crate::auth::SigningSecret;
 
     const HASH: &str = "b94f786354d912f2dcd58be6875be21f15591b6d85700118e42be2300384ea24";
     const AUTHORIZATION: &str = "AWS4-HMAC-SHA256 Credential=rootuser/20261226//s3/aws4_request, \

@@ -14,8 +14,11 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use hmac::{Hmac, KeyInit, Mac};
+use holdfast_gateway_iam::policy::Policy;
+use holdfast_gateway_protocol::error::custom;
+use holdfast_gateway_protocol::secret::SigningSecret;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::Random;
 use http::StatusCode;
 use s3s::{S3Error, S3ErrorCode, S3Result};
@@ -23,10 +26,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
 use super::directory::IdentityDirectory;
-use super::keys::SigningSecret;
 use crate::call::{CallerIdentity, Provenance};
-use crate::error::custom;
-use crate::policy::Policy;
 
 /// The prefix of the access key IDs of sessions.
 pub const PREFIX: &str = crate::guard::credentials::SESSION_PREFIX;

@@ -5,17 +5,17 @@
 //! upload records its effect but not its spelling: no ACL and `private` are the same, for example. Each equivalent
 //! spelling is tried.
 
+use holdfast_gateway_iam::canned_acl;
+use holdfast_gateway_iam::canned_acl::AclOwners;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_protocol::document::lock;
 use holdfast_wire::acl::{Acl, Grantee, Permission};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::encryption::SealedBy;
 use holdfast_wire::object::Upload;
-use holdfast_wire::sealed::SealedBy;
 
-use crate::call::Params;
-use crate::ownership::Ownership;
-use crate::policy::keys::ActionKey;
-use crate::s3::grants::{self, AclOwners};
-use crate::s3::lock;
-use crate::s3s::intent::timestamp;
+use crate::call::{Params, timestamp};
 
 const AES256: Option<&str> = Some("AES256");
 const AWS_KMS: Option<&str> = Some("aws:kms");
@@ -75,8 +75,8 @@ fn vary(all: Vec<Params>, key: ActionKey, values: &[Option<&str>]) -> Vec<Params
 fn acls(params: Params, upload: &Upload, bucket: &Bucket) -> Vec<Params> {
     let parties = AclOwners { owner: &upload.owner, bucket: &bucket.owner, object: true };
     let list = upload.attributes.acl.clone().unwrap_or_else(|| Acl::private(&upload.owner));
-    let same = |name: &&str| grants::canned(name, &parties).is_ok_and(|canned| canned == list);
-    let mut names: Vec<_> = grants::CANNED.into_iter().filter(same).map(Some).collect();
+    let same = |name: &&str| canned_acl::canned(name, &parties).is_ok_and(|canned| canned == list);
+    let mut names: Vec<_> = canned_acl::CANNED.into_iter().filter(same).map(Some).collect();
     names.extend(upload.attributes.acl.is_none().then_some(None));
     let headers = [
         (ActionKey::GrantFullControl, Permission::FullControl),
@@ -87,8 +87,8 @@ fn acls(params: Params, upload: &Upload, bucket: &Bucket) -> Vec<Params> {
     let granted = headers.into_iter().fold(params.clone(), |params, (key, permission)| {
         let grantees = list.0.iter().filter(|grant| grant.permission == permission).map(|grant| match &grant.grantee {
             Grantee::Owner(id) => format!("id={id}"),
-            Grantee::Everybody => format!("uri={}", grants::EVERYBODY),
-            Grantee::Authenticated => format!("uri={}", grants::AUTHENTICATED),
+            Grantee::Everybody => format!("uri={}", canned_acl::EVERYBODY),
+            Grantee::Authenticated => format!("uri={}", canned_acl::AUTHENTICATED),
         });
         params.with(key, Some(&grantees.collect::<Vec<_>>().join(",")))
     });

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use futures::future::Either;
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::context::RequestTag;
 use holdfast_wire::feed::{Actor, ClientAction};
 
 use super::{Call, CallerIdentity};
-use crate::operation::Operation;
 
 impl Call {
     /// The client of a request that may write; `None` for a read.
@@ -30,13 +29,5 @@ impl Call {
         let address = Some(self.origin.address).filter(|address| !address.is_unspecified());
         let address = address.map(|address| address.to_string()).unwrap_or_default();
         Some(Arc::new(Actor { principal, address, request: Some(RequestTag(self.id.number())), action }))
-    }
-}
-
-/// Runs `work`, and attributes its writes to `actor`. A spawned task does not inherit the actor, and needs this too.
-pub fn attributed<F: Future>(actor: Option<Arc<Actor>>, work: F) -> impl Future<Output = F::Output> {
-    match actor {
-        Some(actor) => Either::Left(actor.scope(work)),
-        None => Either::Right(work),
     }
 }

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::{Caller, Policy};
 use holdfast_wire::id::ClusterId;
 use serde::{Deserialize, Serialize};
-
-use crate::policy::{Caller, Policy};
 
 /// The owner of objects that anonymous callers write: the canonical ID that S3 uses for them.
 pub const ANONYMOUS: &str = "65a011a29cdf8ec533ec3d1ccaae921c";
@@ -31,7 +30,7 @@ pub enum CallerIdentity {
     /// A user, authenticated by one of its access keys.
     User {
         name: Arc<str>,
-        /// Its [canonical id](crate::auth::records::owner_id).
+        /// Its [canonical id](holdfast_gateway_iam::records::owner_id).
         id: Arc<str>,
         access_key: Arc<str>,
         /// The user's policies and its groups'.
@@ -42,7 +41,7 @@ pub enum CallerIdentity {
     /// A session of a role.
     Session {
         role: Arc<str>,
-        /// The role's [canonical id](crate::auth::records::owner_id).
+        /// The role's [canonical id](holdfast_gateway_iam::records::owner_id).
         id: Arc<str>,
         /// The session name.
         session: Arc<str>,
@@ -166,7 +165,7 @@ impl CallerIdentity {
     /// The caller's ARN, for logs.
     pub fn arn(&self) -> String {
         match self {
-            Self::Root { .. } => format!("arn:aws:iam::{}:root", crate::policy::principal::ACCOUNT),
+            Self::Root { .. } => format!("arn:aws:iam::{}:root", holdfast_gateway_iam::policy::principal::ACCOUNT),
             other => other.caller().arn().unwrap_or_else(|| "anonymous".to_owned()),
         }
     }

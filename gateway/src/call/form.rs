@@ -7,6 +7,14 @@ use std::collections::BTreeMap;
 pub struct FormFields(BTreeMap<String, String>);
 
 impl FormFields {
+    /// The fields of Signature Version 2, which the policy need not mention.
+    pub const VERSION_2: [&str; 2] = ["awsaccesskeyid", "signature"];
+
+    /// Whether the form is signed with Signature Version 2.
+    pub fn is_version_2(&self) -> bool {
+        self.get("x-amz-signature").is_none() && Self::VERSION_2.iter().any(|name| self.get(name).is_some())
+    }
+
     /// The value of a field, whose name is given in lower case.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)

@@ -3,7 +3,12 @@
 //! This is the only source of the actions, resources and condition keys that are authorized. A request to a remote
 //! store is built from it as well, so nothing is carried out there that the access check did not see.
 
-use crate::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_protocol::error::BadArgument;
+use s3s::dto::{CopySource, Timestamp};
+use s3s::{S3Result, s3_error};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
 /// Tags as pairs of key and value.
 pub type Tags = Vec<(String, String)>;
@@ -86,6 +91,27 @@ impl Params {
         let grants = [K::GrantFullControl, K::GrantRead, K::GrantReadAcp, K::GrantWrite, K::GrantWriteAcp];
         matches!(self.get(K::Acl), Some("public-read" | "public-read-write" | "authenticated-read"))
             || grants.into_iter().filter_map(|grant| self.get(grant)).any(|list| !list.split(',').all(is_owner))
+    }
+}
+
+/// RFC 3339.
+pub fn timestamp(time: Timestamp) -> Option<String> {
+    OffsetDateTime::from(time).format(&Rfc3339).ok()
+}
+
+/// The object that a copy reads.
+pub fn source_name(source: &CopySource) -> S3Result<ObjectName> {
+    match source {
+        CopySource::Bucket { version_id: Some(id), .. } if id.is_empty() => Err(BadArgument::Version.into()),
+        CopySource::Bucket { key, .. } if key.is_empty() => {
+            Err(s3_error!(InvalidRequest, "An object key must not be empty"))
+        }
+        CopySource::Bucket { bucket, key, version_id } => {
+            Ok(ObjectName { version: version_id.as_deref().map(str::to_owned), ..ObjectName::new(bucket, key) })
+        }
+        CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => {
+            Err(s3_error!(NotImplemented, "Copying from access points is not implemented"))
+        }
     }
 }
 

@@ -3,15 +3,15 @@
 //! The AWS SDKs send the same `amz-sdk-invocation-id` in each attempt. The client chooses it, so it is hashed together
 //! with the caller and with everything that the request means: no other request gets the same ID.
 
+use holdfast_gateway_protocol::body::ReceivedBody;
+use holdfast_gateway_protocol::header::{ACK, READ, SEQ};
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::id::RequestId;
 use http::Extensions;
 use sha2::{Digest, Sha256};
 
 use super::{Call, SignedHead};
-use crate::body::ReceivedBody;
 use crate::guard::{query, version_2};
-use crate::header::{ACK, READ, SEQ};
-use crate::operation::Operation;
 
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 /// The idempotency token of RenameObject. An application may reuse it in another invocation.
@@ -122,10 +122,10 @@ impl Invocation {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::checksum::full;
     use holdfast_wire::object::ChecksumAlgorithm;
 
     use super::*;
-    use crate::checksum::full;
 
     const FACTS: [&str; 4] = ["ann", "bucket", "key", ""];
     const SDK: (&str, &str) = (INVOCATION_ID, "1");

@@ -15,28 +15,29 @@ mod intent;
 mod invocation;
 mod notes;
 mod origin;
+mod permit;
 
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
+use holdfast_gateway_protocol::error::BadArgument;
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::Seq;
 use http::Extensions;
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3Result, s3_error};
 
-pub use self::actor::attributed;
 pub use self::caller::{ANONYMOUS, CallerIdentity, Federation, NamedPolicy, Policies, Provenance, named};
 pub use self::form::FormFields;
 pub use self::head::SignedHead;
-pub use self::intent::{Intent, ObjectName, Params, Tags};
+pub use self::intent::{Intent, ObjectName, Params, Tags, source_name, timestamp};
 pub use self::invocation::Invocation;
-pub use self::notes::{BadArgument, CallNotes, DeniedAction};
+pub use self::notes::{CallNotes, DeniedAction};
 pub use self::origin::ClientOrigin;
-use crate::auth::AccessPermit;
+pub use self::permit::AccessPermit;
 use crate::guard::hoisted::HoistedHeaders;
 use crate::guard::request_id::RequestId;
-use crate::operation::Operation;
 
 /// The object whose ACL or tags an authorization decision depended on. The response must be about the same object.
 /// `None` means that no object existed. The second field has the object's tags if a policy tested them.

@@ -1,7 +1,9 @@
 //! Facts collected while a request is processed, for the response and the logs.
 
+use holdfast_gateway_iam::policy::Decision;
+use holdfast_gateway_protocol::error::BadArgument;
+
 use super::ObjectName;
-use crate::policy::Decision;
 
 #[derive(Debug, Default)]
 pub struct CallNotes {
@@ -25,16 +27,4 @@ pub struct DeniedAction {
     /// The resource's ARN.
     pub resource: String,
     pub decision: Decision,
-}
-
-/// An invalid argument that the error code alone does not identify. It is attached as the source of an
-/// [`S3Error`](s3s::S3Error), so that the server can name the argument in the error document.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadArgument {
-    /// The version ID in the request.
-    #[error("Invalid version id specified")]
-    Version,
-    /// The `x-amz-acl` header.
-    #[error("The canned ACL you requested does not exist")]
-    CannedAcl,
 }

@@ -2,9 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use holdfast_gateway_iam::policy::value::IpNetwork;
 use http::HeaderMap;
-
-use crate::policy::value::IpNetwork;
 
 /// The client's address and transport security.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,60 +1,22 @@
-//! Records and a feed in memory, for unit tests.
+//! A feed in memory, for unit tests.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
-use holdfast_wire::bucket::{Bucket, BucketState};
-use holdfast_wire::configuration::Configuration;
-use holdfast_wire::context::RequestTag;
+use holdfast_gateway_protocol::fixtures::change;
+use holdfast_gateway_sync::feed::FeedSource;
+use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::{
-    Actor, Change, ChangeId, ChangeKind, ClientAction, FeedResponse, FeedSettings, KEEP_MIN_MS, Pull, PulledPage,
-};
-use holdfast_wire::id::{BucketId, BucketName, ClusterId};
+use holdfast_wire::feed::{Change, ChangeId, ChangeKind, FeedResponse, FeedSettings, KEEP_MIN_MS, Pull, PulledPage};
+use holdfast_wire::id::{BucketName, ClusterId};
 use holdfast_wire::object::Upload;
-use holdfast_wire::placement::{HashRange, Placement, hash};
-use holdfast_wire::replication::Era;
+use holdfast_wire::placement::{HashRange, hash};
 use holdfast_wire::seam::{Clock, SystemClock};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::source::FeedSource;
 use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
-
-pub fn bucket() -> Bucket {
-    Bucket {
-        id: BucketId(1),
-        name: "photos".parse().unwrap(),
-        owner: "olga".to_owned(),
-        created_ms: 0,
-        revision: 1,
-        state: BucketState::Active,
-        placement: Placement::WholeKey,
-        tags: Vec::new(),
-        configuration: Configuration::default(),
-    }
-}
-
-pub fn change(kind: ChangeKind, key: &str) -> Change {
-    let (principal, address) = ("ann".to_owned(), "192.0.2.7".to_owned());
-    Change {
-        id: ChangeId { index: 31, number: 2 },
-        kind,
-        era: Era::default(),
-        time_ms: 784_111_777_012,
-        key: key.parse().unwrap(),
-        version: None,
-        size: 3,
-        etag: "e".to_owned(),
-        actor: Some(Arc::new(Actor {
-            principal,
-            address,
-            request: Some(RequestTag(0xAB)),
-            action: ClientAction::Other,
-        })),
-    }
-}
 
 /// One bucket's feed in memory, in shards of equal size that share one log.
 pub struct MemoryFeed {

@@ -11,6 +11,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_protocol::error::{of_route, slow_down};
+use holdfast_gateway_store::attributed;
+use holdfast_gateway_sync::feed::event::EventFormat;
+use holdfast_gateway_sync::feed::record::Record;
+use holdfast_gateway_sync::feed::rules::ChangeFilter;
+use holdfast_gateway_sync::feed::source::{PullError, ShardPulls};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{FeedSettings, Gap, GapCause, KEEP_MIN_MS, PulledPage};
 use http::{HeaderValue, Response, header};
@@ -19,13 +25,8 @@ use http_body_util::StreamBody;
 use s3s::{Body, S3Result};
 use tokio::time::timeout;
 
-use super::event::EventFormat;
-use super::record::Record;
-use super::rules::ChangeFilter;
-use super::source::{PullError, ShardPulls};
 use super::watch::{Watch, WatchService, parameters};
-use crate::call::{Call, attributed};
-use crate::error::{of_route, slow_down};
+use crate::call::Call;
 use crate::front::renewal::Renewal;
 
 const HEARTBEAT: Bytes = Bytes::from_static(b"{\"Records\":[]}\n");

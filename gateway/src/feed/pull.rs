@@ -6,17 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_protocol::error::{custom, slow_down};
+use holdfast_gateway_sync::feed::cursor::{Cursor, CursorError};
+use holdfast_gateway_sync::feed::event::EventFormat;
+use holdfast_gateway_sync::feed::source::{FeedSource, PullError, ShardPulls};
 use holdfast_wire::feed::{Change, PAGE_MAX, PulledPage, WAIT_MAX};
 use http::{HeaderValue, Response, StatusCode, header};
 use s3s::{Body, S3Error, S3Result, s3_error};
 use tokio::time::{Instant, timeout_at};
 
-use super::cursor::{Cursor, CursorError};
-use super::event::EventFormat;
-use super::source::{FeedSource, PullError, ShardPulls};
 use super::watch::{Watch, WatchService, parameters};
 use crate::call::Call;
-use crate::error::{custom, slow_down};
 use crate::front::renewal::RECHECK_INTERVAL;
 
 /// How long the changes of some shards are held back for those of the others.

@@ -2,28 +2,27 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_protocol::error::{custom, not_implemented, of_route, slow_down};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_sync::feed::cursor::Cursor;
+use holdfast_gateway_sync::feed::event::{EventFormat, EventSource};
+use holdfast_gateway_sync::feed::record::{Record, RecordStyle};
+use holdfast_gateway_sync::feed::source::{FeedSource, PullError, ShardPulls};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::{Change, FeedSettings};
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::migration::MigrationStage;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::seam::Clock;
 use http::StatusCode;
 use s3s::{S3Error, S3Result, s3_error};
 use tokio_util::sync::CancellationToken;
 
-use super::cursor::Cursor;
-use super::event::{EventFormat, EventSource};
-use super::record::{Record, RecordStyle};
-use super::source::{FeedSource, PullError, ShardPulls};
 use crate::auth::{AccessChecker, FeedGrant, StandingAccess};
 use crate::call::{Call, Intent, ObjectName, Params};
-use crate::error::{custom, of_route, slow_down};
 use crate::guard::query;
-use crate::operation::Operation;
-use crate::policy::keys::ActionKey;
-use crate::policy::principal::ACCOUNT;
-use crate::s3::request::not_implemented;
 
 /// Serves the clients that pull or listen on one gateway.
 pub struct WatchService {

@@ -4,6 +4,8 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use holdfast_gateway_protocol::document_limits::{FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::id::KEY_BYTES_MAX;
 use http::header;
 use http::request::Parts;
@@ -12,9 +14,7 @@ use s3s_multipart::{Boundary, Error, FinalPartDataStream, Multipart, parse_conte
 
 use super::{bad, invalid, malformed};
 use crate::call::FormFields;
-use crate::document_limits::{FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
 use crate::guard::head;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// What follows the file's last byte besides the boundary: `\r\n--` before it and `--\r\n` after it.
 const AROUND_LAST_BOUNDARY: u64 = 8;

@@ -14,6 +14,7 @@ pub mod version_2;
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::seam::{Clock, Random};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode, header};
@@ -21,7 +22,6 @@ use s3s::S3Error;
 
 use crate::auth::{Keyring, slashes};
 use crate::call::{Call, FormFields};
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// The reason why a form is rejected.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl FormValidator {
         let now_ms = self.clock.unix_millis();
         // The policy applies to the original fields.
         let aliased = self.with_root_alias(&fields);
-        let signed = if self.version_2 && version_2::is_used(&fields) {
+        let signed = if self.version_2 && fields.is_version_2() {
             Some(version_2::check(self, &fields).await?)
         } else if let Some(signed) = signature::signed(aliased.as_ref().unwrap_or(&fields))? {
             Some((signed.check(self, now_ms).await?, signed.policy))

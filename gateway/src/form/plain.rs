@@ -2,6 +2,9 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::xml;
 use holdfast_wire::seam::Random;
 use http::HeaderValue;
 use http_body::Frame;
@@ -16,9 +19,6 @@ use super::fields::FileStream;
 use super::{bad, missing};
 use crate::call::FormFields;
 use crate::guard::headers;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
-use crate::operation::Operation;
-use crate::xml;
 
 /// The meaningful fields other than those that begin with `x-amz-`.
 const KNOWN: [&str; 10] = [

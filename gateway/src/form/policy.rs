@@ -3,15 +3,14 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use holdfast_gateway_protocol::document_limits::{POST_POLICY_CONDITIONS, json_too_deep};
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::StatusCode;
 use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::version_2;
 use crate::call::FormFields;
-use crate::document_limits::{POST_POLICY_CONDITIONS, json_too_deep};
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// One condition; field names are in lower case.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +62,7 @@ impl PostPolicy {
         for (name, _) in fields.iter() {
             let free = matches!(name, "x-amz-signature" | "policy" | "file")
                 || name.starts_with("x-ignore-")
-                || (version_2::FIELDS.contains(&name) && version_2::is_used(fields));
+                || (FormFields::VERSION_2.contains(&name) && fields.is_version_2());
             if !free && !self.conditions.iter().any(|condition| condition.field() == Some(name)) {
                 return Err(violated(format!("Extra input fields: {name}")));
             }

@@ -2,6 +2,8 @@
 //! requests in browser-based uploads using POST", AWS Signature Version 4).
 
 use hmac::{Hmac, KeyInit, Mac};
+use holdfast_gateway_protocol::error_xml::iso_8601;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::StatusCode;
 use s3s::auth::S3Auth;
 use s3s_sigv4::{AmzDate, CredentialV4};
@@ -11,8 +13,6 @@ use super::{FormRejection, FormValidator, invalid, missing};
 use crate::auth::SecretProvider;
 use crate::call::{CallerIdentity, FormFields};
 use crate::guard::credentials;
-use crate::guard::error_xml::iso_8601;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// A signed form is valid until its policy expires, but no longer than its signing key.

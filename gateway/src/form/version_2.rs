@@ -11,14 +11,6 @@ use super::{FormRejection, FormValidator, missing, signature};
 use crate::auth::SecretProvider;
 use crate::call::{CallerIdentity, FormFields};
 
-/// The fields of the signature, which the policy need not mention.
-pub const FIELDS: [&str; 2] = ["awsaccesskeyid", "signature"];
-
-/// Whether the form is signed with version 2.
-pub fn is_used(fields: &FormFields) -> bool {
-    fields.get("x-amz-signature").is_none() && FIELDS.iter().any(|name| fields.get(name).is_some())
-}
-
 /// Verifies the signature. Returns the signer and the policy.
 pub async fn check<'a>(
     validator: &FormValidator,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_protocol::refusal::RefusalCause;
 use holdfast_wire::seam::{Accepted, Listener};
 use hyper::rt::Executor;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -10,7 +11,6 @@ use tokio::time::{sleep, timeout};
 
 use super::registry::Shortage;
 use super::{FrontShared, Handler, Traffic, connection, overload};
-use crate::guard::refusal::RefusalCause;
 
 /// How often a waiting connection looks for one that it can replace.
 const QUEUE_INTERVAL: Duration = Duration::from_millis(10);

@@ -8,11 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use holdfast_gateway_protocol::limits::Limits;
+use holdfast_gateway_protocol::refusal::RefusalCause;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-
-use crate::guard::refusal::RefusalCause;
-use crate::limits::Limits;
 
 /// How long a new connection is kept open during shutdown. Its first request is on the way, and a client that is
 /// disconnected now cannot know whether the request was received.

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_protocol::limits::Limits;
 use parking_lot::Mutex;
 
 use super::activity::ConnectionActivity;
-use crate::limits::Limits;
 
 /// A body of up to this size, such as a sign-in or an STS request, always replaces the slowest of its kind, so
 /// that a flood cannot keep users from getting credentials. Larger bodies leave it an eighth of the room.

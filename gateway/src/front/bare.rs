@@ -7,10 +7,10 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::StatusCode;
 
 use super::FrontShared;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 const VERSION: &[u8] = b"HTTP/1.1 ";
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::throughput::ThroughputMeter;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
 use super::Client;
 use super::anonymous::{AnonymousPlace, SMALL};
 use crate::call::{Call, CallerIdentity};
-use crate::throughput::ThroughputMeter;
 
 /// The reason why a request body was not received.
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::limits::AdmissionPermit;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::seam::scheduler;
 use http::{HeaderMap, HeaderValue, Response, Version, header};
 use http_body::Body as _;
@@ -16,8 +18,6 @@ use super::body::{BodyError, LimitedBody, Sender};
 use super::registry::Shortage;
 use super::{FrontShared, FrontendBody, WatchedBody};
 use crate::call::ClientOrigin;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
-use crate::limits::AdmissionPermit;
 
 /// The deadline for a whole body that [`Client::document`] reads.
 const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(30);

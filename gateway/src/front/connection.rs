@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use holdfast_gateway_protocol::refusal::RefusalCause;
 use holdfast_wire::seam::{Accepted, Connection};
 use hyper::Request;
 use hyper::body::Incoming;
@@ -20,7 +21,6 @@ use tokio::time::{Instant, MissedTickBehavior, Sleep, sleep, sleep_until};
 
 use super::activity::{ConnectionAction, ConnectionActivity, ConnectionWatchdog};
 use super::{Client, FrontShared, Handler, bare, close_delimited};
-use crate::guard::refusal::RefusalCause;
 
 /// How long a closed connection is still read from, so that a TCP reset does not overtake the response.
 const LINGER: Duration = Duration::from_secs(2);

@@ -29,6 +29,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_gateway_iam::policy::value::IpNetwork;
+use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
 use holdfast_wire::seam::{Listener, Seams};
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -44,9 +46,7 @@ use self::protocol::{BODY_PIECE, LARGE_BUFFER_CONNECTIONS, TrackedExecutor};
 use self::registry::ConnectionRegistry;
 pub use self::response::{FrontendBody, WatchedBody};
 use crate::guard::request_id::RequestIds;
-use crate::limits::{AdmissionGate, Limits};
 use crate::metrics::GatewayMetrics;
-use crate::policy::value::IpNetwork;
 
 /// Handles the requests of a listener.
 pub trait Handler: Send + Sync + 'static {

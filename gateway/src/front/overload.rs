@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::seam::Connection;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::FrontShared;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// The number of connections that get a 503 concurrently. Any more are closed without a response.
 pub const CONCURRENCY: usize = 64;

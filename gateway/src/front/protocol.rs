@@ -1,11 +1,10 @@
 //! The settings of hyper's HTTP server.
 
+use holdfast_gateway_protocol::limits::Limits;
 use holdfast_wire::seam::Scheduler;
 use hyper::rt::Executor;
 use hyper_util::server::conn::auto;
 use tokio_util::task::TaskTracker;
-
-use crate::limits::Limits;
 
 /// A large body is read in pieces of up to this size. Each piece costs a system call, a wakeup of the hashing task and
 /// a frame to each follower, whatever its length.

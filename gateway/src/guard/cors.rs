@@ -5,12 +5,11 @@
 //! headers of the first matching rule (Fetch standard §3.2; S3 user guide, "How Amazon S3 evaluates the CORS
 //! configuration").
 
+use holdfast_gateway_protocol::document_limits::PREFLIGHT_HEADERS;
+use holdfast_gateway_protocol::operation::PathKind;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use s3s::dto::{CORSConfiguration, CORSRule};
-
-use super::refusal::{GuardRefusal, RefusalCause};
-use crate::document_limits::PREFLIGHT_HEADERS;
-use crate::operation::PathKind;
 
 const VARY: HeaderValue =
     HeaderValue::from_static("Origin, Access-Control-Request-Headers, Access-Control-Request-Method");

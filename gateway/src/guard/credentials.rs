@@ -5,15 +5,15 @@
 //! another cluster with the same key), an incomplete presigned URL (which would count as anonymous), and the retired
 //! Signature Version 2, unless [`super::version_2`] has admitted it.
 
+use holdfast_gateway_protocol::document_limits::SIGNED_HEADER_REPEATS;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
 use s3s_sigv4::{AuthorizationV4, CredentialV4};
 
 use super::query::{self, QueryPair};
-use super::refusal::{GuardRefusal, RefusalCause};
 use super::version_2::PresignedV2;
-use crate::document_limits::SIGNED_HEADER_REPEATS;
-use crate::operation::Operation;
 
 /// The prefix of the access key IDs of sessions. No other key may use it.
 pub const SESSION_PREFIX: &str = "ASIA";

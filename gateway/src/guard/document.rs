@@ -1,11 +1,10 @@
 //! The checksums that a request's headers declare for its XML body. s3s does not verify them, so the server does before
 //! a handler sees the body.
 
+use holdfast_gateway_protocol::checksum::claim::{ChecksumClaim, ChecksumClaimError};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{HeaderMap, HeaderValue, StatusCode};
-
-use super::refusal::{GuardRefusal, RefusalCause};
-use crate::checksum::claim::{ChecksumClaim, ChecksumClaimError};
-use crate::operation::Operation;
 
 /// The checksums that `headers` declare; `None` if there are none or the body is not a document.
 pub fn claim(operation: Operation, headers: &HeaderMap) -> Result<Option<ChecksumClaim>, GuardRefusal> {

@@ -1,12 +1,11 @@
 //! Validates a request's head: its size, repeated headers, host and framing.
 
+use holdfast_gateway_protocol::document_limits::BodyLimit;
+use holdfast_gateway_protocol::limits::Limits;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version, header};
-
-use super::refusal::{GuardRefusal, RefusalCause};
-use crate::document_limits::BodyLimit;
-use crate::limits::Limits;
-use crate::operation::Operation;
 
 /// Headers that determine a request's meaning or sender. If repeated, they would be ambiguous.
 const SINGLE: [&str; 12] = [

@@ -3,11 +3,10 @@
 //! so that a client that asks for a lock, for example, is not told that it has one. S3's header names have several
 //! words; those with one word (`x-amz-foo`) belong to other software, and AWS ignores them.
 
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{HeaderName, Method, header};
-
-use super::refusal::{GuardRefusal, RefusalCause};
-use crate::operation::Operation;
 
 const PREFIX: &str = "x-amz-";
 const CHECKSUM: &str = "x-amz-checksum-";

@@ -2,10 +2,9 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use s3s::host::{S3Host, VirtualHost};
 use s3s::{S3Error, S3ErrorCode, S3Result};
-
-use super::refusal::{GuardRefusal, RefusalCause};
 
 /// The reason why a configured domain is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

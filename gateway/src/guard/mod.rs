@@ -10,25 +10,22 @@ pub mod copied;
 pub mod cors;
 pub mod credentials;
 pub mod document;
-pub mod error_xml;
 pub mod head;
 pub mod headers;
 pub mod hoisted;
 pub mod host;
-pub mod malformed;
 pub mod path;
 pub mod query;
-pub mod refusal;
 pub mod request_id;
 pub mod selection;
 pub mod version_2;
 
+use holdfast_gateway_protocol::limits::Limits;
+use holdfast_gateway_protocol::operation::{Operation, PathKind};
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 
 use self::host::Domains;
-use self::refusal::GuardRefusal;
-use crate::limits::Limits;
-use crate::operation::{Operation, PathKind};
 
 /// The meaning of a request's head, once it is certain that s3s will interpret it the same way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +81,7 @@ pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Insp
     head::check(parts, limits)?;
     // Clients that detect a non-Amazon endpoint fall back to S3 itself after this response.
     if parts.uri.path().starts_with(CONTROL) && parts.headers.contains_key("x-amz-account-id") {
-        return Err(GuardRefusal::method_not_allowed(refusal::RefusalCause::Query));
+        return Err(GuardRefusal::method_not_allowed(RefusalCause::Query));
     }
     let bucket_in_host = match head::host(parts) {
         Some(host) => domains.bucket(host)?.is_some(),
@@ -92,7 +89,7 @@ pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Insp
     };
     let kind = path::kind(parts.uri.path(), bucket_in_host);
     if parts.method == http::Method::OPTIONS {
-        return Err(GuardRefusal::method_not_allowed(refusal::RefusalCause::Cors));
+        return Err(GuardRefusal::method_not_allowed(RefusalCause::Cors));
     }
     let query = parts.uri.query().unwrap_or_default();
     let operation = selection::operation(&parts.method, kind, query, &parts.headers)?;

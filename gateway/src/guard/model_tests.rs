@@ -5,14 +5,15 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use holdfast_gateway_protocol::limits::Limits;
+use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
+use holdfast_gateway_protocol::refusal::GuardRefusal;
+use holdfast_gateway_protocol::xml;
 use http::request::{Builder, Parts};
 use serde_json::{Map, Value};
 
 use super::host::Domains;
-use super::refusal::GuardRefusal;
-use crate::limits::Limits;
-use crate::operation::{Operation, OperationSupport};
-use crate::{guard, xml};
+use crate::guard;
 
 /// Prints the version of botocore, and its model of S3.
 const PRINT: &str = "import botocore, botocore.loaders, json\n\

@@ -1,8 +1,7 @@
 //! Parses a path into the service, a bucket or an object, exactly as s3s does (percent-decoded first).
 
+use holdfast_gateway_protocol::operation::PathKind;
 use percent_encoding::percent_decode_str;
-
-use crate::operation::PathKind;
 
 /// Classifies `path` (still percent-encoded); `bucket_in_host`: the bucket is the first label of the host.
 pub fn kind(path: &str, bucket_in_host: bool) -> PathKind {

@@ -1,4 +1,4 @@
-//! The query allow-list, which determines the S3 [operation](crate::operation) of a request.
+//! The query allow-list, which determines the S3 [operation](holdfast_gateway_protocol::operation) of a request.
 //!
 //! A *selector* turns the request into another operation (`?tagging`), and a *modifier* qualifies the operation
 //! (`versionId`). The table has only selectors that s3s routes to a dedicated operation, so that nothing falls through
@@ -9,13 +9,12 @@
 //! subresource, which excludes object reads, whose URLs use such parameters for cache busting. Any other parameter
 //! (`x-id`, or those that tracing tools add) is ignored, as in AWS.
 
+use Operation as Op;
+use holdfast_gateway_protocol::operation::{Operation, OperationGroup, PathKind};
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{HeaderMap, Method, header};
 
 use super::query::{self, QueryPair};
-use super::refusal::{GuardRefusal, RefusalCause};
-use crate::operation::{Operation, OperationGroup, PathKind};
-
-use Operation as Op;
 
 /// Whether a parameter that the method does not support is, or may be, an S3 subresource.
 fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool {

@@ -6,6 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::checksum::ChecksumHasher;
+use holdfast_gateway_protocol::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 use holdfast_wire::object::ChecksumAlgorithm;
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
@@ -13,8 +15,6 @@ use sha2::{Digest, Sha256};
 
 use super::completion::Completion;
 use super::last_chunk::LastChunk;
-use crate::checksum::ChecksumHasher;
-use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 use crate::front::BodyError;
 use crate::front::body::LimitedBody;
 

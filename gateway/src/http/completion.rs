@@ -7,6 +7,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_protocol::limits::AdmissionPermit;
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::context::{self, RequestContext, RequestTag, Trace};
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Uri};
@@ -20,8 +22,6 @@ use crate::front::Client;
 use crate::front::activity::ActiveRequest;
 use crate::guard;
 use crate::guard::request_id::RequestId;
-use crate::limits::AdmissionPermit;
-use crate::operation::Operation;
 use crate::trace::FinishedRequest;
 
 /// The error code, in the extensions of the response.

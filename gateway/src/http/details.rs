@@ -3,14 +3,15 @@
 
 use std::borrow::Cow;
 
+use holdfast_gateway_protocol::error::BadArgument;
+use holdfast_gateway_protocol::error_xml::iso_8601;
+use holdfast_gateway_protocol::xml;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
 
-use crate::call::{BadArgument, SignedHead};
-use crate::guard::error_xml::iso_8601;
+use crate::call::SignedHead;
 use crate::guard::host::Domains;
 use crate::guard::{self, copied, query};
-use crate::xml;
 
 /// The maximum clock skew of a client, which is the default of s3s.
 const MAX_SKEW_MS: u64 = 900_000;
@@ -62,10 +63,10 @@ impl S3sError<'_> {
             "RequestTimeTooSkewed" => self.skew(now_ms),
             "MissingRequestBodyError" => "Request Body is empty".into(),
             "MalformedXML" => {
-                let element = document().and_then(|text| guard::malformed::element(xml::text(&text).as_bytes()));
+                let element = document().and_then(|text| xml::malformed::element(xml::text(&text).as_bytes()));
                 // A message that begins like that of S3 goes on to name a limit.
                 let message =
-                    (!guard::error_xml::message(self.text).starts_with(xml::MALFORMED)).then(|| xml::MALFORMED.into());
+                    (!xml::error_message(self.text).starts_with(xml::MALFORMED)).then(|| xml::MALFORMED.into());
                 ErrorDetails { message, ..[("Element", element)].into() }
             }
             _ => self.subject(),

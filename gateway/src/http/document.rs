@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{StatusCode, header};
 use http_body::{Body, Frame, SizeHint};
 use http_body_util::BodyExt;
@@ -18,7 +19,6 @@ use http_body_util::BodyExt;
 use super::body::{BodyReport, RequestBody, RequestBodyError};
 use super::failure::client_body_error;
 use crate::call::SignedHead;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 
 /// A document that has not been read yet.
 pub struct PendingDocument {

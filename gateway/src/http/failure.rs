@@ -3,17 +3,18 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::xml::writing::finished;
+use holdfast_gateway_protocol::{error_xml, xml};
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
 use super::body::{BodyProgress, BodyReport, ResponseContent};
 use super::completion::{Completion, ErrorCode};
 use super::details::{ErrorDetails, S3sError};
 use crate::call::{Call, SignedHead};
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
-use crate::guard::{error_xml, head};
-use crate::operation::Operation;
+use crate::guard::head;
 use crate::sts;
-use crate::xml::writing::finished;
 
 const XML: HeaderValue = HeaderValue::from_static("application/xml");
 
@@ -99,7 +100,7 @@ fn complete(
     };
     if call.operation == Operation::SecurityToken {
         let code = error_xml::code(&text).unwrap_or_default();
-        let xml = sts::error_document(code, &error_xml::message(&text), completion.id.as_str());
+        let xml = sts::error_document(code, &xml::error_message(&text), completion.id.as_str());
         parts.extensions.insert(ErrorCode(code.to_owned().into()));
         parts.headers.remove(header::CONTENT_LENGTH);
         return Response::from_parts(parts, ResponseContent::Whole(xml.into()));

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use holdfast_gateway_protocol::limits::AdmissionPermit;
+use holdfast_gateway_protocol::refusal::GuardRefusal;
 use http::request::Parts;
 use http::{Request, Response};
 use http_body_util::BodyExt;
@@ -13,8 +15,6 @@ use hyper::body::Incoming;
 use super::{GatewayShared, exchange, minio};
 use crate::front::{Client, FrontendBody, Handler, WatchedBody};
 use crate::guard::head;
-use crate::guard::refusal::GuardRefusal;
-use crate::limits::AdmissionPermit;
 
 /// Handles the requests of a listener.
 pub trait Frontend: Send + Sync + 'static {

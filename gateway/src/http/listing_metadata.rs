@@ -3,17 +3,17 @@
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast_wire::sealed::SealedBy;
+use holdfast_gateway_protocol::error_xml::element;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_store::tagging_header;
+use holdfast_wire::encryption::SealedBy;
 use percent_encoding::percent_decode_str;
 use roxmltree::{Document, Node};
 
 use crate::auth::{AccessChecker, BucketSource, RecordUnavailable};
 use crate::call::{Call, ObjectName};
-use crate::guard::error_xml::element;
 use crate::guard::query;
-use crate::operation::Operation;
 use crate::s3::encryption;
-use crate::store::tagging_header;
 
 /// The number of objects that are looked up at a time.
 const CONCURRENCY: usize = 16;

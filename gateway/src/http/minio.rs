@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::operation::Operation;
 use http::request::Parts;
 use http::{Method, Response, StatusCode, header};
 use tokio::time::timeout;
@@ -13,7 +14,6 @@ use super::body::ResponseContent;
 use crate::auth::BucketLookup;
 use crate::guard::{self, query};
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
-use crate::operation::Operation;
 
 const HEALTH: &str = "/minio/health/";
 /// Probes have short timeouts, and must get a response while the root group is unavailable.

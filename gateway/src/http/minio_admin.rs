@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{Request, Response, header};
 use hyper::body::Incoming;
@@ -14,7 +15,6 @@ use super::failure::refuse;
 use crate::auth::BucketLookup;
 use crate::front::Client;
 use crate::guard;
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
 use crate::minio::RESERVED_BUCKET;
 
 const PREFIXES: [&str; 4] = ["/minio/admin/", "/minio/v2/metrics", "/minio/metrics/v3", "/minio/prometheus/metrics"];

@@ -28,6 +28,10 @@ use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use holdfast_gateway_iam::policy::value::IpNetwork;
+use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
+use holdfast_gateway_protocol::xml::stored::ParsedDocuments;
+use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Clock, Listener, Seams};
 use http::HeaderValue;
@@ -47,16 +51,12 @@ pub use crate::front::FrontendBody;
 use crate::front::{Front, FrontConfig, Traffic};
 use crate::guard::host::{DomainError, Domains};
 use crate::guard::request_id::RequestIds;
-use crate::limits::{AdmissionGate, Limits};
 use crate::metrics::GatewayMetrics;
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
-use crate::policy::value::IpNetwork;
-use crate::replicate::Replicator;
 use crate::s3s::protocol;
 use crate::sampling::Sampling;
 use crate::sts::Sts;
 use crate::sts::oidc::{self, OidcConfig, OidcNets};
-use crate::xml::stored::ParsedDocuments;
 
 /// The path of the readiness check on the S3 port.
 pub const READY_PATH: &str = "/_health/ready";

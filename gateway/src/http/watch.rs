@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::Response;
 use s3s::s3_error;
 
@@ -14,8 +16,6 @@ use super::document::PendingDocument;
 use super::failure::RequestFailure;
 use crate::call::{Call, CallerIdentity};
 use crate::feed::{listen, pull};
-use crate::guard::refusal::{GuardRefusal, RefusalCause};
-use crate::operation::Operation;
 
 pub async fn respond(
     shared: &GatewayShared,

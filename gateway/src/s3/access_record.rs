@@ -4,6 +4,11 @@
 use std::sync::Arc;
 
 use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_gateway_store::local::KeyUser;
+use holdfast_gateway_store::migration::{MigratingBucket, MigrationError, VersionLocation};
+use holdfast_gateway_store::{Location, StoreError};
+use holdfast_gateway_sync::feed::FeedSource;
+use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::{Object, Upload};
@@ -13,11 +18,6 @@ use http::HeaderMap;
 use super::S3Service;
 use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::call::ObjectFingerprint;
-use crate::feed::FeedSource;
-use crate::replicate::Replicator;
-use crate::store::local::KeyUser;
-use crate::store::migrating::{MigratingBucket, MigrationError, VersionLocation};
-use crate::store::{Location, StoreError};
 
 #[async_trait::async_trait]
 impl BucketSource for S3Service {
@@ -73,7 +73,7 @@ impl BucketSource for S3Service {
         let objects = objects.map_err(|_| RecordUnavailable)?;
         match objects.describe(key, version).await {
             Ok(head) => Ok(Some(head.object)),
-            Err(StoreError::Route(RouteError::NotRead(NotRead::Elsewhere))) => Err(RecordUnavailable),
+            Err(StoreError::Route(RouteError::NotRead(NotRead::Remote))) => Err(RecordUnavailable),
             Err(StoreError::Route(RouteError::NotRead(_) | RouteError::Absent(_))) => Ok(None),
             Err(StoreError::Remote(error)) if matches!(error.status(), Some(404 | 405)) => Ok(None),
             Err(_) => Err(RecordUnavailable),

@@ -1,6 +1,9 @@
 //! GetBucketAcl, PutBucketAcl, GetObjectAcl and PutObjectAcl. If the bucket's Object Ownership setting disables ACLs,
 //! the only grant is full control for the bucket owner.
 
+use holdfast_gateway_iam::canned_acl::AclOwners;
+use holdfast_gateway_iam::ownership;
+use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::request::Amendment;
@@ -10,13 +13,12 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
-use super::S3Service;
 use super::answer::owner;
-use super::grants::{self, AclOwners, acl_request, shown};
+use super::grants::{acl_request, shown};
 use super::lock::LockTarget;
 use super::read::as_authorized;
 use super::request::version;
-use crate::ownership::{self, Ownership};
+use super::{S3Service, grants};
 
 pub async fn bucket(s3: &S3Service, req: S3Request<GetBucketAclInput>) -> S3Result<S3Response<GetBucketAclOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;

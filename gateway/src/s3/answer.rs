@@ -1,5 +1,7 @@
 //! Converts wire records to s3s output types.
 
+use holdfast_gateway_protocol::header::{ACK, SEQ, moment};
+use holdfast_gateway_protocol::xml::writing;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::id::Seq;
@@ -10,8 +12,6 @@ use s3s::xml::{Serialize, Serializer};
 use s3s::{S3Error, S3Response, S3Result};
 
 use super::ResponseDocument;
-use crate::header::{ACK, SEQ, moment};
-use crate::xml::writing;
 
 /// Converts Unix milliseconds to a timestamp in whole seconds, so that listings and headers agree.
 pub fn timestamp(unix_ms: u64) -> Timestamp {
@@ -107,7 +107,9 @@ macro_rules! claimed_checksums {
     }};
 }
 
-pub(super) use {claimed_checksums, set_checksum, set_checksum_and_kind};
+pub(super) use claimed_checksums;
+pub(super) use set_checksum;
+pub(super) use set_checksum_and_kind;
 
 /// Serializes a listing, which contains names that the client did not send. s3s would fail the whole response if one
 /// name contained a control character.

@@ -1,5 +1,6 @@
 //! GetObjectAttributes.
 
+use holdfast_gateway_protocol::error::of_route;
 use holdfast_wire::object::Object;
 use holdfast_wire::request::{GetObject, RangeSpec};
 use s3s::dto::{
@@ -13,8 +14,7 @@ use super::answer::{etag, int, read, set_checksum, set_checksum_and_kind, storag
 use super::encryption::customer;
 use super::list::page_size;
 use super::request::{key, modes, version};
-use crate::error::of_route;
-use crate::store::local::KeyUser;
+use crate::auth::key_use::key_user;
 
 /// The attributes that the client requested.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -90,7 +90,7 @@ pub async fn object(
         seq: None,
     };
     let got = s3.router.get(&bucket, modes, get).await.map_err(of_route)?;
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     s3.check_checksum_access(&got.object, customer.as_ref(), user).await?;
     let object = &got.object;
     let checksum = object.checksum().filter(|_| wanted.checksum).map(|checksum| {

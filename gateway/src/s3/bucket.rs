@@ -5,6 +5,12 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_iam::canned_acl::AclOwners;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_protocol::document::tags;
+use holdfast_gateway_protocol::error::{not_implemented, of_route};
+use holdfast_gateway_protocol::header::PLACEMENT;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::BucketChange;
@@ -13,27 +19,22 @@ use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::RootRefusal;
 use http::{Extensions, HeaderMap, StatusCode};
-use s3s::dto;
 use s3s::dto::{
     BucketLocationConstraint, BucketNamespace, CreateBucketInput, CreateBucketOutput, DeleteBucketInput,
     DeleteBucketOutput, DeleteBucketTaggingInput, DeleteBucketTaggingOutput, GetBucketLocationInput,
     GetBucketLocationOutput, GetBucketTaggingInput, GetBucketTaggingOutput, HeadBucketInput, HeadBucketOutput,
     ListBucketsInput, ListBucketsOutput, PutBucketTaggingInput, PutBucketTaggingOutput,
 };
-use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, dto, s3_error};
 use tokio::time::Instant;
 
 use super::answer::{listing, owner, timestamp};
-use super::grants::{AclOwners, acl_request};
-use super::request::{not_implemented, requester};
-use super::{ResponseStatus, S3Service, notification, tags};
+use super::grants::acl_request;
+use super::request::requester;
+use super::{ResponseStatus, S3Service, notification};
 use crate::auth::reserved_name;
 use crate::call::{Call, CallerIdentity};
-use crate::error::of_route;
-use crate::header::PLACEMENT;
 use crate::minio::RESERVED_BUCKET;
-use crate::ownership::Ownership;
-use crate::policy::principal::ACCOUNT;
 
 /// The region in which re-creating a bucket that you own succeeds, and for which `GetBucketLocation` returns an empty
 /// location.

@@ -4,14 +4,21 @@
 use std::sync::Arc;
 
 use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::checksum::claim::ChecksumMismatch;
+use holdfast_gateway_protocol::checksum::combine;
+use holdfast_gateway_protocol::document_limits::COMPLETION_PARTS;
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_store::attributed;
+use holdfast_gateway_store::local::{LocalStore, authorize_decrypt, unexpected};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::context;
+use holdfast_wire::encryption::Encryption;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind, Part, Upload};
 use holdfast_wire::request::{CompleteUpload, NotRead, Refusal, Write, WriteOutcome};
-use holdfast_wire::sealed::Encryption;
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart};
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
@@ -22,12 +29,8 @@ use super::list::Encoding;
 use super::multipart::{parse_kind, type_mismatch};
 use super::request::{key, modes, part_number, upload_id};
 use super::{S3Service, condition};
-use crate::call::{Invocation, attributed};
-use crate::checksum::claim::ChecksumMismatch;
-use crate::checksum::{self, combine};
-use crate::document_limits::COMPLETION_PARTS;
-use crate::error::of_route;
-use crate::store::local::{KeyUser, LocalStore, authorize_decrypt, unexpected};
+use crate::auth::key_use::key_user;
+use crate::call::Invocation;
 
 /// A part as listed in the request.
 struct RequestedPart {
@@ -57,7 +60,7 @@ fn at_most_one(claimed: &[(ChecksumAlgorithm, &str)]) -> S3Result<Option<(Checks
 
 fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<RequestedPart>> {
     if parts.len() > COMPLETION_PARTS {
-        return Err(crate::xml::too_many(COMPLETION_PARTS, "parts"));
+        return Err(holdfast_gateway_protocol::xml::too_many(COMPLETION_PARTS, "parts"));
     }
     if parts.is_empty() {
         return Err(s3_error!(MalformedXML));
@@ -154,7 +157,7 @@ async fn finish(
             // As in S3, only a request that involves checksums needs the key.
             let names_checksum = asked.checksum.is_some() || asked.parts.iter().any(|part| part.checksum.is_some());
             if names_checksum || upload.checksum.is_some() {
-                let user = KeyUser::caller(&extensions, bucket.name.as_str(), key.as_str());
+                let user = key_user(&extensions, bucket.name.as_str(), key.as_str());
                 authorize_decrypt(user, upload.attributes.seal.as_ref())?;
             }
             let planned = plan(&upload, &stored, &asked)?;
@@ -242,11 +245,11 @@ pub fn location(headers: &http::HeaderMap, bucket: &str, key: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::checksum::{full, of};
     use holdfast_wire::id::Seq;
     use s3s::dto::ETag;
 
     use super::*;
-    use crate::checksum::{full, of};
 
     const CRC: ChecksumAlgorithm = ChecksumAlgorithm::Crc32;
     const SHA: ChecksumAlgorithm = ChecksumAlgorithm::Sha256;

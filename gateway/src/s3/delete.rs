@@ -1,6 +1,10 @@
 //! DeleteObject, DeleteObjects.
 
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_protocol::document_limits::DELETE_KEYS;
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_store::ObjectIndex;
+use holdfast_gateway_store::local::unexpected;
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, Write, WriteOutcome};
 use s3s::dto::{
     DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject, ETagCondition,
@@ -12,10 +16,6 @@ use super::answer::written;
 use super::request::{RequestedVersion, key, modes, named_version, no_such_version};
 use super::{S3Service, condition};
 use crate::call::{Call, Invocation, ObjectName};
-use crate::document_limits::DELETE_KEYS;
-use crate::error::of_route;
-use crate::store::ObjectIndex;
-use crate::store::local::unexpected;
 
 pub async fn object(s3: &S3Service, mut req: S3Request<DeleteObjectInput>) -> S3Result<S3Response<DeleteObjectOutput>> {
     let input = &mut req.input;
@@ -61,7 +61,7 @@ fn shown(deleted: Deleted) -> DeleteObjectOutput {
 /// skipped silently.
 pub fn check_batch(objects: &[ObjectIdentifier]) -> S3Result<()> {
     if objects.len() > DELETE_KEYS {
-        return Err(crate::xml::too_many(DELETE_KEYS, "keys"));
+        return Err(holdfast_gateway_protocol::xml::too_many(DELETE_KEYS, "keys"));
     }
     match objects.is_empty() || objects.iter().any(|object| object.key.is_empty()) {
         true => Err(s3_error!(MalformedXML)),

@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_protocol::error::{not_implemented, of_route, slow_down};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_store::migration::MigrationError;
+use holdfast_gateway_store::{Location, RegisteredWrite, attributed};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::RemoteBucket;
-use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::migration::MigrationStage;
+use holdfast_wire::remote::RemoteBucket;
 use http::Response;
 use s3s::dto::{PostObjectInput, PutObjectOutput};
 use s3s::{S3Request, S3Response, S3Result};
@@ -15,12 +19,8 @@ use super::S3Service;
 use super::answer::etag;
 use super::input::{ClientBody, RoutedInput, RoutedRequest};
 use super::proxy::{CrossStoreCopy, OperationSite, RemotePurpose, RemoteTarget};
-use super::request::{key, not_implemented};
-use crate::call::{Call, CallerIdentity, ObjectName, attributed};
-use crate::error::{of_route, slow_down};
-use crate::operation::Operation;
-use crate::store::migrating::MigrationError;
-use crate::store::{Location, RegisteredWrite};
+use super::request::key;
+use crate::call::{Call, CallerIdentity, ObjectName};
 
 impl S3Service {
     /// Returns the response if a remote has executed the request. Otherwise the request is ready for its local handler.
@@ -176,7 +176,7 @@ impl S3Service {
                 }
                 RemotePurpose::Plain | RemotePurpose::Write(_) => s3.forward(&call, &target, body).boxed().await,
                 RemotePurpose::ReadThrough { local_id, .. } => {
-                    super::migrating::read_through(&call, s3.forward(&call, &target, body).boxed().await?, *local_id)
+                    super::migration::read_through(&call, s3.forward(&call, &target, body).boxed().await?, *local_id)
                 }
                 RemotePurpose::Complete(_) => s3.complete_on_source(call, target).await,
             }

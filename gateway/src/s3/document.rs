@@ -1,5 +1,11 @@
 //! Bucket configurations that only gateways interpret, stored with the bucket as XML: default encryption and CORS.
 
+use holdfast_gateway_protocol::document::cors::check_cors;
+use holdfast_gateway_protocol::document_limits::{BLOCKED_ENCRYPTION_TYPES, KMS_KEY_ID_BYTES};
+use holdfast_gateway_protocol::error::{not_implemented, of_route};
+use holdfast_gateway_protocol::xml::stored::{read, write};
+use holdfast_gateway_protocol::xml::too_many;
+use holdfast_gateway_store::local::Wrapping;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use s3s::dto::{
@@ -12,14 +18,7 @@ use s3s::xml::Deserialize;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-
-use super::request::not_implemented;
 use super::unconfigured::MissingConfiguration;
-use crate::document_limits::{BLOCKED_ENCRYPTION_TYPES, CORS_RULES, KMS_KEY_ID_BYTES};
-use crate::error::of_route;
-use crate::store::local::Wrapping;
-use crate::xml::stored::{read, write};
-use crate::xml::too_many;
 
 impl S3Service {
     pub(super) async fn set_document(
@@ -61,46 +60,6 @@ pub async fn put_cors(s3: &S3Service, req: S3Request<PutBucketCorsInput>) -> S3R
     check_cors(configuration)?;
     s3.set_document(of!(req), Document::Cors, Some(write(configuration)?)).await?;
     Ok(S3Response::new(PutBucketCorsOutput {}))
-}
-
-/// Validates the rules as S3 does ("CORSRule" in the API reference).
-pub(crate) fn check_cors(configuration: &CORSConfiguration) -> S3Result<()> {
-    let rules = &configuration.cors_rules;
-    if rules.len() > CORS_RULES {
-        return Err(too_many(CORS_RULES, "rules"));
-    }
-    if rules.is_empty() {
-        return Err(s3_error!(MalformedXML));
-    }
-    for rule in rules {
-        if rule.allowed_methods.is_empty() || rule.allowed_origins.is_empty() {
-            return Err(s3_error!(MalformedXML));
-        }
-        if let Some(method) = rule
-            .allowed_methods
-            .iter()
-            .find(|method| !["GET", "PUT", "POST", "DELETE", "HEAD"].contains(&method.as_str()))
-        {
-            return Err(s3_error!(
-                InvalidRequest,
-                "Found unsupported HTTP method in CORS config. Unsupported method is {method}"
-            ));
-        }
-        let headers = rule.allowed_headers.iter().flatten();
-        if let Some(pattern) = rule.allowed_origins.iter().find(|pattern| pattern.matches('*').count() > 1) {
-            return Err(s3_error!(InvalidRequest, "AllowedOrigin \"{pattern}\" can not have more than one wildcard."));
-        }
-        if let Some(pattern) = headers.into_iter().find(|pattern| pattern.matches('*').count() > 1) {
-            return Err(s3_error!(InvalidRequest, "AllowedHeader \"{pattern}\" can not have more than one wildcard."));
-        }
-        if let Some(name) = rule.expose_headers.iter().flatten().find(|name| name.contains('*')) {
-            return Err(s3_error!(
-                InvalidRequest,
-                "ExposeHeader \"{name}\" contains wildcard. We currently do not support wildcard for ExposeHeader."
-            ));
-        }
-    }
-    Ok(())
 }
 
 pub async fn cors(s3: &S3Service, req: S3Request<GetBucketCorsInput>) -> S3Result<S3Response<GetBucketCorsOutput>> {

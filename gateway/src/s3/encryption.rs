@@ -3,18 +3,17 @@
 //! SSE-S3 wraps an object's data key with the cluster's master key, SSE-KMS with a master key that the request or the
 //! bucket names, and SSE-C with the key in the request.
 
+use holdfast_gateway_protocol::error::not_implemented;
+use holdfast_gateway_store::encryption::CustomerKey;
+use holdfast_gateway_store::local::{KeyUser, RequestedEncryption, chosen_key, open_with_customer_key};
+use holdfast_wire::encryption::{KmsChoice, SealedBy};
 use holdfast_wire::object::Object;
-use holdfast_wire::sealed::{KmsChoice, SealedBy};
-use http::{Extensions, StatusCode};
+use http::Extensions;
 use s3s::dto::ServerSideEncryption;
-use s3s::{S3Error, S3Result, s3_error};
+use s3s::{S3Result, s3_error};
 
-use super::request::not_implemented;
 use super::{S3Service, encryption_context};
 use crate::call::Call;
-use crate::error::custom;
-use crate::seal::{CustomerKey, CustomerKeyError};
-use crate::store::local::{KeyUser, RequestedEncryption, chosen_key, open_with_customer_key};
 
 /// The name of the only algorithm.
 pub const AES256: &str = "AES256";
@@ -88,10 +87,11 @@ macro_rules! encryption_headers {
         }
     };
     ($output:expr, $seal:expr, $customer:expr) => {{
-        let seal: Option<&holdfast_wire::sealed::Encryption> = $seal;
-        let customer: Option<&$crate::seal::CustomerKey> = $customer;
+        let seal: Option<&holdfast_wire::encryption::Encryption> = $seal;
+        let customer: Option<&holdfast_gateway_store::encryption::CustomerKey> = $customer;
         $crate::s3::encryption::encryption_headers!($output, seal);
-        if let (Some(holdfast_wire::sealed::SealedBy::Customer), Some(customer)) = (seal.map(|seal| &seal.by), customer)
+        if let (Some(holdfast_wire::encryption::SealedBy::Customer), Some(customer)) =
+            (seal.map(|seal| &seal.by), customer)
         {
             $output.sse_customer_algorithm = Some($crate::s3::encryption::AES256.to_owned());
             $output.sse_customer_key_md5 = Some(customer.md5.clone());
@@ -99,7 +99,10 @@ macro_rules! encryption_headers {
     }};
 }
 
-pub(super) use {customer, encryption_headers, new_object, source_customer};
+pub(super) use customer;
+pub(super) use encryption_headers;
+pub(super) use new_object;
+pub(super) use source_customer;
 
 /// The value of `x-amz-server-side-encryption` in responses. SSE-C has none.
 pub fn method(by: &SealedBy) -> Option<ServerSideEncryption> {
@@ -107,18 +110,6 @@ pub fn method(by: &SealedBy) -> Option<ServerSideEncryption> {
         SealedBy::Ring(_) | SealedBy::Transit(_) => Some(ServerSideEncryption::from_static(AES256)),
         SealedBy::Kms(_) => Some(ServerSideEncryption::from_static(ServerSideEncryption::AWS_KMS)),
         SealedBy::Customer => None,
-    }
-}
-
-impl From<CustomerKeyError> for S3Error {
-    fn from(error: CustomerKeyError) -> Self {
-        let message = error.to_string();
-        match error {
-            CustomerKeyError::Algorithm => custom("InvalidEncryptionAlgorithmError", StatusCode::BAD_REQUEST, message),
-            CustomerKeyError::Incomplete | CustomerKeyError::Key | CustomerKeyError::NoMd5 | CustomerKeyError::Md5 => {
-                s3_error!(InvalidArgument, "{message}")
-            }
-        }
     }
 }
 
@@ -189,7 +180,9 @@ impl S3Service {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use holdfast_gateway_store::encryption::CustomerKeyError;
+    use http::StatusCode;
+    use s3s::S3Error;
 
     #[test]
     fn errors_are_those_of_s3() {

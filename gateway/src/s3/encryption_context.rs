@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use holdfast_gateway_protocol::document_limits::ENCRYPTION_CONTEXT_BYTES;
 use s3s::{S3Result, s3_error};
-
-use crate::document_limits::ENCRYPTION_CONTEXT_BYTES;
 
 /// The pair that S3 adds to every context.
 const ARN: &str = "aws:s3:arn";

@@ -1,8 +1,12 @@
 //! GetObject, HeadObject.
 
+use holdfast_gateway_protocol::document::lock;
+use holdfast_gateway_protocol::header::{NONCURRENT_SINCE, http_date};
+use holdfast_gateway_store::encryption;
+use holdfast_gateway_store::local::open_with_customer_key;
+use holdfast_wire::encryption::spans;
 use holdfast_wire::object::{ChecksumKind, Object};
 use holdfast_wire::request::{GetObject, RangeSpec};
-use holdfast_wire::sealed::spans;
 use holdfast_wire::seam::scheduler;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{
@@ -15,11 +19,9 @@ use super::answer::{etag, int, kind, read, set_checksum, set_checksum_and_kind, 
 use super::encryption::{customer, encryption_headers};
 use super::read::{ObjectBody, as_authorized};
 use super::request::{key, modes, part_number, version};
-use super::{ResponseStatus, S3Service, condition, lifecycle, lock};
+use super::{ResponseStatus, S3Service, condition, lifecycle};
+use crate::auth::key_use::key_user;
 use crate::call::{Call, CallerIdentity};
-use crate::header::{NONCURRENT_SINCE, http_date};
-use crate::seal;
-use crate::store::local::{KeyUser, open_with_customer_key};
 
 /// The content type that S3 returns if the uploader did not set one.
 const CONTENT_TYPE: &str = "binary/octet-stream";
@@ -195,7 +197,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
         scheduler::heavy();
     }
     as_authorized(&req.extensions, &got.object)?;
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), name.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), name.as_str());
     let opened = s3.stores.local.key_of(&got.object, customer.as_ref(), user).await?;
     let replication_status = s3.replication_status(&bucket, name.as_str(), &got.object, got.delivery).await;
     let mut output = object_output!(GetObjectOutput, &bucket, name.as_str(), &got.object, range, got.range);
@@ -203,7 +205,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<GetObjectInput>) -> S3Res
     add_checksum!(output, &got.object, range, input.checksum_mode);
     encryption_headers!(output, got.object.detail.seal.as_ref(), customer.as_ref());
     let bytes = match opened {
-        Some(key) => seal::open(&key, spans(&got.object, got.range), got.body),
+        Some(key) => encryption::open(&key, spans(&got.object, got.range), got.body),
         None => got.body,
     };
     let body = ObjectBody { bytes, left: got.range.1 };
@@ -232,7 +234,7 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     let (range, got) = s3.read(&req.headers, &bucket, modes, get).await.map_err(|error| error.told(&overrides))?;
     as_authorized(&req.extensions, &got.object)?;
     if asks_for_checksum(input.checksum_mode.as_ref()) {
-        let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), name.as_str());
+        let user = key_user(&req.extensions, bucket.name.as_str(), name.as_str());
         s3.check_checksum_access(&got.object, customer.as_ref(), user).await?;
     } else {
         open_with_customer_key(got.object.detail.seal.as_ref(), customer.as_ref())?;

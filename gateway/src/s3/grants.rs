@@ -1,5 +1,11 @@
 //! Converts ACLs between requests and stored records: canned ACLs, grant headers and XML documents.
 
+use holdfast_gateway_iam::canned_acl::{AUTHENTICATED, AclOwners, CANNED, EVERYBODY, canned};
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::public_access::PublicAccess;
+use holdfast_gateway_iam::records;
+use holdfast_gateway_protocol::document_limits::ACL_GRANTS;
+use holdfast_gateway_protocol::error::{BadArgument, custom, not_implemented, of_route};
 use holdfast_wire::acl::{Acl, Grant, Grantee, Permission};
 use holdfast_wire::bucket::Bucket;
 use http::StatusCode;
@@ -7,18 +13,8 @@ use s3s::dto::{self, AccessControlPolicy, Type};
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::S3Service;
-use super::request::not_implemented;
-use crate::auth::records;
-use crate::call::{ANONYMOUS, BadArgument};
-use crate::document_limits::ACL_GRANTS;
-use crate::error::{custom, of_route};
-use crate::ownership::Ownership;
-use crate::public_access::PublicAccess;
+use crate::call::ANONYMOUS;
 
-/// The URI of the group `AllUsers`.
-pub const EVERYBODY: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
-/// The URI of the group `AuthenticatedUsers`.
-pub const AUTHENTICATED: &str = "http://acs.amazonaws.com/groups/global/AuthenticatedUsers";
 const LOG_DELIVERY: &str = "http://acs.amazonaws.com/groups/s3/LogDelivery";
 
 /// The ways in which a request can specify an ACL.
@@ -62,17 +58,6 @@ macro_rules! acl_request {
     };
 }
 pub(super) use acl_request;
-
-/// The owners that an ACL refers to.
-#[derive(Clone, Copy, Debug)]
-pub struct AclOwners<'a> {
-    /// The owner of the bucket or object that the ACL applies to.
-    pub owner: &'a str,
-    /// The bucket owner.
-    pub bucket: &'a str,
-    /// Whether the ACL applies to an object.
-    pub object: bool,
-}
 
 impl AclRequest<'_> {
     fn grants(&self) -> bool {
@@ -123,37 +108,6 @@ impl AclRequest<'_> {
         bounded(list)
     }
 }
-
-/// Expands a canned ACL. The `bucket-owner-*` ACLs have no effect on a bucket.
-pub fn canned(name: &str, parties: &AclOwners<'_>) -> S3Result<Acl> {
-    let own = Acl::private(parties.owner);
-    let given = |permission| match parties.object && parties.owner != parties.bucket {
-        true => own.clone().and(Grantee::Owner(parties.bucket.to_owned()), permission),
-        false => own.clone(),
-    };
-    Ok(match name {
-        "private" => own,
-        "public-read" => own.and(Grantee::Everybody, Permission::Read),
-        "public-read-write" => own.and(Grantee::Everybody, Permission::Read).and(Grantee::Everybody, Permission::Write),
-        "authenticated-read" => own.and(Grantee::Authenticated, Permission::Read),
-        "bucket-owner-read" => given(Permission::Read),
-        "bucket-owner-full-control" => given(Permission::FullControl),
-        "log-delivery-write" | "aws-exec-read" => return Err(not_implemented("Granting access to AWS services")),
-        _ => return Err(BadArgument::CannedAcl.into()),
-    })
-}
-
-/// The names that [`canned`] knows.
-pub const CANNED: [&str; 8] = [
-    "private",
-    "public-read",
-    "public-read-write",
-    "authenticated-read",
-    "bucket-owner-read",
-    "bucket-owner-full-control",
-    "log-delivery-write",
-    "aws-exec-read",
-];
 
 /// Parses a grantee; `None` if `kind` is not a known grantee type.
 fn grantee(kind: &str, value: &str) -> Option<S3Result<Grantee>> {
@@ -214,7 +168,7 @@ fn bounded(list: Acl) -> S3Result<Acl> {
     if list.0.len() <= ACL_GRANTS {
         return Ok(list);
     }
-    let message = format!("{}: an ACL can have at most {ACL_GRANTS} grants", crate::xml::MALFORMED);
+    let message = format!("{}: an ACL can have at most {ACL_GRANTS} grants", holdfast_gateway_protocol::xml::MALFORMED);
     Err(custom("MalformedACLError", StatusCode::BAD_REQUEST, message))
 }
 

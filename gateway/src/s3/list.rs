@@ -4,6 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use holdfast_gateway_protocol::checksum;
 use holdfast_wire::object::Summary;
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -16,7 +17,6 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, storage_class, timestamp};
 use super::request::modes;
-use crate::checksum;
 
 /// Maximum number of keys and common prefixes in one page.
 pub const PAGE_MAX: i32 = 1000;
@@ -275,8 +275,9 @@ pub async fn v2(s3: &S3Service, req: S3Request<ListObjectsV2Input>) -> S3Result<
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     fn entry(key: &str) -> (String, Summary) {
         (key.to_owned(), Summary { size: 1, ..Summary::default() })

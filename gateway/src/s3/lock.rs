@@ -1,146 +1,27 @@
-//! Object Lock: the bucket configuration, and the retention and legal hold of versions. This module only parses and
-//! formats them; they are enforced where writes are applied.
+//! The operations of Object Lock: the bucket configuration, and the retention and legal hold of versions.
 
+use holdfast_gateway_protocol::document::lock::{asked_retention, bucket_lock, hold_status, mode_name, time};
+use holdfast_gateway_protocol::error::{custom, of_route};
+use holdfast_gateway_store::local::unexpected;
 use holdfast_wire::configuration::BucketChange;
-use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, ObjectLock, Period, Retention};
+use holdfast_wire::lock::Period;
 use holdfast_wire::object::Object;
 use holdfast_wire::request::{Amend, Amendment, Write, WriteOutcome};
 use http::StatusCode;
 use s3s::dto::{
     self, GetObjectLegalHoldInput, GetObjectLegalHoldOutput, GetObjectLockConfigurationInput,
     GetObjectLockConfigurationOutput, GetObjectRetentionInput, GetObjectRetentionOutput, ObjectLockConfiguration,
-    ObjectLockEnabled, ObjectLockLegalHold, ObjectLockLegalHoldStatus, ObjectLockMode, ObjectLockRetention,
-    ObjectLockRetentionMode, ObjectLockRule, PutObjectLegalHoldInput, PutObjectLegalHoldOutput,
-    PutObjectLockConfigurationInput, PutObjectLockConfigurationOutput, PutObjectRetentionInput,
-    PutObjectRetentionOutput, Timestamp,
+    ObjectLockEnabled, ObjectLockLegalHold, ObjectLockLegalHoldStatus, ObjectLockRetention, ObjectLockRetentionMode,
+    ObjectLockRule, PutObjectLegalHoldInput, PutObjectLegalHoldOutput, PutObjectLockConfigurationInput,
+    PutObjectLockConfigurationOutput, PutObjectRetentionInput, PutObjectRetentionOutput,
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
-use time::OffsetDateTime;
 
 use super::S3Service;
 use super::answer::written;
 use super::read::pin;
 use super::request::{key, modes, version};
 use crate::call::Invocation;
-use crate::error::{custom, of_route};
-use crate::store::local::unexpected;
-
-/// The longest default retention that S3 allows, in days.
-const DAYS_MAX: i32 = 36_500;
-/// The longest default retention that S3 allows, in years.
-const YEARS_MAX: i32 = 100;
-
-/// The lock headers of a write, before they are checked.
-#[derive(Default)]
-pub struct RawLock {
-    pub mode: Option<ObjectLockMode>,
-    pub until: Option<Timestamp>,
-    pub hold: Option<ObjectLockLegalHoldStatus>,
-}
-
-impl RawLock {
-    /// Validates the headers and converts them to the stored form.
-    pub fn check(self) -> S3Result<ObjectLock> {
-        let retention = match (self.mode, self.until) {
-            (None, None) => None,
-            (Some(name), Some(until)) => {
-                let mode =
-                    mode(name.as_str()).ok_or_else(|| s3_error!(InvalidArgument, "Unknown wormMode directive."))?;
-                Some(Retention { mode, until_ms: ms(&until) })
-            }
-            (None, Some(_)) | (Some(_), None) => {
-                return Err(s3_error!(
-                    InvalidArgument,
-                    "x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied"
-                ));
-            }
-        };
-        let legal_hold = match self.hold.as_ref().map(ObjectLockLegalHoldStatus::as_str) {
-            None => None,
-            Some("OFF") => Some(false),
-            Some("ON") => Some(true),
-            Some(_) => return Err(s3_error!(InvalidArgument, "Legal Hold must be either of 'ON' or 'OFF'")),
-        };
-        Ok(ObjectLock { retention, legal_hold })
-    }
-}
-
-fn mode(name: &str) -> Option<LockMode> {
-    match name {
-        "GOVERNANCE" => Some(LockMode::Governance),
-        "COMPLIANCE" => Some(LockMode::Compliance),
-        _ => None,
-    }
-}
-
-fn name(mode: LockMode) -> &'static str {
-    match mode {
-        LockMode::Governance => "GOVERNANCE",
-        LockMode::Compliance => "COMPLIANCE",
-    }
-}
-
-fn ms(time: &Timestamp) -> u64 {
-    u64::try_from(OffsetDateTime::from(time.clone()).unix_timestamp_nanos() / 1_000_000).unwrap_or(0)
-}
-
-fn time(unix_ms: u64) -> Timestamp {
-    OffsetDateTime::from_unix_timestamp_nanos(i128::from(unix_ms) * 1_000_000)
-        .unwrap_or(OffsetDateTime::UNIX_EPOCH)
-        .into()
-}
-
-/// Returns the value of `x-amz-object-lock-mode`.
-pub fn shown_mode(lock: &ObjectLock) -> Option<ObjectLockMode> {
-    lock.retention.map(|retention| ObjectLockMode::from_static(name(retention.mode)))
-}
-
-/// Returns the value of `x-amz-object-lock-retain-until-date`.
-pub fn shown_until(lock: &ObjectLock) -> Option<Timestamp> {
-    lock.retention.map(|retention| time(retention.until_ms))
-}
-
-/// Returns the value of `x-amz-object-lock-legal-hold`.
-pub fn shown_hold(lock: &ObjectLock) -> Option<ObjectLockLegalHoldStatus> {
-    lock.legal_hold.map(hold_status)
-}
-
-fn hold_status(on: bool) -> ObjectLockLegalHoldStatus {
-    ObjectLockLegalHoldStatus::from_static(match on {
-        true => ObjectLockLegalHoldStatus::ON,
-        false => ObjectLockLegalHoldStatus::OFF,
-    })
-}
-
-pub(crate) fn bucket_lock(configuration: Option<ObjectLockConfiguration>) -> S3Result<BucketLock> {
-    let malformed = || s3_error!(MalformedXML);
-    let configuration = configuration.ok_or_else(malformed)?;
-    if configuration.object_lock_enabled.as_ref().is_some_and(|enabled| enabled.as_str() != ObjectLockEnabled::ENABLED)
-    {
-        return Err(malformed());
-    }
-    let Some(rule) = configuration.rule else {
-        return match configuration.object_lock_enabled {
-            Some(_) => Ok(BucketLock { default: None }),
-            None => Err(malformed()),
-        };
-    };
-    let default = rule.default_retention.ok_or_else(malformed)?;
-    let mode = default.mode.and_then(|name| mode(name.as_str())).ok_or_else(malformed)?;
-    let period = match (default.days, default.years) {
-        (Some(days @ 1..=DAYS_MAX), None) => Period::Days(days.unsigned_abs()),
-        (None, Some(years @ 1..=YEARS_MAX)) => Period::Years(years.unsigned_abs()),
-        (Some(count), None) | (None, Some(count)) => {
-            let message = match count {
-                ..=0 => "Default retention period must be a positive integer value".to_owned(),
-                1.. => format!("Default retention period must not be longer than {DAYS_MAX} days or {YEARS_MAX} years"),
-            };
-            return Err(custom("InvalidRetentionPeriod", StatusCode::BAD_REQUEST, message));
-        }
-        (None, None) | (Some(_), Some(_)) => return Err(malformed()),
-    };
-    Ok(BucketLock { default: Some(DefaultRetention { mode, period }) })
-}
 
 pub async fn put_configuration(
     s3: &S3Service,
@@ -170,7 +51,7 @@ pub async fn configuration(
             Period::Days(days) => (count(days), None),
             Period::Years(years) => (None, count(years)),
         };
-        let mode = Some(ObjectLockRetentionMode::from_static(name(default.mode)));
+        let mode = Some(ObjectLockRetentionMode::from_static(mode_name(default.mode)));
         ObjectLockRule { default_retention: Some(dto::DefaultRetention { days, mode, years }) }
     });
     let object_lock_enabled = Some(ObjectLockEnabled::from_static(ObjectLockEnabled::ENABLED));
@@ -252,21 +133,10 @@ pub async fn retention(
     let object = s3.lockable(&req.headers, subject!(input)).await?;
     let retention = object.detail.lock.retention.ok_or_else(no_lock)?;
     let retention = ObjectLockRetention {
-        mode: Some(ObjectLockRetentionMode::from_static(name(retention.mode))),
+        mode: Some(ObjectLockRetentionMode::from_static(mode_name(retention.mode))),
         retain_until_date: Some(time(retention.until_ms)),
     };
     Ok(S3Response::new(GetObjectRetentionOutput { retention: Some(retention) }))
-}
-
-fn asked_retention(retention: Option<ObjectLockRetention>) -> S3Result<Option<Retention>> {
-    match retention.map(|retention| (retention.mode, retention.retain_until_date)) {
-        None | Some((None, None)) => Ok(None),
-        Some((Some(name), Some(until))) => match mode(name.as_str()) {
-            Some(mode) => Ok(Some(Retention { mode, until_ms: ms(&until) })),
-            None => Err(s3_error!(MalformedXML)),
-        },
-        Some(_) => Err(s3_error!(MalformedXML)),
-    }
 }
 
 pub async fn put_retention(
@@ -305,62 +175,4 @@ pub async fn put_legal_hold(
     };
     let output = |_| PutObjectLegalHoldOutput::default();
     s3.amend((&req.headers, &req.extensions), subject!(input), Amendment::LegalHold(hold), output).await
-}
-
-#[cfg(test)]
-mod tests {
-    use s3s::dto::ObjectLockRule;
-
-    use super::*;
-
-    fn code<T>(result: S3Result<T>) -> String {
-        result.err().map(|error| error.code().as_str().to_owned()).unwrap_or_default()
-    }
-
-    #[test]
-    fn a_configuration_has_one_period_within_bounds() {
-        let of = |mode: &'static str, days, years| {
-            let mode = Some(ObjectLockRetentionMode::from_static(mode));
-            bucket_lock(Some(ObjectLockConfiguration {
-                object_lock_enabled: Some(ObjectLockEnabled::from_static("Enabled")),
-                rule: Some(ObjectLockRule { default_retention: Some(dto::DefaultRetention { days, mode, years }) }),
-            }))
-        };
-        let expected = DefaultRetention { mode: LockMode::Governance, period: Period::Days(3) };
-        assert_eq!(of("GOVERNANCE", Some(3), None).unwrap().default, Some(expected));
-        assert_eq!(code(of("GOVERNANCE", Some(0), None)), "InvalidRetentionPeriod");
-        assert_eq!(code(of("GOVERNANCE", None, Some(-1))), "InvalidRetentionPeriod");
-        for (days, years, expected) in [
-            (Some(0), None, "Default retention period must be a positive integer value"),
-            (Some(36_501), None, "Default retention period must not be longer than 36500 days or 100 years"),
-            (None, Some(101), "Default retention period must not be longer than 36500 days or 100 years"),
-        ] {
-            assert_eq!(of("GOVERNANCE", days, years).unwrap_err().message(), Some(expected));
-        }
-        assert_eq!(code(of("GOVERNANCE", Some(1), Some(1))), "MalformedXML");
-        assert_eq!(code(of("governance", Some(1), None)), "MalformedXML");
-        assert_eq!(code(bucket_lock(None)), "MalformedXML");
-    }
-
-    #[test]
-    fn headers_come_in_pairs() {
-        let raw = |mode: Option<&'static str>, until: Option<u64>, hold: Option<&'static str>| {
-            let mode = mode.map(ObjectLockMode::from_static);
-            RawLock { mode, until: until.map(time), hold: hold.map(ObjectLockLegalHoldStatus::from_static) }.check()
-        };
-        assert_eq!(raw(None, None, None).unwrap(), ObjectLock::default());
-        let retention = Some(Retention { mode: LockMode::Compliance, until_ms: 5000 });
-        assert_eq!(
-            raw(Some("COMPLIANCE"), Some(5000), Some("ON")).unwrap(),
-            ObjectLock { retention, legal_hold: Some(true) }
-        );
-        for refused in [
-            raw(Some("COMPLIANCE"), None, None),
-            raw(None, Some(5), None),
-            raw(Some("abc"), Some(5), None),
-            raw(None, None, Some("on")),
-        ] {
-            assert_eq!(code(refused), "InvalidArgument");
-        }
-    }
 }

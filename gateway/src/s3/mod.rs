@@ -22,7 +22,7 @@ pub(crate) mod input;
 pub(crate) mod lifecycle;
 pub(crate) mod list;
 pub(crate) mod lock;
-mod migrating;
+mod migration;
 pub(crate) mod multipart;
 pub(crate) mod notification;
 pub(crate) mod policy;
@@ -38,7 +38,6 @@ pub(crate) mod replication;
 pub(crate) mod request;
 pub(crate) mod stubs;
 pub(crate) mod tagging;
-pub(crate) mod tags;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unconfigured;
@@ -51,25 +50,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_cluster::router::Router;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_store::Stores;
+use holdfast_gateway_store::cache::BodyCache;
+use holdfast_gateway_store::encryption::KeyProvider;
+use holdfast_gateway_store::local::LocalStore;
+use holdfast_gateway_store::remote::RemoteRegistry;
+use holdfast_gateway_sync::feed::targets::TargetRegistry;
+use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::seam::{Clock, Random, Seams};
 use http::{Response, StatusCode};
+#[cfg(feature = "fuzzing")]
+pub use list::{token, untoken};
 use parking_lot::Mutex;
 use s3s::S3Response;
 use tokio_util::task::TaskTracker;
 
-#[cfg(feature = "fuzzing")]
-pub use list::{token, untoken};
-
 use self::replication::{CheckedPrimaries, ReplicationRulesCache};
-use crate::cache::BodyCache;
-use crate::feed::targets::TargetRegistry;
 use crate::minio::MinioDefaults;
-use crate::ownership::Ownership;
-use crate::replicate::Replicator;
-use crate::seal::KeyProvider;
-use crate::store::Stores;
-use crate::store::local::LocalStore;
-use crate::store::remote::RemoteRegistry;
 
 /// The settings that S3 operations need.
 #[derive(Clone, Debug)]
@@ -132,7 +130,7 @@ impl ProxiedResponse {
     }
 }
 
-/// S3 on top of the [object layer](crate::store). Bucket configuration goes directly to the [`Router`].
+/// S3 on top of the [object layer](holdfast_gateway_store). Bucket configuration goes directly to the [`Router`].
 #[derive(Clone)]
 pub struct S3Service {
     router: Router,
@@ -141,7 +139,7 @@ pub struct S3Service {
     /// The targets of notifications, and the clock for their test events.
     targets: Option<(Arc<TargetRegistry>, Arc<dyn Clock>)>,
     /// Set together with the remotes.
-    seams: Option<Seams>,
+    replicator: Option<Replicator>,
     replication_rules: Arc<ReplicationRulesCache>,
     checked_primaries: Arc<CheckedPrimaries>,
 }
@@ -154,19 +152,21 @@ impl S3Service {
             LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
         let (stores, replication_rules) = (Stores::new(local), Arc::new(ReplicationRulesCache::new()));
         let (config, checked_primaries) = (Arc::new(config), Arc::new(CheckedPrimaries::new()));
-        Self { router, config, stores, targets: None, seams: None, replication_rules, checked_primaries }
+        Self { router, config, stores, targets: None, replicator: None, replication_rules, checked_primaries }
     }
 
     /// Adds the remotes. Remote buckets and notifications cannot be used without them.
     pub fn with_remotes(mut self, remotes: Arc<RemoteRegistry>, seams: &Seams) -> Self {
         self.targets = Some((TargetRegistry::new(remotes.clone(), seams.clone()), seams.clock.clone()));
-        (self.stores.remotes, self.seams) = (Some(remotes), Some(seams.clone()));
+        self.stores.remotes = Some(remotes);
+        self.replicator = Some(Replicator::new(self.stores.clone(), seams.clone()));
         self
     }
 
     /// Adds a cache for large bodies, including those from remote stores.
     pub fn with_cache(mut self, cache: Option<Arc<BodyCache>>) -> Self {
         self.stores.local.cache = cache;
+        self.replicator = self.replicator.map(|replicator| replicator.with_stores(self.stores.clone()));
         self
     }
 
@@ -181,7 +181,7 @@ impl S3Service {
 
     /// Replication; `None` without [remotes](Self::with_remotes).
     pub fn replicator(&self) -> Option<Replicator> {
-        Some(Replicator::new(self.stores.clone(), self.seams.clone()?))
+        self.replicator.clone()
     }
 
     /// The tasks that outlive their requests. Close and await the tracker before the process exits.

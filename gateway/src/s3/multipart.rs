@@ -1,6 +1,12 @@
 //! Multipart uploads: create, upload a part, abort.
 
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
+use holdfast_gateway_protocol::checksum::combine;
+use holdfast_gateway_protocol::error::{not_implemented, of_route};
+use holdfast_gateway_store::local::unexpected;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Upload};
@@ -16,13 +22,9 @@ use super::answer::{claimed_checksums, etag, kind, set_checksum, writable, writt
 use super::encryption::{customer, encryption_headers, new_object};
 use super::grants::acl_request;
 use super::put::client_body;
-use super::request::{key, modes, not_implemented, part_number, raw_attributes, requester, upload_id};
+use super::request::{key, modes, part_number, raw_attributes, requester, upload_id};
+use crate::auth::key_use::key_user;
 use crate::call::Invocation;
-use crate::checksum::claim::ChecksumClaim;
-use crate::checksum::{self, combine};
-use crate::error::of_route;
-use crate::ownership::Ownership;
-use crate::store::local::{KeyUser, unexpected};
 
 /// The lower bits of an upload ID are random, so that no ID is ever used twice. The upper ones are the same in every
 /// attempt of a client's request.
@@ -85,7 +87,7 @@ pub async fn create(
     let owner = if Ownership::of(&bucket).lists_count() { owner } else { requester.unwrap_or(owner) };
     attributes.acl = acl;
     let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     let seal = s3.stores.local.new_key(&bucket, wanted.borrowed(), user).await?.map(|new| new.seal);
     attributes.seal.clone_from(&seal);
     let (once, random) = (Invocation::request_id_in(&req.extensions), s3.stores.local.random.next_u128());
@@ -180,7 +182,7 @@ pub async fn upload_part(
     let claim = claim_of_part(claim, &upload)?;
     let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
     let seal = upload.attributes.seal.as_ref();
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     let answer = s3.stores.local.put_part(&bucket, modes, (&upload, number), customer.as_ref(), user, intake).await?;
     let WriteOutcome::Stored { seq, etag: tag, checksum, .. } = &answer.outcome else {
         return Err(unexpected(&answer));
@@ -217,8 +219,9 @@ pub async fn abort(
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::checksum::{full, of};
+
     use super::*;
-    use crate::checksum::{full, of};
 
     const CRC: ChecksumAlgorithm = ChecksumAlgorithm::Crc32;
     const SHA: ChecksumAlgorithm = ChecksumAlgorithm::Sha256;

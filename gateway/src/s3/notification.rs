@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_gateway_protocol::error::{of_feed, of_route, slow_down};
+use holdfast_gateway_protocol::xml::stored;
+use holdfast_gateway_sync::feed::event::{Event, EventFormat, EventSource};
+use holdfast_gateway_sync::feed::rules::{NotificationRules, TargetArn};
+use holdfast_gateway_sync::feed::targets::{TargetError, TargetRegistry};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::context;
@@ -16,12 +21,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 use tokio::time::{Instant, sleep};
 
 use super::S3Service;
-use crate::error::{of_feed, of_route, slow_down};
-use crate::feed::event::{Event, EventFormat, EventSource};
-use crate::feed::rules::{NotificationRules, TargetArn};
-use crate::feed::targets::{TargetError, TargetRegistry};
 use crate::feed::watch::require_local;
-use crate::xml::stored;
 
 /// The interval at which DeleteBucket checks whether the events have been delivered.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

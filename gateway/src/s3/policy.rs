@@ -1,8 +1,13 @@
 //! Bucket access control: the bucket policy, the public access block and the ownership controls.
 
+use holdfast_gateway_iam::ownership;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_iam::policy::{Policy, PolicyKind, public, within_limit};
+use holdfast_gateway_iam::public_access::PublicAccess;
+use holdfast_gateway_protocol::error::custom;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::remote::RemoteBucket;
 use http::StatusCode;
 use s3s::dto::{
     DeleteBucketOwnershipControlsInput, DeleteBucketOwnershipControlsOutput, DeleteBucketPolicyInput,
@@ -17,10 +22,6 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::unconfigured::MissingConfiguration;
 use super::{ResponseStatus, S3Service};
-use crate::error::custom;
-use crate::ownership::{self, Ownership};
-use crate::policy::{Policy, PolicyKind, public, within_limit};
-use crate::public_access::PublicAccess;
 
 /// Builds the 204 response that S3 returns for these operations.
 fn done<T: Default>() -> S3Response<T> {

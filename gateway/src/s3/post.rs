@@ -2,14 +2,14 @@
 //! response. The object is stored as in PutObject.
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::error_xml::element;
+use holdfast_gateway_protocol::xml::writing;
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{ETag, PostObjectInput, PostObjectOutput, PutObjectInput, PutObjectOutput};
 use s3s::{S3Request, S3Response, S3Result};
 
 use super::{ResponseDocument, ResponseStatus, S3Service, complete, put};
 use crate::call::Call;
-use crate::guard::error_xml::element;
-use crate::xml::writing;
 
 /// Moves the listed fields of a form upload into a `PutObjectInput`.
 macro_rules! without_form {

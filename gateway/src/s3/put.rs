@@ -1,5 +1,10 @@
 //! PutObject.
 
+use holdfast_gateway_protocol::body::{Intake, IntakeError};
+use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
+use holdfast_gateway_protocol::error::not_implemented;
+use holdfast_gateway_store::BYTES_MAX;
+use holdfast_gateway_store::local::{NewObject, unexpected};
 use holdfast_wire::request::WriteOutcome;
 use s3s::dto::{PutObjectInput, PutObjectOutput, StreamingBlob};
 use s3s::stream::ByteStream;
@@ -9,12 +14,9 @@ use super::answer::{claimed_checksums, etag, set_checksum_and_kind, written};
 use super::encryption::{encryption_headers, new_object};
 use super::grants::acl_request;
 use super::lifecycle::ExpiryInputs;
-use super::request::{key, modes, not_implemented, raw_attributes, requester};
+use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
-use crate::body::{Intake, IntakeError};
-use crate::checksum::claim::ChecksumClaim;
-use crate::store::BYTES_MAX;
-use crate::store::local::{KeyUser, NewObject, unexpected};
+use crate::auth::key_use::key_user;
 
 pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
     let input = &mut req.input;
@@ -37,7 +39,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     let expires = ExpiryInputs::of(&bucket, intake.len, &attributes.tags);
     let new = NewObject { key: &key, condition, owner, attributes };
     let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     let (answer, seal) = s3.stores.local.put(&bucket, modes, new, wanted.borrowed(), user, intake).await?;
     let WriteOutcome::Stored { seq, etag: tag, modified_ms, checksum, version } = answer.outcome else {
         return Err(unexpected(&answer));

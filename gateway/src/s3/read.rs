@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_cluster::router::{FetchedObject, RequestModes, RouteError};
+use holdfast_gateway_protocol::error::{of_route, slow_down};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ReadCondition, ReadRefusal};
 use holdfast_wire::error::CallError;
@@ -22,7 +23,6 @@ use super::S3Service;
 use super::condition::IfRange;
 use super::request::{key, modes};
 use crate::call::{Call, DecisionSubject, ObjectFingerprint};
-use crate::error::{of_route, slow_down};
 
 /// Checks that this is the object whose ACL authorized the request. If it was replaced in the meantime, the client is
 /// told to retry.

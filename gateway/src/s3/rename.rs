@@ -1,6 +1,8 @@
 //! RenameObject: a single log entry that moves no data. The source and destination keys must be in the same shard.
 
 use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_gateway_protocol::error::{custom, of_route};
+use holdfast_gateway_store::local::{KeyUser, authorize_decrypt, unexpected};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ETags, ReadCondition};
 use holdfast_wire::id::ObjectKey;
@@ -12,10 +14,9 @@ use super::answer::written;
 use super::read::pin;
 use super::request::{key, modes};
 use super::{S3Service, condition};
+use crate::auth::key_use::key_user;
 use crate::call::Invocation;
-use crate::error::{custom, of_route};
 use crate::guard::copied;
-use crate::store::local::{KeyUser, authorize_decrypt, unexpected};
 
 /// How often a rename is tried if its source may have been replaced after the access check.
 const ATTEMPTS: u8 = 3;
@@ -66,7 +67,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
     if once.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
         return Err(across_shards());
     }
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), from_key.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), from_key.as_str());
     let checks_key = s3.config.keys.is_some() && !user.is_root();
     let pin = pin(&req.extensions, &from_key, None)?;
     let mut attempt = 0;

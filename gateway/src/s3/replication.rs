@@ -6,12 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_protocol::error::{custom, not_implemented, of_replication, of_route};
+use holdfast_gateway_protocol::xml::stored;
+use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::object::Object;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{DeliveryState, ReplicationLink, ReplicationRefusal, SiteRole, VersionDelivery};
 use holdfast_wire::request::Refusal;
 use http::StatusCode;
@@ -24,12 +28,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use tokio::time::{Instant, timeout};
 
 use super::S3Service;
-use super::request::not_implemented;
 use super::unconfigured::MissingConfiguration;
-use crate::error::{custom, of_replication, of_route};
-use crate::replicate::Replicator;
-use crate::replicate::rules::ReplicationRules;
-use crate::xml::stored;
 
 /// How long a request to an object waits for the current record of its bucket.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -87,10 +86,10 @@ pub async fn put(
 ) -> S3Result<S3Response<PutBucketReplicationOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     if MigrationStage::of(&bucket).is_some() {
-        return Err(of_replication(&ReplicationRefusal::Moving));
+        return Err(of_replication(&ReplicationRefusal::Migrating));
     }
     if RemoteBucket::of(&bucket).is_some() {
-        return Err(of_replication(&ReplicationRefusal::Elsewhere));
+        return Err(of_replication(&ReplicationRefusal::Remote));
     }
     let mut configuration = req.input.replication_configuration;
     // The generated IDs are stable, so that putting the same configuration again begins no pass.
@@ -218,8 +217,13 @@ fn status(delivery: VersionDelivery, revision: u64, is_selected: impl Fn() -> bo
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::fixtures::replication::{configuration, link, rule};
+
     use super::*;
-    use crate::replicate::rules::tests::{link, parsed, rule};
+
+    fn parsed(rules: &str) -> ReplicationRules {
+        ReplicationRules::parse(&configuration(rules)).unwrap()
+    }
 
     #[test]
     fn completed_requires_the_rules_that_the_shard_has() {

@@ -4,21 +4,22 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_protocol::document::lock::RawLock;
+use holdfast_gateway_protocol::document::tags;
+use holdfast_gateway_protocol::document_limits::METADATA_BYTES;
+use holdfast_gateway_protocol::error::{BadArgument, of_route};
+use holdfast_gateway_protocol::header::{ACK, READ, SEQ};
+use holdfast_gateway_store::{IMPORT_MARKS, SOURCE_MARK, STORAGE_CLASSES};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState, ReadMode};
 use holdfast_wire::id::{BucketName, ObjectKey, ObjectKeyError, ParseVersionIdError, Seq, UploadId, VersionId};
 use holdfast_wire::object::{Attributes, SystemHeaders};
 use http::HeaderMap;
 use s3s::dto::{self, StorageClass};
-use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 
-use super::lock::RawLock;
-use super::{S3Service, tags};
-use crate::call::{BadArgument, Call, CallerIdentity};
-use crate::document_limits::METADATA_BYTES;
-use crate::error::of_route;
-use crate::header::{ACK, READ, SEQ};
-use crate::policy::principal::ACCOUNT;
-use crate::store::{IMPORT_MARKS, SOURCE_MARK, STORAGE_CLASSES};
+use super::S3Service;
+use crate::call::{Call, CallerIdentity};
 
 /// Parses the acknowledgement mode, read mode and sequence number from the request headers.
 pub fn modes(headers: &HeaderMap) -> S3Result<RequestModes> {
@@ -191,7 +192,7 @@ impl RawAttributes {
         self.headers
             .website_redirect_location
             .as_deref()
-            .map(crate::website::validate::redirect_location)
+            .map(holdfast_gateway_protocol::document::website::validate::redirect_location)
             .transpose()?;
         let content_encoding = content_encoding(self.headers.content_encoding);
         let content_type = self.headers.content_type.map(|kind| kind.trim().to_owned());
@@ -223,7 +224,7 @@ macro_rules! raw_attributes {
             metadata: $input.metadata.take(),
             tagging: $input.tagging.take(),
             storage_class: $input.storage_class.take(),
-            lock: $crate::s3::lock::RawLock {
+            lock: holdfast_gateway_protocol::document::lock::RawLock {
                 mode: $input.object_lock_mode.take(),
                 until: $input.object_lock_retain_until_date.take(),
                 hold: $input.object_lock_legal_hold_status.take(),
@@ -234,13 +235,10 @@ macro_rules! raw_attributes {
 
 pub(super) use raw_attributes;
 
-/// Builds a 501 error. `what` is the subject of the sentence "… is not implemented".
-pub fn not_implemented(what: &'static str) -> S3Error {
-    S3Error::with_message(S3ErrorCode::NotImplemented, format!("{what} is not implemented"))
-}
-
 #[cfg(test)]
 mod tests {
+    use s3s::S3ErrorCode;
+
     use super::*;
 
     #[test]

@@ -1,5 +1,6 @@
 //! Bucket configurations that support only their default state. Setting that state succeeds; any other is rejected.
 
+use holdfast_gateway_protocol::error::not_implemented;
 use s3s::dto::{
     PutBucketAccelerateConfigurationInput, PutBucketAccelerateConfigurationOutput, PutBucketLoggingInput,
     PutBucketLoggingOutput, PutBucketRequestPaymentInput, PutBucketRequestPaymentOutput,
@@ -7,7 +8,6 @@ use s3s::dto::{
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use super::request::not_implemented;
 
 /// Accepts only `BucketOwner` as the payer.
 pub async fn put_request_payment(

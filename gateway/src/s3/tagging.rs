@@ -1,5 +1,6 @@
 //! GetObjectTagging, PutObjectTagging, DeleteObjectTagging.
 
+use holdfast_gateway_protocol::document::tags;
 use holdfast_wire::request::Amendment;
 use s3s::dto::{
     DeleteObjectTaggingInput, DeleteObjectTaggingOutput, GetObjectTaggingInput, GetObjectTaggingOutput,
@@ -7,11 +8,11 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result};
 
+use super::S3Service;
 use super::answer::version_id;
 use super::lock::subject;
 use super::read::as_authorized;
 use super::request::version;
-use super::{S3Service, tags};
 
 pub async fn get(
     s3: &S3Service,

@@ -1,5 +1,6 @@
 //! Unsupported bucket configurations. Reads respond as S3 does when nothing is configured; writes return 501.
 
+use holdfast_gateway_protocol::error::custom;
 use http::StatusCode;
 use s3s::dto::{
     GetBucketAccelerateConfigurationInput, GetBucketAccelerateConfigurationOutput, GetBucketLoggingInput,
@@ -12,7 +13,6 @@ use s3s::dto::{
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use crate::error::custom;
 
 /// A kind of bucket configuration that is not set. Each has its own S3 error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,9 @@
 //! ListMultipartUploads, ListParts.
 
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_store::local::authorize_decrypt;
 use holdfast_wire::request::ListUploads;
 use s3s::dto::{
     self, ChecksumAlgorithm, ChecksumType, Initiator, ListMultipartUploadsInput, ListMultipartUploadsOutput,
@@ -11,10 +15,7 @@ use super::S3Service;
 use super::answer::{etag, int, kind, listing, owner, set_checksum, timestamp, writable};
 use super::list::{Encoding, common_prefix, page_size};
 use super::request::{key, upload_id};
-use crate::checksum;
-use crate::error::of_route;
-use crate::ownership::Ownership;
-use crate::store::local::{KeyUser, authorize_decrypt};
+use crate::auth::key_use::key_user;
 
 /// Appended to a prefix, this sorts after every key under it, except keys that continue with this same character.
 const LAST_CHARACTER: char = char::MAX;
@@ -123,7 +124,7 @@ pub async fn parts(s3: &S3Service, req: S3Request<ListPartsInput>) -> S3Result<S
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let limit_u32 = u32::try_from(limit).unwrap_or(0);
     let (upload, parts, more) = s3.router.list_parts(&bucket, &key, id, after, limit_u32).await.map_err(of_route)?;
-    let user = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let user = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     authorize_decrypt(user, upload.attributes.seal.as_ref())?;
     let more = more && limit > 0;
     let next = parts.last().map_or(after, |part| part.number);

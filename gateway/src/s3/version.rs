@@ -1,5 +1,6 @@
 //! PutBucketVersioning, GetBucketVersioning.
 
+use holdfast_gateway_protocol::error::{not_implemented, of_route};
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use s3s::dto::{
     BucketVersioningStatus, GetBucketVersioningInput, GetBucketVersioningOutput, MFADelete, PutBucketVersioningInput,
@@ -8,8 +9,6 @@ use s3s::dto::{
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::S3Service;
-use super::request::not_implemented;
-use crate::error::of_route;
 
 /// Returns no status if versioning was never enabled.
 pub async fn of_bucket(

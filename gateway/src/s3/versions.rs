@@ -1,5 +1,6 @@
 //! ListObjectVersions.
 
+use holdfast_gateway_protocol::checksum;
 use holdfast_wire::id::{GroupId, Seq, VersionId};
 use holdfast_wire::request::{ListFrom, ListVersions, ListedVersion, VersionPage};
 use s3s::dto::{
@@ -13,7 +14,6 @@ use super::S3Service;
 use super::answer::{etag, int, kind, listing_with, owner, storage_class, timestamp};
 use super::list::{Encoding, from_marker, page_size};
 use super::request::{RequestedVersion, modes, named_version};
-use crate::checksum;
 
 /// Older than any possible version. A marker that Holdfast did not issue therefore skips all versions of its key.
 const OLDEST: VersionId = VersionId::Of(Seq { group: GroupId(0), index: 0 });

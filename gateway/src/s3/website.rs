@@ -1,5 +1,7 @@
 //! PutBucketWebsite, GetBucketWebsite and DeleteBucketWebsite. [`crate::website`] serves the sites.
 
+use holdfast_gateway_protocol::document::website::validate;
+use holdfast_gateway_protocol::xml::stored::write;
 use holdfast_wire::configuration::Document;
 use s3s::dto::{
     DeleteBucketWebsiteInput, DeleteBucketWebsiteOutput, GetBucketWebsiteInput, GetBucketWebsiteOutput,
@@ -9,8 +11,6 @@ use s3s::{S3Request, S3Response, S3Result};
 
 use super::S3Service;
 use super::unconfigured::MissingConfiguration;
-use crate::website::validate;
-use crate::xml::stored::write;
 
 pub async fn put(
     s3: &S3Service,

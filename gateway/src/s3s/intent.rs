@@ -1,15 +1,14 @@
 //! The [`Intent`] of each input type of s3s. An operation whose input has none does not compile.
 
+use holdfast_gateway_iam::policy::keys::ActionKey as Key;
+use holdfast_gateway_protocol::document::tags;
 use http::HeaderMap;
 use s3s::dto::*;
 use s3s::{S3Result, s3_error};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
-use crate::call::{BadArgument, Intent, ObjectName, Params, Tags};
+use crate::call::{Intent, ObjectName, Params, Tags, source_name, timestamp};
 use crate::guard::copied;
-use crate::policy::keys::ActionKey as Key;
-use crate::s3::{delete, tags};
+use crate::s3::delete;
 
 /// The parsed input of an operation.
 pub trait Describe {
@@ -19,11 +18,6 @@ pub trait Describe {
 
     /// Drops the objects of a batch that were refused, so that no handler can delete them.
     fn retain(&mut self, _allowed: &[bool]) {}
-}
-
-/// RFC 3339.
-pub fn timestamp(time: Timestamp) -> Option<String> {
-    OffsetDateTime::from(time).format(&Rfc3339).ok()
 }
 
 /// Adds condition keys to parameters, each from a field of an input that is an optional string or string-like enum.
@@ -132,22 +126,6 @@ fn copy_source(parsed: &mut CopySource, headers: &HeaderMap, params: Params) -> 
     let source = source_name(parsed)?;
     let params = params.with(Key::CopySource, Some(&format!("{}/{}", source.bucket, source.key)));
     Ok((source, params))
-}
-
-/// The object that a copy reads.
-pub fn source_name(source: &CopySource) -> S3Result<ObjectName> {
-    match source {
-        CopySource::Bucket { version_id: Some(id), .. } if id.is_empty() => Err(BadArgument::Version.into()),
-        CopySource::Bucket { key, .. } if key.is_empty() => {
-            Err(s3_error!(InvalidRequest, "An object key must not be empty"))
-        }
-        CopySource::Bucket { bucket, key, version_id } => {
-            Ok(ObjectName { version: version_id.as_deref().map(str::to_owned), ..ObjectName::new(bucket, key) })
-        }
-        CopySource::AccessPoint { .. } | CopySource::Outpost { .. } => {
-            Err(s3_error!(NotImplemented, "Copying from access points is not implemented"))
-        }
-    }
 }
 
 describe!(ListBucketsInput => |_input| Intent::default());

@@ -2,13 +2,14 @@
 
 use std::pin::pin;
 
+use holdfast_gateway_store::attributed;
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
 use super::access;
 use crate::auth::AccessChecker;
-use crate::call::{Call, attributed};
+use crate::call::Call;
 use crate::s3::input::{RoutedInput, RoutedRequest};
 use crate::s3::unconfigured::{MissingConfiguration, absent};
 use crate::s3::{

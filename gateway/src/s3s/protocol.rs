@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::document_limits::{COMPLETION_BYTES, FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
 use s3s::config::S3Config;
 use s3s::region::Region;
 use s3s::service::{S3Service, S3ServiceBuilder};
@@ -9,7 +10,6 @@ use s3s::service::{S3Service, S3ServiceBuilder};
 use super::route::Routes;
 use super::rules::Rules;
 use crate::auth::{AccessChecker, Keyring, SecretProvider};
-use crate::document_limits::{COMPLETION_BYTES, FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
 use crate::guard::host::Domains;
 use crate::sts::Sts;
 

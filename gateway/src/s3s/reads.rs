@@ -3,11 +3,11 @@
 
 use std::time::SystemTime;
 
+use holdfast_gateway_protocol::operation::Operation;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use s3s::dto::{Timestamp, TimestampFormat};
 
 use super::range;
-use crate::operation::Operation;
 
 /// Headers to replace or remove.
 pub type HeaderOverrides = Vec<(HeaderName, Option<HeaderValue>)>;

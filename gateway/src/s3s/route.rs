@@ -5,6 +5,7 @@
 //! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, wrapped in
 //! its signature checks, and is then called again without the header.
 
+use holdfast_gateway_protocol::operation::Operation;
 use http::{Extensions, HeaderMap, Method, Request, Response, Uri, header};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
@@ -14,7 +15,6 @@ use crate::call::Call;
 use crate::feed::watch;
 use crate::guard;
 use crate::guard::host::Domains;
-use crate::operation::Operation;
 use crate::s3::input::{TEXT_HEADERS, Withheld};
 use crate::sts::Sts;
 

@@ -4,16 +4,16 @@
 //! only if it explicitly names the console's client as the audience, or the proxy as the principal. A Deny always
 //! applies.
 
+use holdfast_gateway_iam::policy::condition::{Condition, ConditionCheck, ValueTest, fold};
+use holdfast_gateway_iam::policy::document::Scope;
+use holdfast_gateway_iam::policy::principal::Principals;
+use holdfast_gateway_iam::policy::{Caller, Statement};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::jwt::TokenIdentity;
 use crate::call::Federation;
-use crate::policy::condition::{Condition, ConditionCheck, ValueTest, fold};
-use crate::policy::document::Scope;
-use crate::policy::principal::Principals;
-use crate::policy::{Caller, Statement};
 
 /// The action of a request with an identity token.
 pub const ASSUME_WITH_TOKEN: &str = "sts:AssumeRoleWithWebIdentity";

@@ -18,6 +18,9 @@ pub mod trust;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+use holdfast_gateway_protocol::document_limits::{SESSION_POLICY_BYTES, STS_FORM_BYTES};
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::seam::Random;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Limited};
@@ -33,10 +36,7 @@ use crate::auth::facts::CallerContext;
 use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
 use crate::auth::{Keyring, access};
 use crate::call::{Call, CallerIdentity, Provenance};
-use crate::document_limits::{SESSION_POLICY_BYTES, STS_FORM_BYTES};
 use crate::guard::{query, selection};
-use crate::operation::Operation;
-use crate::policy::{Policy, PolicyKind};
 
 /// The minimum session duration in seconds.
 const SESSION_MIN_S: u32 = 900;
@@ -271,8 +271,8 @@ fn duration(asked: Option<&str>, of_role: u32, who: Option<&CallerIdentity>) -> 
 
 /// The role of an ARN.
 pub fn role_name(arn: &str) -> Option<&str> {
-    let [_, _, service, _, account, rest] = crate::policy::value::arn(arn)?;
-    let ours = account.is_empty() || account == crate::policy::principal::ACCOUNT;
+    let [_, _, service, _, account, rest] = holdfast_gateway_iam::policy::value::arn(arn)?;
+    let ours = account.is_empty() || account == holdfast_gateway_iam::policy::principal::ACCOUNT;
     let name = rest.strip_prefix("role/")?.rsplit('/').next()?;
     (service == "iam" && ours && !name.is_empty()).then_some(name)
 }

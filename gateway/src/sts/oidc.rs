@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_gateway_store::outbound::fetch;
 use holdfast_wire::seam::Net;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -14,7 +15,6 @@ use tokio::time::{Instant, timeout};
 
 use super::StsError;
 use super::jwt::{self, KeySet, TokenError, TokenIdentity};
-use crate::outbound::fetch;
 
 /// How long keys are cached before they are refreshed.
 const CACHE_TTL: Duration = Duration::from_secs(600);

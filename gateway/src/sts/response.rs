@@ -1,13 +1,13 @@
 //! STS response documents.
 
+use holdfast_gateway_iam::policy::Caller;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_protocol::error_xml::element;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::auth::session::{SessionClaims, SessionKey};
 use crate::call::CallerIdentity;
-use crate::guard::error_xml::element;
-use crate::policy::Caller;
-use crate::policy::principal::ACCOUNT;
 
 const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
 

@@ -2,13 +2,16 @@
 
 use std::borrow::Cow;
 
+use holdfast_gateway_iam::policy::condition::fold;
+use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::{
+    AccessQuery, Caller, ConditionFacts, Decision, Effect, Policy, PolicySet, Statement, evaluate,
+};
+
 use super::federated_user::{ASSUME_WITH_TOKEN, FederatedUser};
 use crate::auth::facts::{CallerContext, claim_of};
 use crate::call::named;
-use crate::policy::condition::fold;
-use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
-use crate::policy::principal::ACCOUNT;
-use crate::policy::{AccessQuery, Caller, ConditionFacts, Decision, Effect, Policy, PolicySet, Statement, evaluate};
 
 /// The action of a signed request.
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";

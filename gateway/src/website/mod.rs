@@ -11,17 +11,16 @@
 //! one on the S3 port, from the visitor's address.
 
 mod host;
-mod location;
 mod page;
 mod request;
 mod routing;
-pub(crate) mod validate;
 mod visit;
 
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_gateway_protocol::xml::stored::ParsedDocuments;
 use holdfast_wire::configuration::Document;
 use http::{Request, Response};
 use http_body::Body as _;
@@ -33,7 +32,6 @@ pub use self::routing::{RequestedUrl, Route, route};
 use crate::auth::BucketSource;
 use crate::guard::host::Domains;
 use crate::http::{Frontend, FrontendBody, S3Channel};
-use crate::xml::stored::ParsedDocuments;
 
 /// Handles the requests of the website listener. Cheap to clone.
 #[derive(Clone)]

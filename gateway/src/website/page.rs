@@ -1,10 +1,10 @@
 //! The responses that are not objects: redirects and the built-in error pages. Pure.
 
 use bytes::Bytes;
+use holdfast_gateway_protocol::error_xml::escape;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
 use super::routing::Redirection;
-use crate::guard::error_xml::escape;
 
 /// An error, as the website endpoint of S3 reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Builds the anonymous S3 requests that serve a visitor. Pure. They have no query and only the headers listed here, so
 //! credentials, versions, subresources, response overrides and SSE-C keys never take effect.
 
+use holdfast_gateway_protocol::document::website::location;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Uri, header};
 
-use super::location;
 use crate::minio::RESERVED_BUCKET;
 
 /// The headers that describe the visitor to policies, CORS rules and traces.

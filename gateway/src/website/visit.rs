@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt;
+use holdfast_gateway_protocol::document::website::location;
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
@@ -13,7 +14,7 @@ use s3s::dto::WebsiteConfiguration;
 use super::page::{self, ErrorPage};
 use super::request::{self, CONDITIONS, PREFLIGHT};
 use super::routing::{self, Redirection, RequestedUrl, Route};
-use super::{Websites, host, location};
+use super::{Websites, host};
 use crate::auth::BucketLookup;
 use crate::guard::head;
 use crate::http::{FrontendBody, S3Channel};

@@ -3,7 +3,6 @@
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::format::{
@@ -11,8 +10,9 @@ use holdfast_wire::format::{
     REPLICATION_FORMAT, SPLIT_FORMAT,
 };
 use holdfast_wire::id::{BucketId, BucketName, GroupId, RequestId};
-use holdfast_wire::moving::MigrationChange;
+use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
@@ -47,7 +47,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             Ok(Response::Buckets(visible.map(|bucket| (**bucket).clone()).collect()))
         }
         RootRequest::CreateBucket { request, name, owner, placement, tags, lock, documents } => {
-            if documents.iter().any(|(kind, _)| *kind == Document::Elsewhere)
+            if documents.iter().any(|(kind, _)| *kind == Document::Remote)
                 && let Some(refused) = refuse_before_upgrade(coordinator, REMOTES_FORMAT)?
             {
                 return Ok(refused);

@@ -2,13 +2,13 @@
 
 use holdfast_wire::bucket::{AckMode, BucketState};
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::encryption::SealedBy;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, NodeId, RequestId, Seq};
-use holdfast_wire::moving::ShardBucketState;
+use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::placement;
 use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Deleted, Write, WriteOutcome};
-use holdfast_wire::sealed::SealedBy;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardToLeader};
 use openraft::impls::ProgressResponder;

@@ -6,10 +6,10 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::Remote;
+use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::format::{HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT};
-use holdfast_wire::kms_format::is_kms_default;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::Remote;
 use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::Write;
 
@@ -163,7 +163,7 @@ fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
         | Document::Logging
         | Document::Acl
         | Document::Replication => [1, 1, 1],
-        Document::Elsewhere => [2, 1, 2],
+        Document::Remote => [2, 1, 2],
         Document::Origin => [1, 1, 2],
         Document::Feed | Document::Era => [1, 1, 3],
         Document::Link => [3, 1, 1],

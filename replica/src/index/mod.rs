@@ -45,19 +45,29 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+pub use apply::{Effects, add_node, check_codable, check_replicas};
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, GroupId, ObjectKey, UploadId};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Part, Upload};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::remote::Remotes;
 use holdfast_wire::request::{ListObjects, ListPage, ListUploads, ListVersions, VersionPage};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::BucketUsage;
+pub use names::{BlobReference, ReferenceKind};
+pub use page::UploadPage;
 use parking_lot::{Mutex, RwLock};
+pub use reader::IndexReader;
+pub use reconcile::reconcile_buckets;
+pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
+pub use requests::Remembered;
+pub use seals::CensusScan;
+pub use snapshot::{IndexSnapshot, Installer};
+pub use split::{is_in_force, middle};
 use xxhash_rust::xxh3::Xxh3;
 
 use self::apply::EntryChanges;
@@ -73,17 +83,6 @@ use self::rows::GroupRows;
 use self::sharing::SharingCount;
 use self::split::SplitBuilder;
 use crate::position::Position;
-
-pub use apply::{Effects, add_node, check_codable, check_replicas};
-pub use names::{BlobReference, ReferenceKind};
-pub use page::UploadPage;
-pub use reader::IndexReader;
-pub use reconcile::reconcile_buckets;
-pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
-pub use requests::Remembered;
-pub use seals::CensusScan;
-pub use snapshot::{IndexSnapshot, Installer};
-pub use split::{is_in_force, middle};
 
 /// A fatal index error. The node must stop, so that its state is rebuilt from the log and its peers, never guessed.
 #[derive(Debug, thiserror::Error)]

@@ -2,15 +2,14 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{BucketId, ObjectKey};
-use holdfast_wire::moving::{KeySelection, KeyState, KeyStates, Migration, ShardBucketState};
+use holdfast_wire::migration::{KeySelection, KeyState, KeyStates, Migration, ShardBucketState};
 
-use super::IndexError;
 use super::engine::{KeySpace, behind};
 use super::key::{self, BEFORE_KEY, Table};
 use super::page::{just_behind, text};
 use super::reader::IndexReader;
-use super::record;
 use super::rows::{GroupRow, read};
+use super::{IndexError, record};
 
 const CORRUPT: IndexError = IndexError::Corrupt { table: Table::KeyStates as u8 };
 
@@ -54,7 +53,7 @@ impl IndexReader {
         let to = behind(&from);
         while let Some(row) = self.rows().range(KeySpace::Records, &from, &to).next() {
             let bucket = key::read_bucket(&row?.0).ok_or(CORRUPT)?;
-            if !matches!(self.standing(bucket)?, ShardBucketState::Moving(_)) {
+            if !matches!(self.standing(bucket)?, ShardBucketState::Migrating(_)) {
                 return Ok(Some(bucket));
             }
             from = behind(&key::state(bucket, ""));

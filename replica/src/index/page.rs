@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, ObjectKey, UploadId};
-use holdfast_wire::moving::STAGING;
+use holdfast_wire::migration::STAGING;
 use holdfast_wire::object::{Part, Upload};
 use holdfast_wire::request::{ListFrom, ListObjects, ListPage, ListUploads};
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
+use holdfast_wire::remote::Remotes;
 use holdfast_wire::split::Split;
 
 use super::IndexError;

@@ -1,9 +1,9 @@
 //! Lists and counts the records that hold a wrapped data key.
 
+use holdfast_wire::encryption::rewrap::{BATCH_MAX, Census, SealHolder, SealPage, SealedRecord};
+use holdfast_wire::encryption::{Encryption, SealedBy};
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::object::Upload;
-use holdfast_wire::rewrap::{BATCH_MAX, Census, SealHolder, SealPage, SealedRecord};
-use holdfast_wire::sealed::{Encryption, SealedBy};
 
 use super::engine::{KeySpace, behind};
 use super::key::{self, Table};

@@ -10,11 +10,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::id::{BlobId, BucketId, GroupId};
-use holdfast_wire::moving::Migration;
+use holdfast_wire::migration::Migration;
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::remote::Remotes;
 
 use super::chunk::{self, ChunkRow};
 use super::engine::KeySpace;

@@ -2,8 +2,8 @@
 //! progress until the result follows.
 
 use bytes::Bytes;
+use holdfast_wire::encryption::rewrap::{CENSUS_DONE, CENSUS_WORKING};
 use holdfast_wire::error::CallError;
-use holdfast_wire::rewrap::{CENSUS_DONE, CENSUS_WORKING};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::encode;
 

@@ -15,12 +15,13 @@ use std::time::Duration;
 
 use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
+use holdfast_wire::encryption::key_report::KeyReports;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
-use holdfast_wire::key_report::KeyReports;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
+pub use peer::handle as handle_peer;
 use tokio::time::Instant;
 
 use crate::coordinator::Coordinator;
@@ -36,8 +37,6 @@ use crate::task::lifecycle::LifecycleStats;
 use crate::task::scrub::Scrub;
 use crate::task::split::Splitting;
 use crate::worker::Workers;
-
-pub use peer::handle as handle_peer;
 
 /// The timeout of requests that carry no deadline.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(8);

@@ -7,15 +7,15 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::due::DuePage;
+use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, Seq};
-use holdfast_wire::moving::{KeySelection, MigrationStage, ShardBucketState};
+use holdfast_wire::migration::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response, TrailingField};
-use holdfast_wire::sealed;
 use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
 use tokio::time::Instant;
@@ -103,7 +103,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
     let home = home.flatten();
     let away = home.as_deref().is_some_and(|home| ShardBucketState::of(home) == ShardBucketState::Away);
     match read {
-        Read::Get(_) | Read::List(_) | Read::ListVersions(_) if away => done(Response::NotRead(NotRead::Elsewhere)),
+        Read::Get(_) | Read::List(_) | Read::ListVersions(_) if away => done(Response::NotRead(NotRead::Remote)),
         Read::KeyStates { bucket, keys } => {
             // A request without a range was sent to this shard only.
             if let (KeySelection::These(keys), Some(home), None) = (&keys, &home, asked)
@@ -198,7 +198,7 @@ async fn get_object(
         if home.and_then(MigrationStage::of).is_some_and(MigrationStage::is_moving)
             && reader.standing(get.bucket).map_err(CallError::unavailable)? == ShardBucketState::Away
         {
-            return not_read(NotRead::Elsewhere);
+            return not_read(NotRead::Remote);
         }
         let object = match reader.find(&get).map_err(CallError::unavailable)? {
             Ok(object) => object,
@@ -217,7 +217,7 @@ async fn get_object(
         };
         let stored = match get.range {
             RangeSpec::Stored { .. } => range,
-            _ => sealed::stored_range(&object, range),
+            _ => encryption::stored_range(&object, range),
         };
         let body = if get.head { Some(Body::empty()) } else { body(handler, group, &object, stored).await? };
         if let Some(body) = body {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::key_report::{KeyReport, KeySetup};
+use holdfast_wire::encryption::key_report::{KeyReport, KeySetup};
 
 use super::{ClusterStatus, Health};
 

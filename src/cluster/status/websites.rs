@@ -1,6 +1,6 @@
 //! Websites that no gateway serves.
 
-use holdfast_wire::key_report::KeyReport;
+use holdfast_wire::encryption::key_report::KeyReport;
 
 use super::ClusterStatus;
 

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_cluster::router::RouterMetrics;
-use holdfast_gateway::kms::KmsStatus;
 use holdfast_gateway::metrics::GatewayMetrics;
+use holdfast_gateway_store::encryption::kms::KmsStatus;
 use holdfast_wire::metrics::MetricsRegistry;
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use holdfast_gateway::kms::KmsStatus;
+use holdfast_gateway_store::encryption::kms::KmsStatus;
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
 /// `now_ms` is the Unix time.

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use holdfast_gateway::store::RemoteError;
+use holdfast_gateway_store::RemoteError;
 use holdfast_wire::metrics::MetricsPage;
-use holdfast_wire::moving::Migration;
+use holdfast_wire::migration::Migration;
 
 /// `counts` has the number of answered and of failed requests for each remote.
 pub fn remotes(

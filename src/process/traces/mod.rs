@@ -9,17 +9,16 @@ mod settings;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_gateway::outbound::{HttpClient, buffered};
+use holdfast_gateway_store::outbound::{HttpClient, buffered};
 use holdfast_wire::seam::Net;
 use holdfast_wire::transport::LogThrottle;
 use http::{Request, header};
 use http_body_util::{BodyExt, Limited};
+pub use layer::{SpanRecord, Spans};
+pub use settings::{OtlpSettings, settings};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-
-pub use layer::{SpanRecord, Spans};
-pub use settings::{OtlpSettings, settings};
 
 /// Maximum number of bytes read from the collector's response.
 const RESPONSE_MAX: usize = 64 << 10;

@@ -2,8 +2,8 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::{FeedChange, FeedSettings, KEEP_MIN_MS};
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::READER;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
-use holdfast_gateway::policy::{Policy, public};
+use holdfast_gateway_iam::policy::{Policy, public};
 use http::Method;
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Grants access to a bucket without a hand-written policy. Each grant is a statement in the bucket policy, identified
 //! by its `Sid`; other statements are preserved.
 
-use holdfast_gateway::policy::Caller;
-use holdfast_gateway::public_access::PublicAccess;
+use holdfast_gateway_iam::policy::Caller;
+use holdfast_gateway_iam::public_access::PublicAccess;
 use holdfast_wire::identity::EntityKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -142,7 +142,7 @@ async fn set_statement(admin: &Admin, name: &str, sid: &str, new: Option<Value>)
 
 #[cfg(test)]
 mod tests {
-    use holdfast_gateway::policy::Policy;
+    use holdfast_gateway_iam::policy::Policy;
 
     use super::*;
 

@@ -9,13 +9,13 @@ pub mod quota;
 pub mod routes;
 pub mod standby;
 
-use holdfast_gateway::ownership::Ownership;
+use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{BucketName, RequestId};
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;

@@ -1,6 +1,6 @@
 //! Checks and changes the owner of a bucket.
 
-use holdfast_gateway::ownership;
+use holdfast_gateway_iam::ownership;
 use holdfast_wire::acl::{Acl, Grantee};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};

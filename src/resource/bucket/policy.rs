@@ -1,6 +1,6 @@
 //! Bucket policies.
 
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::error::CallError;

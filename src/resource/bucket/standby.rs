@@ -1,11 +1,11 @@
 //! Creates standby buckets, which take the versions of a primary in another cluster.
 
-use holdfast_gateway::replicate::control::SiteMismatch;
+use holdfast_gateway_sync::replication::control::SiteMismatch;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::identity::EntityKind;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 
 use crate::admin::{Admin, AdminError, InvalidInput};

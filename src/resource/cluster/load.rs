@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_gateway::outbound::fetch;
+use holdfast_gateway_store::outbound::fetch;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteSetting};
+use holdfast_wire::remote::{Remote, RemoteBucket, RemoteSetting};
 use tokio::time::{Instant, timeout};
 
 use super::plan::{self, ClusterPlan, NodeUtilization};

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::kms::KmsKeys;
-use holdfast_gateway::outbound::proxy::ProxySettings;
-use holdfast_gateway::seal::{DataKey, KeyProvider, KeyProviderError};
-use holdfast_wire::sealed::{KmsChoice, Salt};
+use holdfast_gateway_store::encryption::kms::KmsKeys;
+use holdfast_gateway_store::encryption::{DataKey, KeyProvider, KeyProviderError};
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_wire::encryption::{KmsChoice, Salt};
 use holdfast_wire::seam::{Random, Seams};
 use tokio::time::timeout;
 

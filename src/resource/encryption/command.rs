@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use futures::StreamExt;
-use holdfast_gateway::seal::key_name;
+use holdfast_gateway_store::encryption::key_name;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::MasterKey;

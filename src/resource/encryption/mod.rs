@@ -11,8 +11,8 @@ mod writers;
 
 use std::fmt;
 
-use holdfast_gateway::seal::KeyProvider;
-use holdfast_wire::sealed::MasterKeyVersion;
+use holdfast_gateway_store::encryption::KeyProvider;
+use holdfast_wire::encryption::MasterKeyVersion;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

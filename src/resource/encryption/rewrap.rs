@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway::rewrap::{KeyChange, RewrapError, RewrapTally, Rewrapper, newest_key};
-use holdfast_gateway::seal::{KeyProviderError, key_name};
+use holdfast_gateway_store::encryption::rewrap::{KeyChange, RewrapError, RewrapTally, Rewrapper, newest_key};
+use holdfast_gateway_store::encryption::{KeyProviderError, key_name};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::encryption::KmsChoice;
+use holdfast_wire::encryption::rewrap::{SealHolder, SealedRecord};
 use holdfast_wire::id::BucketId;
-use holdfast_wire::moving::ShardBucketState;
+use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::rewrap::{SealHolder, SealedRecord};
-use holdfast_wire::sealed::KmsChoice;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};

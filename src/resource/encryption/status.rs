@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_gateway::rewrap::newest_key;
-use holdfast_gateway::seal::{KeyProviderError, key_name};
-use holdfast_gateway::store::KmsKeyMap;
+use holdfast_gateway_store::KmsKeyMap;
+use holdfast_gateway_store::encryption::rewrap::newest_key;
+use holdfast_gateway_store::encryption::{KeyProviderError, key_name};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
+use holdfast_wire::encryption::KmsChoice;
+use holdfast_wire::encryption::key_report::UNLISTED_TTL;
+use holdfast_wire::encryption::rewrap::{Census, SealCounts};
 use holdfast_wire::id::BucketId;
-use holdfast_wire::key_report::UNLISTED_TTL;
-use holdfast_wire::moving::ShardBucketState;
-use holdfast_wire::rewrap::{Census, SealCounts};
-use holdfast_wire::sealed::KmsChoice;
+use holdfast_wire::migration::ShardBucketState;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
@@ -110,7 +110,7 @@ impl StatusQuery {
             admin.buckets().await.map_err(|error| unknown.push(format!("failed to list the buckets: {error}")));
         let buckets = buckets.unwrap_or_default();
         let buckets = || self.buckets.iter().chain(&buckets);
-        let migrating = buckets().filter(|it| matches!(ShardBucketState::of(it), ShardBucketState::Moving(_)));
+        let migrating = buckets().filter(|it| matches!(ShardBucketState::of(it), ShardBucketState::Migrating(_)));
         let facts = KeyFacts {
             ring: &admin.ring_keys,
             newest,

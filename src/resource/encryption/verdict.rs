@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_gateway::store::KmsKeyMap;
-use holdfast_wire::key_report::{KeyReport, KeySetup};
-use holdfast_wire::sealed::MasterKeyVersion;
+use holdfast_gateway_store::KmsKeyMap;
+use holdfast_wire::encryption::MasterKeyVersion;
+use holdfast_wire::encryption::key_report::{KeyReport, KeySetup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

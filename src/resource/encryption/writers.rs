@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_wire::key_report::{REPORT_LEASE, UNLISTED_TTL};
+use holdfast_wire::encryption::key_report::{REPORT_LEASE, UNLISTED_TTL};
 use tokio::time::{Instant, sleep};
 
 use crate::admin::Admin;
@@ -46,7 +46,7 @@ pub fn longest_cache(gateways: &GatewayKeys) -> Result<Duration, String> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::key_report::{KeyReport, KeySetup};
+    use holdfast_wire::encryption::key_report::{KeyReport, KeySetup};
 
     use super::*;
 

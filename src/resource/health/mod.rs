@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_gateway::outbound::{HttpClient, buffered};
+use holdfast_gateway_store::outbound::{HttpClient, buffered};
 use holdfast_wire::seam::Net;
 use http::{Request, header};
 use http_body_util::{BodyExt, Limited};

@@ -4,17 +4,17 @@ pub mod command;
 mod model;
 pub mod routes;
 
-use holdfast_gateway::auth::{records, session};
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway::auth::session;
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange};
 use serde_json::Value;
 
+pub use self::model::{CreateKeyRequest, CreatedKey, KeySpec};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::policy::document;
 use crate::resource::timestamp;
 use crate::text::is_invisible;
-
-pub use self::model::{CreateKeyRequest, CreatedKey, KeySpec};
 
 #[derive(Debug, thiserror::Error)]
 enum AccessKeyError {

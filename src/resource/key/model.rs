@@ -1,6 +1,6 @@
 //! Requests and responses about access keys.
 
-use holdfast_gateway::auth::records;
+use holdfast_gateway_iam::records;
 use holdfast_wire::identity::Identities;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use holdfast_gateway::store::KmsKeyMap;
+use holdfast_gateway_store::KmsKeyMap;
 use holdfast_wire::id::BucketName;
 use tokio::time::{Instant, sleep};
 

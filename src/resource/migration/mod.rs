@@ -8,13 +8,13 @@ mod settings;
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway::migrate::settings::{WITH_SETTINGS, WITHOUT_LAST_SETTINGS};
-use holdfast_gateway::migrate::source::CopyTime;
-use holdfast_gateway::store::KmsKeyMap;
+use holdfast_gateway_store::KmsKeyMap;
+use holdfast_gateway_sync::migration::settings::{WITH_SETTINGS, WITHOUT_LAST_SETTINGS};
+use holdfast_gateway_sync::migration::source::CopyTime;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::RemoteBucket;
-use holdfast_wire::moving::{Migration, MigrationChange, MigrationFindings, MigrationStage};
+use holdfast_wire::migration::{Migration, MigrationChange, MigrationFindings, MigrationStage};
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::migration::MigrationStage;
 
 use super::MigrationView;
 

@@ -1,10 +1,11 @@
 //! Copies the settings of a source bucket, for migrations of whole stores.
 
-use holdfast_gateway::migrate::notifications::SourceNotifications;
-use holdfast_gateway::migrate::source::{self, BucketSettings};
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+use holdfast_gateway_sync::migration::notifications::SourceNotifications;
+use holdfast_gateway_sync::migration::source;
+use holdfast_gateway_sync::migration::source::BucketSettings;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_wire::remote::RemoteBucket;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -5,8 +5,8 @@ pub mod document;
 pub mod review;
 pub mod routes;
 
-use holdfast_gateway::auth::records;
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{Identities, IdentityChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,9 +1,9 @@
 //! Finds statements of stored policies that have no effect, or whose meaning was corrected in a later release.
 
-use holdfast_gateway::auth::records;
-use holdfast_gateway::policy::evaluate::OWNER_ACCESS;
-use holdfast_gateway::policy::review::review;
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
+use holdfast_gateway_iam::policy::review::review;
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::records;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::Identities;

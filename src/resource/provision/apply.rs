@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway::auth::records;
+use holdfast_gateway_iam::records;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::identity::{Identities, IdentityChange};
+use holdfast_wire::remote::{Remote, RemoteSetting};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_wire::bucket::{AckMode, Bucket, ReadMode};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, Remotes};
 use holdfast_wire::id::BucketName;
+use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal, Remotes};
 use holdfast_wire::replication::ReplicationLink;
 
 use super::error::ProvisionError;

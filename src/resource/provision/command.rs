@@ -12,7 +12,7 @@ use crate::command::api::{ApiArgs, ApiConnection};
 use crate::command::{CommandResult, Program, Run, failed, input, output};
 
 /// The maximum size of one request. The admin API accepts 64 KiB.
-const BODY_MAX: usize = holdfast_gateway::document_limits::ADMIN_BYTES - (4 << 10);
+const BODY_MAX: usize = holdfast_gateway_protocol::document_limits::ADMIN_BYTES - (4 << 10);
 
 /// Create or update users, keys, policies, remotes and buckets from a file, idempotently
 #[derive(Debug, Args)]

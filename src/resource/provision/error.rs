@@ -1,6 +1,6 @@
 //! Mistakes in a provision file.
 
-use holdfast_gateway::feed::rules::RuleError;
+use holdfast_gateway_sync::feed::rules::RuleError;
 
 use crate::admin::AdminError;
 

@@ -1,8 +1,8 @@
 //! The `[[buckets.events]]` of a provision file: notification rules. Unlike `PutBucketNotificationConfiguration`, they
 //! send no test event, because a target may start after the cluster.
 
-use holdfast_gateway::feed::rules::{NotificationRules, PlainRule};
-use holdfast_wire::elsewhere::Remotes;
+use holdfast_gateway_sync::feed::rules::{NotificationRules, PlainRule};
+use holdfast_wire::remote::Remotes;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

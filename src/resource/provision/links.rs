@@ -1,11 +1,11 @@
 //! Carries out what [`replication`](super::replication) decides about the buckets of a provision file.
 
 use futures::future::join_all;
-use holdfast_gateway::replicate::control::ControlError;
-use holdfast_gateway::replicate::rules::ReplicationRules;
+use holdfast_gateway_sync::replication::control::ControlError;
+use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
 use holdfast_wire::id::RequestId;
+use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::replication::{ReplicationChange, SiteRole};
 use holdfast_wire::request::RootRequest;
 

@@ -5,7 +5,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
-use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
+use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::replication::{Era, ReplicationLink, SiteReport, SiteRole};
 
 use super::BucketEntry;

@@ -1,16 +1,16 @@
 //! Creates and deletes buckets whose objects are stored in a remote.
 
 use bytes::Bytes;
-use holdfast_gateway::ownership::Ownership;
-use holdfast_gateway::store::S3ErrorCode;
-use holdfast_gateway::store::remote::RemoteStore;
-use holdfast_gateway::store::remote::request::OutgoingRequest;
+use holdfast_gateway_iam::ownership::Ownership;
+use holdfast_gateway_store::S3ErrorCode;
+use holdfast_gateway_store::remote::RemoteStore;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::{BucketName, RequestId};
-use holdfast_wire::moving::MigrationOrigin;
+use holdfast_wire::migration::MigrationOrigin;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::RootRequest;
 use http::Method;
 
@@ -78,7 +78,7 @@ pub async fn create(
         lock: false,
         documents: vec![
             (Document::OwnershipControls, Ownership::Enforced.as_str().to_owned()),
-            (Document::Elsewhere, at.to_string()),
+            (Document::Remote, at.to_string()),
         ],
     };
     let made = admin.bucket_request(name, create_bucket).await;

@@ -1,8 +1,8 @@
 //! The settings with which a store takes part in replication: `--for` and `--strict`. It performs no I/O.
 
-use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::feed::target::matches;
 use holdfast_wire::id::BucketName;
+use holdfast_wire::remote::{Remote, RemoteSetting};
 
 use super::RemoteSpec;
 use super::bucket::is_bucket_name;

@@ -10,12 +10,12 @@ pub mod target;
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway::store::remote::endpoint::Endpoint;
-use holdfast_gateway::store::remote::response::is_region;
-use holdfast_gateway::store::remote::{RemoteSecret, RemoteStore};
+use holdfast_gateway_store::remote::endpoint::Endpoint;
+use holdfast_gateway_store::remote::response::is_region;
+use holdfast_gateway_store::remote::{RemoteSecret, RemoteStore};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::id::RequestId;
+use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::replication::ReplicationLink;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use schemars::JsonSchema;

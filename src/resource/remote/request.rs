@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_gateway::store::RemoteRequestError;
-use holdfast_gateway::store::S3ErrorCode;
-use holdfast_gateway::store::remote::RemoteStore;
-use holdfast_gateway::store::remote::RequestPayload;
-use holdfast_gateway::store::remote::request::OutgoingRequest;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
+use holdfast_gateway_store::remote::{RemoteStore, RequestPayload};
+use holdfast_gateway_store::{RemoteRequestError, S3ErrorCode};
 use http::Method;
 
 use crate::admin::AdminError;

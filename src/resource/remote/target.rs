@@ -1,11 +1,11 @@
 //! Remotes that receive the events of bucket notifications.
 
-use holdfast_gateway::feed::targets::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
-use holdfast_gateway::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_sync::feed::targets::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{Remote, RemoteSetting, Remotes};
 use holdfast_wire::feed::FeedSettings;
 use holdfast_wire::feed::target::TargetKind;
+use holdfast_wire::remote::{Remote, RemoteSetting, Remotes};
 use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Warns about differences between two paired buckets that applications would notice after a failover.
 
-use holdfast_gateway::replicate::control::{ControlError, SiteComparison, SiteMismatch, SwitchBlocker};
+use holdfast_gateway_sync::replication::control::{ControlError, SiteComparison, SiteMismatch, SwitchBlocker};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 

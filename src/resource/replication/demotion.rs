@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
-use holdfast_gateway::replicate::control::{Demotion, DemotionOutcome, DivergenceKind, DivergentVersion, OnDivergence};
+use holdfast_gateway_sync::replication::control::{
+    Demotion, DemotionOutcome, DivergenceKind, DivergentVersion, OnDivergence,
+};
 use http::Response;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

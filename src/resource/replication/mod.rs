@@ -8,8 +8,8 @@ pub mod routes;
 mod start;
 
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway::replicate::Replicator;
-use holdfast_gateway::replicate::control::ControlError;
+use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::replication::control::ControlError;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use schemars::JsonSchema;

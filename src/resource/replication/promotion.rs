@@ -1,6 +1,6 @@
 //! Promotes a bucket, and says what a forced promotion may lose.
 
-use holdfast_gateway::replicate::control::{Promotion, PromotionFacts, PromotionOutcome};
+use holdfast_gateway_sync::replication::control::{Promotion, PromotionFacts, PromotionOutcome};
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -110,7 +110,7 @@ pub async fn promote(admin: &Admin, name: &str, request: &PromoteRequest) -> Res
 
 #[cfg(test)]
 mod tests {
-    use holdfast_gateway::replicate::control::ControlError;
+    use holdfast_gateway_sync::replication::control::ControlError;
 
     use super::*;
 

@@ -1,10 +1,10 @@
 //! Starts or resumes the replication of a whole bucket.
 
-use holdfast_gateway::replicate::control::{EffectKind, ForeseenEffect};
-use holdfast_gateway::replicate::rules::ReplicationRules;
+use holdfast_gateway_sync::replication::control::{EffectKind, ForeseenEffect};
+use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
+use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -178,7 +178,7 @@ fn choose(
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+    use holdfast_wire::remote::{Remote, RemoteSetting};
 
     use super::*;
 

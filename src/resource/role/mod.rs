@@ -5,7 +5,7 @@ pub mod routes;
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_wire::identity::{Identities, IdentityChange, Role};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

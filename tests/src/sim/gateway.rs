@@ -5,17 +5,18 @@ use std::sync::Arc;
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway::auth::{BucketSource, RootKey, SigningSecret};
-use holdfast_gateway::cache::BodyCache;
-use holdfast_gateway::cache::tier::{BlockName, Tier, TierError};
-use holdfast_gateway::feed::delivery::Delivery;
+use holdfast_gateway::auth::{BucketSource, RootKey};
 use holdfast_gateway::http::{Gateway, GatewayConfig};
-use holdfast_gateway::limits::Limits;
 use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::migrate::MigrationJob;
-use holdfast_gateway::replicate::job::ReplicationJob;
 use holdfast_gateway::s3::{S3Config, S3Service};
-use holdfast_gateway::store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
+use holdfast_gateway_protocol::limits::Limits;
+use holdfast_gateway_protocol::secret::SigningSecret;
+use holdfast_gateway_store::cache::BodyCache;
+use holdfast_gateway_store::cache::tier::{BlockName, Tier, TierError};
+use holdfast_gateway_store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
+use holdfast_gateway_sync::feed::delivery::Delivery;
+use holdfast_gateway_sync::migration::MigrationJob;
+use holdfast_gateway_sync::replication::job::ReplicationJob;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Net, Seams, SystemClock};
 use holdfast_wire::transport::Client;
@@ -78,7 +79,10 @@ impl GatewayPlan {
             }
             if self.delivers {
                 let (region, metrics) = (config.region.clone(), metrics.clone());
-                tokio::spawn(Delivery::new(router, targets, replicator, region, metrics, seams.clone()).run());
+                tokio::spawn(
+                    Delivery::new(router, targets, replicator, region, metrics.deliveries().clone(), seams.clone())
+                        .run(),
+                );
             }
         }
         let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)

@@ -11,9 +11,9 @@ use holdfast_tests::webhook::{ARRIVES_WITHIN, Arrival, Record, WRITES, Webhook, 
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::elsewhere::{Test, add, client, done, holdfast, must, one, works};
 use crate::import::import;
 use crate::minio_mode::{Site, root, stop};
+use crate::remote::{Test, add, client, done, holdfast, must, one, works};
 
 const SIGNING_SECRETS: [&str; 2] = ["whsec_MDEyMzQ1Njc4OWFiY2RlZmdoaWprbG1u", "whsec_YWJjZGVmZ2hpamtsbW5vcHFyc3R1dnd4"];
 

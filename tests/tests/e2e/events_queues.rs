@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
-use crate::elsewhere::{Test, client, done, must, one, works};
+use crate::remote::{Test, client, done, must, one, works};
 use crate::tools::python;
 
 const BUCKET: &str = "photos";

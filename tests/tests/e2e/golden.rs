@@ -22,7 +22,7 @@ use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::elsewhere::works;
+use crate::remote::works;
 
 type Test = Result<(), Failure>;
 

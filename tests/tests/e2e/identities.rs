@@ -11,7 +11,7 @@ use holdfast_tests::wait;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::elsewhere::{Test, add, client, done, holdfast, must, one, refused, works};
+use crate::remote::{Test, add, client, done, holdfast, must, one, refused, works};
 
 pub fn allow(action: &str, resource: &str) -> Value {
     json!({ "Effect": "Allow", "Action": action, "Resource": resource })

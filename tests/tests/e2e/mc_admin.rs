@@ -12,8 +12,8 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::elsewhere::{Test, client, done, must, one, refused, works};
 use crate::identities::{allow, create_key, create_user, policy};
+use crate::remote::{Test, client, done, must, one, refused, works};
 
 /// A client that signs as `mc admin` does.
 fn mc(cluster: &Cluster, keys: &Keys) -> Raw {

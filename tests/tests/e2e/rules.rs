@@ -229,7 +229,7 @@ async fn conditions_are_judged_when_it_counts(cluster: &Cluster) -> Test {
     let object = |key: &str, tag: &str| format!("<Object><Key>{key}</Key><ETag>{tag}</ETag></Object>");
     stage.put("l", "two").await?;
     let body = format!("<Delete>{}{}</Delete>", object("k", &tag), object("l", "&quot;other&quot;"));
-    let md5 = holdfast_gateway::checksum::encode(&holdfast_gateway::checksum::of(
+    let md5 = holdfast_gateway_protocol::checksum::encode(&holdfast_gateway_protocol::checksum::of(
         holdfast_wire::object::ChecksumAlgorithm::Md5,
         body.as_bytes(),
     ));

@@ -1,8 +1,8 @@
 //! Compares the gateway's table of condition keys with AWS's Service Authorization Reference.
 //! `tests/reference/condition_keys.py` regenerates the extract.
 
-use holdfast_gateway::policy::keys::ActionKey;
-use holdfast_gateway::policy::review::enforced_actions;
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::review::enforced_actions;
 use serde_json::Value;
 
 const REFERENCE: &str = include_str!("../../reference/condition-keys.json");

@@ -1,6 +1,6 @@
 //! Checks that the table in `docs/limits.md` is that of the code.
 
-use holdfast_gateway::document_limits::{ALL, DocumentLimit};
+use holdfast_gateway_protocol::document_limits::{ALL, DocumentLimit};
 
 fn amount(value: usize, measure: &str) -> String {
     match value {

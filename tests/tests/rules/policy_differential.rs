@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_fuzz::second::policy::{self as naive, Request};
-use holdfast_gateway::policy::acl::{Acls, OwnedAcl, judge};
-use holdfast_gateway::policy::{AccessQuery, Caller, Policy, PolicySet, evaluate};
+use holdfast_gateway_iam::policy::acl::{Acls, OwnedAcl, judge};
+use holdfast_gateway_iam::policy::{AccessQuery, Caller, Policy, PolicySet, evaluate};
 use holdfast_wire::acl::{Acl, Grantee, Permission};
 use proptest::prelude::*;
 use serde_json::{Value, json};

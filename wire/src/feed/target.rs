@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::elsewhere::{Remote, RemoteSetting};
+use crate::remote::{Remote, RemoteSetting};
 
 /// The protocol of a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

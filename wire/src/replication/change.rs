@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Era, PassCause, ReplicationProgress, SiteAnnouncement, SiteId, SiteReport, SiteRole};
-use crate::elsewhere::RemoteBucket;
+use crate::remote::RemoteBucket;
 
 /// A change to a bucket's link or progress. The response is the bucket, once every shard has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,9 +73,9 @@ pub enum ReplicationRefusal {
     #[error("several remotes offer the destination {0:?}; an operator must narrow their `--for` lists")]
     AmbiguousDestination(String),
     #[error("a remote bucket cannot be replicated")]
-    Elsewhere,
+    Remote,
     #[error("the bucket is being migrated; finish the migration first")]
-    Moving,
+    Migrating,
     #[error("the bucket is not replicated")]
     NotReplicated,
     #[error("this is not possible while the bucket's replication role is {0}")]

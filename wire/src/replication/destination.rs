@@ -1,8 +1,8 @@
 //! Which bucket of which remote a bucket may replicate to. An operator decides that with `remote add --for`.
 
 use super::ReplicationRefusal;
-use crate::elsewhere::{Remote, RemoteBucket, RemoteSetting, Remotes};
 use crate::feed::target::matches;
+use crate::remote::{Remote, RemoteBucket, RemoteSetting, Remotes};
 
 impl Remote {
     /// The name of the bucket in this store that `bucket` may replicate to. In `photos=photos-dr,team-*`, the first

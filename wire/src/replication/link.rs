@@ -9,8 +9,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
-use crate::elsewhere::RemoteBucket;
 use crate::id::{BucketId, ClusterId};
+use crate::remote::RemoteBucket;
 
 /// How long a demotion may pause writes, in milliseconds.
 pub const DEMOTE_TIMEOUT_MS: u64 = 30_000;

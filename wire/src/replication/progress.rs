@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{Era, ReplicationLink, SiteReport, SiteRole};
 use crate::bucket::Bucket;
 use crate::id::{BucketId, BucketName, Seq};
-use crate::moving::MigrationFindings;
+use crate::migration::MigrationFindings;
 
 /// The progress of one bucket's replication. All times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

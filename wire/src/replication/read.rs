@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ReadPoint;
+use crate::encryption::{KmsMaster, SealedBy};
 use crate::id::{BucketId, ObjectKey, Seq, VersionId};
 use crate::lock::ObjectLock;
 use crate::object::{Object, Summary};
-use crate::sealed::{KmsMaster, SealedBy};
 use crate::trailing::TrailingField;
 
 /// Some versions of a key, all from one view of its shard. Delete markers count as versions.
@@ -95,8 +95,8 @@ impl Object {
     pub fn stored_len(&self) -> u64 {
         match (&self.detail.seal, &self.detail.parts[..]) {
             (None, _) => self.summary.size,
-            (Some(_), []) => crate::sealed::stored_len(self.summary.size),
-            (Some(_), parts) => parts.iter().map(|part| crate::sealed::stored_len(part.size)).sum(),
+            (Some(_), []) => crate::encryption::stored_len(self.summary.size),
+            (Some(_), parts) => parts.iter().map(|part| crate::encryption::stored_len(part.size)).sum(),
         }
     }
 }
@@ -104,7 +104,7 @@ impl Object {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sealed::{BucketKey, Encryption, KmsChoice, KmsSeal, Salt};
+    use crate::encryption::{BucketKey, Encryption, KmsChoice, KmsSeal, Salt};
 
     #[test]
     fn a_digest_covers_the_key_id_but_not_the_master_key() {

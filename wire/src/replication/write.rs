@@ -66,7 +66,7 @@ pub enum ReplicaContent {
     /// None: the standby is expected to have them, or the version is empty or a delete marker.
     Known,
     Body(NewBody),
-    /// The concatenated parts of an unencrypted upload that is owned by [`STAGING`](crate::moving::STAGING). They must be
+    /// The concatenated parts of an unencrypted upload that is owned by [`STAGING`](crate::migration::STAGING). They must be
     /// numbered from 1 without a gap, and need not match the object's own parts.
     Parts(UploadId),
 }

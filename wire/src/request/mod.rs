@@ -6,30 +6,29 @@ mod repeat;
 mod root;
 mod write;
 
+pub use pin::ObjectPin;
+pub use read::*;
+pub use root::*;
 use serde::{Deserialize, Serialize};
+pub use write::*;
 
 use crate::backup::BackupRequest;
 use crate::bucket::{AckMode, Bucket};
 use crate::deleted::DeletedPage;
 use crate::due::DuePage;
-use crate::elsewhere::Remotes;
+use crate::encryption::rewrap::SealPage;
 use crate::erasure::ErasureSetting;
 use crate::feed::{Actor, FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::Identities;
-use crate::moving::{KeyStates, Migration};
+use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
+use crate::remote::Remotes;
 use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
-use crate::rewrap::SealPage;
-use crate::usage::BucketUsage;
-
 pub use crate::trailing::TrailingField;
-pub use pin::ObjectPin;
-pub use read::*;
-pub use root::*;
-pub use write::*;
+use crate::usage::BucketUsage;
 
 #[expect(clippy::large_enum_variant, reason = "made once, moved once; most requests are of the large kinds")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

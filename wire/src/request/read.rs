@@ -6,7 +6,7 @@ use crate::bucket::ReadMode;
 use crate::condition::{ReadCondition, ReadRefusal};
 use crate::deleted::ListDeleted;
 use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
-use crate::moving::KeySelection;
+use crate::migration::KeySelection;
 use crate::object::{Object, Summary};
 use crate::placement::HashRange;
 use crate::replication::ListRecords;
@@ -77,11 +77,11 @@ pub enum Read {
     /// A page of a bucket's wrapped data keys.
     Seals {
         bucket: BucketId,
-        /// [`SealPage::next`](crate::rewrap::SealPage::next) of the previous page; empty at the start.
+        /// [`SealPage::next`](crate::encryption::rewrap::SealPage::next) of the previous page; empty at the start.
         after: Vec<u8>,
     },
     /// Counts records by master key. The response is `Done`, and its body ends with a
-    /// [`Census`](crate::rewrap::Census).
+    /// [`Census`](crate::encryption::rewrap::Census).
     Census {
         /// The bucket; `None`: all.
         bucket: Option<BucketId>,
@@ -248,7 +248,7 @@ pub enum NotRead {
         parts: u16,
     },
     /// The bucket is remote, so the gateway's bucket record is stale.
-    Elsewhere,
+    Remote,
 }
 
 /// A page of a listing.

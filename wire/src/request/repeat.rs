@@ -38,7 +38,7 @@ impl WriteOutcome {
                     | Refusal::WrongShard
                     | Refusal::Moved(_)
                     | Refusal::ShareUsedUp { .. }
-                    | Refusal::Elsewhere
+                    | Refusal::Remote
                     | Refusal::BacklogFull
                     | Refusal::Demoting
             )

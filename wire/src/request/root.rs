@@ -4,14 +4,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::configuration::{BucketChange, Document};
-use crate::elsewhere::{Remote, RemoteRefusal};
 use crate::erasure::ErasureRefusal;
 use crate::feed::FeedRefusal;
 use crate::heartbeat::NodeInfo;
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
 use crate::identity::{IdentityChange, IdentityRefusal};
-use crate::moving::MigrationChange;
+use crate::migration::MigrationChange;
 use crate::placement::Placement;
+use crate::remote::{Remote, RemoteRefusal};
 use crate::replication::{ProgressSelection, ReplicationChange, ReplicationRefusal};
 use crate::split::SplitRefusal;
 use crate::trailing::TrailingField;
@@ -230,10 +230,10 @@ pub enum StateConflict {
     NotVersioned,
     /// The bucket is remote.
     #[error("this is a remote bucket, so the remote store controls this setting")]
-    Elsewhere,
+    Remote,
     /// The bucket is being migrated.
     #[error("the bucket is being migrated; finish the migration first")]
-    Moving,
+    Migrating,
     /// The bucket is paired, and is not the primary.
     #[error("this setting can only be changed at the bucket's primary site")]
     NotPrimary,

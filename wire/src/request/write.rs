@@ -9,14 +9,14 @@ use crate::acl::Acl;
 use crate::bucket::AckMode;
 use crate::condition::{ReadCondition, UnmetCondition, WriteCondition};
 use crate::deleted::Undelete;
+use crate::encryption::Salt;
+use crate::encryption::rewrap::Rewrap;
 use crate::feed::Actor;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
 use crate::lock::{ObjectLock, Retention};
-use crate::moving::IngestVersion;
+use crate::migration::IngestVersion;
 use crate::object::{Attributes, Checksum, NewBody, Upload};
 use crate::replication::{KeyDifferences, ReplicaRefusal, ReplicaWrite};
-use crate::rewrap::Rewrap;
-use crate::sealed::Salt;
 use crate::split::Split;
 use crate::trailing::TrailingField;
 use crate::usage::QuotaShare;
@@ -399,7 +399,7 @@ pub enum Refusal {
     Moved(Split),
     /// The bucket is remote, or its migration is being aborted.
     #[error("the bucket does not currently accept local writes")]
-    Elsewhere,
+    Remote,
     /// The version was already ingested, is not the next one of its key, or belongs to a migration that has ended.
     #[error("the migration does not expect this version")]
     NotAwaited,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_gateway_iam::policy::Policy;
+use holdfast_gateway_iam::policy::condition::NoFacts;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use s3s::S3Result;
@@ -10,8 +12,6 @@ use super::AccessChecker;
 use crate::auth::facts::CallerContext;
 use crate::auth::required::{RequiredAction, ResourceRef};
 use crate::call::{Call, ObjectName, Params};
-use crate::policy::Policy;
-use crate::policy::condition::NoFacts;
 
 impl AccessChecker {
     /// A key of `bucket` on which the caller may not perform `action`, according to the newest identities. It tries one

@@ -1,6 +1,8 @@
 //! A copy or a rename gives its target the tags of its source. That needs no grant of the tagging actions, but it must
 //! not be a way around a denial of them.
 
+use holdfast_gateway_iam::policy::evaluate::EXISTING_TAGS;
+use holdfast_gateway_protocol::error::slow_down;
 use s3s::S3Result;
 
 use super::{AccessChecker, reject};
@@ -8,8 +10,6 @@ use crate::auth::RecordUnavailable;
 use crate::auth::facts::RequestFacts;
 use crate::auth::required::{RequiredAction, RequirementReason, ResourceRef};
 use crate::call::{Call, DecisionSubject, ObjectName, Params, Tags};
-use crate::error::slow_down;
-use crate::policy::evaluate::EXISTING_TAGS;
 
 /// The start of the condition keys for the tags that a request sets, in lower case.
 const REQUEST_TAGS: &str = "s3:requestobjecttag";

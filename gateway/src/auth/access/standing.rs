@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::error::slow_down;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
 use s3s::{S3Result, s3_error};
@@ -11,7 +12,6 @@ use crate::auth::directory::Fingerprint;
 use crate::auth::facts::CallerContext;
 use crate::auth::required::{RequiredAction, ResourceRef, required};
 use crate::call::{Call, CallerIdentity};
-use crate::error::slow_down;
 
 /// Whoever may configure notifications can have the names and addresses of writers sent to a target anyway.
 const SEE_WRITERS: &str = "s3:PutBucketNotification";

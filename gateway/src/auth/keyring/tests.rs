@@ -1,13 +1,13 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use holdfast_gateway_iam::records;
+use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::identity::{AccessKey, IdentityChange, User};
 use holdfast_wire::seam::OsRandom;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::auth::keys::SigningSecret;
-use crate::auth::records;
 use crate::auth::session::SessionClaims;
 use crate::call::Provenance;
 

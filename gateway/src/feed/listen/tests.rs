@@ -1,7 +1,10 @@
+use holdfast_gateway_protocol::fixtures::bucket;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::configuration::Document;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, User};
-use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::{OsRandom, SystemClock};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
@@ -11,13 +14,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::auth::directory::KEYS;
-use crate::auth::{AccessChecker, IdentitySource, Keyring, RootKey, SigningSecret};
+use crate::auth::{AccessChecker, IdentitySource, Keyring, RootKey};
 use crate::call::{ClientOrigin, SignedHead};
-use crate::feed::fixtures::{FeedBuckets, MemoryFeed, bucket};
+use crate::feed::fixtures::{FeedBuckets, MemoryFeed};
 use crate::feed::watch::intent;
 use crate::front::renewal::RECHECK_INTERVAL;
 use crate::guard::request_id::RequestIds;
-use crate::operation::Operation;
 
 const ROOT: Option<&str> = Some("AKROOT");
 const BOB: Option<&str> = Some("AKBOB");

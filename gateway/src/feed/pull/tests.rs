@@ -1,7 +1,8 @@
+use holdfast_gateway_protocol::fixtures::bucket;
 use holdfast_wire::id::ClusterId;
 
 use super::*;
-use crate::feed::fixtures::{MemoryFeed, bucket};
+use crate::feed::fixtures::MemoryFeed;
 
 /// A feed, and a client that has taken a cursor at its end.
 struct Puller {

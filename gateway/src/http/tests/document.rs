@@ -1,10 +1,10 @@
 //! XML request bodies must match their headers, or the request has no effect. A document that a handler wrote is
 //! returned as the response.
 
+use holdfast_gateway_protocol::checksum;
 use holdfast_wire::object::ChecksumAlgorithm;
 
 use super::*;
-use crate::checksum;
 
 const DOCUMENT: &str = "<Delete><Object><Key>a</Key></Object></Delete>";
 

@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 
 use futures::StreamExt;
 use holdfast_cluster::router::RouteError;
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::configuration::Document;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange, Role, User};
-use holdfast_wire::seal::Seal;
 use holdfast_wire::seam::OsRandom;
 
 use super::*;
@@ -19,8 +21,6 @@ use crate::auth::required::{RequiredAction, required};
 use crate::auth::session::{SessionClaims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
 use crate::call::{Intent, ObjectName, Params};
-use crate::operation::Operation;
-use crate::policy::keys::ActionKey;
 
 const SECRET: &str = "secret-of-every-user";
 
@@ -380,7 +380,8 @@ async fn every_operation_in_every_way() {
         for effect in ["Allow", "Deny"] {
             let all: Vec<String> = needs.iter().map(|need| statement(effect, need, EVERYBODY)).collect();
             let policy = statements(&all);
-            crate::policy::Policy::bucket(&policy, "bucket").unwrap_or_else(|error| panic!("{policy}: {error}"));
+            holdfast_gateway_iam::policy::Policy::bucket(&policy, "bucket")
+                .unwrap_or_else(|error| panic!("{policy}: {error}"));
             matrix.harness.fake.configure(|bucket| {
                 bucket.configuration.documents.insert(Document::Policy, policy);
             });

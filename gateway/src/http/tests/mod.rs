@@ -4,7 +4,6 @@ mod actor;
 mod client;
 mod cost;
 mod document;
-mod elsewhere;
 mod errors;
 mod fake;
 mod forged;
@@ -17,19 +16,20 @@ mod matrix;
 mod meaning;
 mod range;
 mod refused;
+mod remote;
 mod slow;
 mod stopping;
 mod watch;
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::refusal::RefusalCause;
+use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::seam::Seams;
 
 use self::client::{Connection, Request, Response};
 use self::fake::Fake;
 use super::*;
-use crate::auth::SigningSecret;
-use crate::guard::refusal::RefusalCause;
 
 const ACCESS_KEY: &str = "AKIAHOLDFASTROOT";
 const SECRET_KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";

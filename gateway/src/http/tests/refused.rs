@@ -1,7 +1,8 @@
 //! Unimplemented operations are rejected before their bodies are read.
 
+use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
+
 use super::*;
-use crate::operation::{Operation, OperationSupport};
 
 /// How each refused operation is asked for. In targets that are signed, names without values have their `=`.
 fn refused() -> Vec<(&'static str, &'static str, &'static str)> {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use holdfast_gateway_protocol::fixtures::bucket;
 use serde_json::Value;
 
 use super::*;
-use crate::feed::fixtures::{FeedBuckets, MemoryFeed, bucket};
+use crate::feed::fixtures::{FeedBuckets, MemoryFeed};
 
 const LISTEN: &str = "/photos?events=s3%3AObjectCreated%3A%2A&events=s3%3AObjectRemoved%3A%2A&ping=10&prefix=&suffix=";
 

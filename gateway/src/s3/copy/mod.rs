@@ -8,9 +8,13 @@ mod repeat;
 pub(super) mod source;
 
 use holdfast_cluster::router::{RouteError, WriteResult};
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_store::local::{KeyUser, NewObject, Wrapping, unexpected};
+use holdfast_gateway_store::{BYTES_MAX, encryption};
+use holdfast_wire::encryption::Encryption;
 use holdfast_wire::object::Object;
 use holdfast_wire::request::{CopyObject, Refusal, Write, WriteOutcome};
-use holdfast_wire::sealed::Encryption;
 use s3s::dto::{CopyObjectInput, CopyObjectOutput, CopyObjectResult};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
@@ -23,13 +27,8 @@ use super::lifecycle::ExpiryInputs;
 use super::read::as_authorized;
 use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
-use crate::call::Invocation;
-use crate::checksum;
-use crate::error::of_route;
-use crate::s3s::intent::source_name;
-use crate::seal;
-use crate::store::BYTES_MAX;
-use crate::store::local::{KeyUser, NewObject, Wrapping, unexpected};
+use crate::auth::key_use::key_user;
+use crate::call::{Invocation, source_name};
 
 pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Result<S3Response<CopyObjectOutput>> {
     let input = &mut req.input;
@@ -57,8 +56,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;
     let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
-    let reader = KeyUser::caller(&req.extensions, &name.bucket, &name.key);
-    let writer = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let reader = key_user(&req.extensions, &name.bucket, &name.key);
+    let writer = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     let said = acl_request!(object input);
     let (once, context) = (Invocation::request_id_in(&req.extensions), &input.ssekms_encryption_context);
     let copying = async {
@@ -147,7 +146,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
 async fn rewrapped(
     s3: &S3Service,
     source: &Object,
-    key: Option<&seal::DataKey>,
+    key: Option<&encryption::DataKey>,
     wrapping: Option<&Wrapping<'_>>,
     writer: KeyUser<'_>,
 ) -> S3Result<Result<Option<Encryption>, NeedsByteCopy>> {

@@ -1,6 +1,10 @@
 //! UploadPartCopy.
 
 use holdfast_cluster::router::{RouteError, WriteResult};
+use holdfast_gateway_protocol::checksum::DEFAULT;
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_store::local::unexpected;
+use holdfast_gateway_store::{BYTES_MAX, ByteRange, ObjectHead};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::{ChecksumAlgorithm, ChecksumKind, Object};
@@ -10,17 +14,13 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::repeat;
 use super::source::{ATTEMPTS, CopySource};
-use crate::call::Invocation;
-use crate::checksum::DEFAULT;
-use crate::error::of_route;
+use crate::auth::key_use::key_user;
+use crate::call::{Invocation, source_name};
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
 use crate::s3::encryption::{customer, encryption_headers, source_customer};
 use crate::s3::read::as_authorized;
 use crate::s3::request::{key, modes, part_number, upload_id};
 use crate::s3::{S3Service, condition};
-use crate::s3s::intent::source_name;
-use crate::store::local::{KeyUser, unexpected};
-use crate::store::{BYTES_MAX, ByteRange, ObjectHead};
 
 /// Parses `x-amz-copy-source-range`, which must be `bytes=first-last`.
 pub fn source_range(text: &str) -> S3Result<(u64, u64)> {
@@ -69,8 +69,8 @@ pub async fn object(
     );
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let (name, expected_owner) = (source_name(&input.copy_source)?, input.expected_source_bucket_owner.as_deref());
-    let reader = KeyUser::caller(&req.extensions, &name.bucket, &name.key);
-    let writer = KeyUser::caller(&req.extensions, bucket.name.as_str(), key.as_str());
+    let reader = key_user(&req.extensions, &name.bucket, &name.key);
+    let writer = key_user(&req.extensions, bucket.name.as_str(), key.as_str());
     let once = Invocation::request_id_in(&req.extensions);
     let copying = async {
         let from = CopySource::open(s3, &name, expected_owner, modes, source_customer.as_ref(), reader).await?;

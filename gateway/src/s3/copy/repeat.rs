@@ -1,6 +1,7 @@
 //! The retry of a copy whose source has changed or gone since the first attempt, possibly through that attempt itself.
 
 use holdfast_cluster::router::{RequestModes, RouteError, WriteResult};
+use holdfast_gateway_protocol::error::of_route;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
 use holdfast_wire::request::{CopyObject, Write};
@@ -8,7 +9,6 @@ use http::Extensions;
 use s3s::{S3Error, S3Result};
 
 use crate::call::{Call, Invocation};
-use crate::error::of_route;
 use crate::s3::S3Service;
 
 /// No object has this sequence number.

@@ -3,6 +3,10 @@
 use std::sync::Arc;
 
 use holdfast_cluster::router::{RequestModes, RouteError};
+use holdfast_gateway_protocol::body::Intake;
+use holdfast_gateway_store::encryption::CustomerKey;
+use holdfast_gateway_store::local::KeyUser;
+use holdfast_gateway_store::{ByteRange, Location, ObjectHead, ObjectStore, StoreError, transfer};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::id::{ObjectKey, VersionId};
@@ -10,14 +14,9 @@ use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::request::NotRead;
 use s3s::{S3Result, s3_error};
 
-use crate::body::Intake;
 use crate::call::ObjectName;
 use crate::s3::S3Service;
-use crate::s3::proxy::check_decryption;
 use crate::s3::request::{key, version};
-use crate::seal::CustomerKey;
-use crate::store::local::KeyUser;
-use crate::store::{ByteRange, Location, ObjectHead, ObjectStore, StoreError, transfer};
 
 /// How often a copy starts over because its source was replaced.
 pub const ATTEMPTS: usize = 5;
@@ -72,7 +71,7 @@ impl<'a> CopySource<'a> {
         };
         // The key of a local object is checked when it is unwrapped.
         if let (false, KeyUser::Caller { call, bucket, key }) = (self.is_local, self.reader) {
-            check_decryption(call, &ObjectName::new(bucket, key), head.kms())?;
+            call.authorize_remote((bucket, key), head.kms())?;
         }
         condition.judge(&head.object.summary).map_err(|_| s3_error!(PreconditionFailed))?;
         Ok(head)

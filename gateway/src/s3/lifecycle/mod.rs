@@ -1,7 +1,8 @@
 //! Lifecycle configuration operations and the `x-amz-expiration` header.
 
-pub(crate) mod rules;
-
+use holdfast_gateway_protocol::document::lifecycle::{of_rules, shown, size_varies, smallest};
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_protocol::header::http_date;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::object::Summary;
@@ -12,11 +13,8 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Response, S3Result};
 
-use self::rules::{of_rules, shown, size_varies, smallest};
 use super::S3Service;
 use super::unconfigured::MissingConfiguration;
-use crate::error::of_route;
-use crate::header::http_date;
 
 /// Returns the `x-amz-expiration` value: when the current version expires, and under which rule.
 pub fn expiration(bucket: &Bucket, key: &str, summary: &Summary, tags: &[(String, String)]) -> Option<String> {

@@ -1,12 +1,11 @@
 //! The documents of DeleteObjects in a remote bucket. Only the objects that the caller may delete are sent. Pure.
 
+use holdfast_gateway_protocol::error_xml::element;
+use holdfast_gateway_protocol::xml::writing::finished;
+use holdfast_gateway_protocol::xml::{shape, stored};
 use roxmltree::Node;
 use s3s::S3Result;
 use s3s::dto::{Delete, Error};
-
-use crate::guard::error_xml::element;
-use crate::xml::writing::finished;
-use crate::xml::{shape, stored};
 
 /// Key and version of an object.
 pub type KeyVersion = (String, Option<String>);

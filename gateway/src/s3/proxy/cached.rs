@@ -1,21 +1,21 @@
-//! Serves remote objects from the [cache](crate::cache). Every request still sends a HEAD, because headers can change
+//! Serves remote objects from the [cache](holdfast_gateway_store::cache). Every request still sends a HEAD, because headers can change
 //! while the ETag stays the same.
 
 use std::sync::Arc;
 
 use futures::{FutureExt, TryFutureExt};
+use holdfast_gateway_store::cache::{BodyCache, BodyIdentity, CacheKey, CacheableBody};
+use holdfast_gateway_store::remote::description::ObjectDescription;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
+use holdfast_gateway_store::remote::{RemoteStore, download};
+use holdfast_gateway_store::{ByteRange, ByteStream, RemoteError, RemoteRequestError, ServerEncryption};
 use holdfast_wire::error::CallError;
 use holdfast_wire::request::RangeSpec;
 use http::response::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
 use s3s::dto::Range;
 
-use crate::cache::{BodyCache, BodyIdentity, CacheKey, CacheableBody};
 use crate::s3::get::range_spec;
-use crate::store::remote::description::ObjectDescription;
-use crate::store::remote::request::OutgoingRequest;
-use crate::store::remote::{RemoteStore, download};
-use crate::store::{ByteRange, ByteStream, RemoteError, RemoteRequestError, ServerEncryption};
 
 const CUSTOMERS_KEY: &str = "x-amz-server-side-encryption-customer-algorithm";
 

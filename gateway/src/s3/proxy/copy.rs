@@ -1,5 +1,12 @@
 //! Copies to a remote bucket from a different store. The data passes through this gateway.
 
+use holdfast_gateway_protocol::error::slow_down;
+use holdfast_gateway_protocol::xml::stored;
+use holdfast_gateway_store::local::KeyUser;
+use holdfast_gateway_store::remote::description::ObjectDescription;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
+use holdfast_gateway_store::remote::{RemoteStore, response, upload};
+use holdfast_gateway_store::request_headers;
 use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::object::Object;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
@@ -7,7 +14,6 @@ use s3s::dto::{CopyObjectResult, CopyPartResult};
 use s3s::{S3Result, s3_error};
 
 use crate::call::Call;
-use crate::error::slow_down;
 use crate::s3::answer::{etag, timestamp};
 use crate::s3::copy::directives::Directives;
 use crate::s3::copy::part::{range_in, source_range};
@@ -16,12 +22,6 @@ use crate::s3::input::RoutedInput;
 use crate::s3::read::authorized_for;
 use crate::s3::request::{modes, raw_attributes};
 use crate::s3::{S3Service, condition};
-use crate::store::local::KeyUser;
-use crate::store::remote::description::ObjectDescription;
-use crate::store::remote::request::OutgoingRequest;
-use crate::store::remote::{RemoteStore, response, upload};
-use crate::store::request_headers;
-use crate::xml::stored;
 
 pub struct CrossStoreCopy {
     condition: ReadCondition,

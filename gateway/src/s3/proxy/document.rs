@@ -5,13 +5,12 @@
 
 use std::borrow::Cow;
 
+use holdfast_gateway_protocol::error_xml;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_store::RemoteError;
 use http::Method;
 use quick_xml::Reader;
 use quick_xml::events::Event;
-
-use crate::guard::error_xml;
-use crate::operation::Operation;
-use crate::store::RemoteError;
 
 /// The names that replace the remote's.
 pub struct LocalNames<'a> {

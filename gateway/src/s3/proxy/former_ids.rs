@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_store::remote::RemoteStore;
+use holdfast_gateway_store::remote::history::Lister;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::moving::ingested_seq;
+use holdfast_wire::migration::ingested_seq;
 use holdfast_wire::request::ListFrom;
 use s3s::S3Result;
 
 use super::target::RemoteTarget;
-use crate::error::of_route;
 use crate::s3::S3Service;
 use crate::s3::list::untoken;
-use crate::store::remote::RemoteStore;
-use crate::store::remote::history::Lister;
-use crate::store::remote::request::OutgoingRequest;
 
 /// Whether a migration of the bucket has ever begun.
 async fn was_migrating(s3: &S3Service, bucket: BucketId) -> S3Result<bool> {

@@ -6,13 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
+use holdfast_gateway_protocol::error_xml::element;
 use http::{HeaderValue, Response, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use s3s::{S3Error, S3Result};
 use tokio::time::timeout;
-
-use crate::guard::error_xml::element;
 
 /// How long the response head is held back. Clients time out after 30 seconds or more, but an early head lacks the
 /// version ID.

@@ -1,32 +1,26 @@
 //! Applies explicit denials of `kms:` actions to requests that a remote store encrypts or decrypts for. The remote is
 //! asked for the key only if the caller has such a denial.
 
-use holdfast_wire::sealed::KmsChoice;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::xml::stored;
+use holdfast_gateway_store::encryption::KeyAction;
+use holdfast_gateway_store::remote::RemoteStore;
+use holdfast_gateway_store::remote::description::ObjectDescription;
+use holdfast_gateway_store::remote::request::OutgoingRequest;
+use holdfast_gateway_store::{RemoteError, RemoteRequestError, ServerEncryption};
+use holdfast_wire::encryption::KmsChoice;
 use http::{HeaderMap, Method};
 use s3s::S3Result;
 use s3s::dto::ServerSideEncryptionConfiguration;
 
 use super::request::copied_as_authorized;
-use crate::auth::key_use::{KeyAction, authorize_remote, may_be_denied};
+use crate::auth::key_use::check_decryption;
+use crate::auth::key_use::{authorize_remote, may_be_denied};
 use crate::call::{Call, DecisionSubject, ObjectFingerprint, ObjectName};
-use crate::operation::Operation;
-use crate::store::remote::RemoteStore;
-use crate::store::remote::description::ObjectDescription;
-use crate::store::remote::request::OutgoingRequest;
-use crate::store::{RemoteError, RemoteRequestError, ServerEncryption};
-use crate::xml::stored;
 
 const CUSTOMER_ALGORITHM: &str = "x-amz-server-side-encryption-customer-algorithm";
 const SOURCE_CUSTOMER_ALGORITHM: &str = "x-amz-copy-source-server-side-encryption-customer-algorithm";
 const CONTEXT: &str = "x-amz-server-side-encryption-context";
-
-/// Checks `kms:Decrypt` for an object with these SSE-KMS parameters. Not every store reveals the encryption context,
-/// so an empty one counts as unknown.
-pub fn check_decryption(call: &Call, object: &ObjectName, choice: Option<&KmsChoice>) -> S3Result<()> {
-    let check =
-        |choice: &KmsChoice| authorize_remote(call, KeyAction::Decrypt, (choice, !choice.context.is_empty()), object);
-    choice.map_or(Ok(()), check)
-}
 
 /// Like [`check_decryption`], given the remote's response headers for the object.
 pub fn check_read(call: &Call, object: &ObjectName, headers: &HeaderMap) -> S3Result<()> {

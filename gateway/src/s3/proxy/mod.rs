@@ -18,8 +18,17 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::FutureExt;
-use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
+use holdfast_gateway_protocol::error::{of_route, slow_down};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_store::RemoteError;
+use holdfast_gateway_store::remote::request::{OutgoingRequest, copy_source};
+use holdfast_gateway_store::remote::{
+    LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteStore, RequestPayload, download, response, upload,
+};
 use holdfast_wire::object::ChecksumAlgorithm;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::seam::scheduler;
 use http::response::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
@@ -29,7 +38,6 @@ use self::cached::CacheableGet;
 pub use self::copy::CrossStoreCopy;
 use self::document::{LocalNames, RemoteDocument};
 pub use self::keep_alive::keep_alive;
-pub use self::key_denials::check_decryption;
 pub use self::site::OperationSite;
 pub use self::target::{RemotePurpose, RemoteTarget};
 use super::complete::location;
@@ -39,15 +47,6 @@ use super::read::ObjectBody;
 use super::{S3Service, delete};
 use crate::auth::key_use;
 use crate::call::{Call, DecisionSubject, ObjectName};
-use crate::checksum;
-use crate::checksum::claim::ChecksumClaim;
-use crate::error::{of_route, slow_down};
-use crate::operation::Operation;
-use crate::store::RemoteError;
-use crate::store::remote::request::{OutgoingRequest, copy_source};
-use crate::store::remote::{
-    LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteStore, RequestPayload, download, response, upload,
-};
 
 impl S3Service {
     /// Sends a request to the remote and returns the response for the client.

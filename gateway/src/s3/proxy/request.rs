@@ -1,17 +1,17 @@
 //! Builds the request to a remote from what was authorized, so that nothing is forwarded that could mean something else
 //! there. Pure.
 
-use holdfast_wire::elsewhere::RemoteBucket;
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_protocol::operation::{Operation, OperationGroup, PathKind};
+use holdfast_gateway_store::remote::request::{OutgoingRequest, check_key};
+use holdfast_gateway_store::tagging_header;
+use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use s3s::{S3Result, s3_error};
 
 use crate::call::{Call, DecisionSubject, FormFields, Intent, ObjectFingerprint};
 use crate::guard::query;
-use crate::operation::{Operation, OperationGroup, PathKind};
-use crate::policy::keys::ActionKey;
 use crate::s3::request::content_encoding;
-use crate::store::remote::request::{OutgoingRequest, check_key};
-use crate::store::tagging_header;
 
 /// The forwarded headers that do not start with `x-amz-`.
 const PLAIN: [&str; 13] = [

@@ -1,7 +1,7 @@
 //! Decides which operations on a remote bucket are proxied. Everything about objects is. Access control stays local.
 //! Pure.
 
-use crate::operation::Operation;
+use holdfast_gateway_protocol::operation::Operation;
 
 /// Where an operation is executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,8 +62,9 @@ impl OperationSite {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::operation::{OperationGroup, OperationSupport, PathKind};
+
     use super::*;
-    use crate::operation::{OperationGroup, OperationSupport, PathKind};
 
     #[test]
     fn nothing_of_an_object_is_looked_for_here() {

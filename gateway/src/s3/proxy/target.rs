@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_store::RegisteredWrite;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::id::VersionId;
+use holdfast_wire::remote::RemoteBucket;
 use s3s::dto::Delete;
 
 use super::copy::CrossStoreCopy;
-use crate::store::RegisteredWrite;
 
 pub struct RemoteTarget {
     pub bucket: Arc<Bucket>,

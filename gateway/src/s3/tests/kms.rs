@@ -2,11 +2,11 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use holdfast_wire::sealed::{BucketKey, Encryption, KmsChoice, Salt, SealedBy};
+use holdfast_gateway_store::encryption::{DataKey, KeyProvider, KeyProviderError};
+use holdfast_wire::encryption::{BucketKey, Encryption, KmsChoice, Salt, SealedBy};
 use holdfast_wire::seam::{OsRandom, Random};
 
 use super::*;
-use crate::seal::{DataKey, KeyProvider, KeyProviderError};
 
 const METHOD: &str = "x-amz-server-side-encryption";
 const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";

@@ -16,6 +16,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_cluster::membership::{Dial, Membership};
 use holdfast_cluster::router::{Router, RouterOptions};
+use holdfast_gateway_protocol::checksum::{encode, of};
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::secret::SigningSecret;
+use holdfast_gateway_store::cache::BodyCache;
+use holdfast_gateway_store::encryption::KeyRing;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::object::ChecksumAlgorithm;
 use holdfast_wire::seam::Seams;
@@ -28,14 +33,10 @@ use tokio_util::task::TaskTracker;
 
 use super::replica::{OWNER, Replica};
 use super::{ResponseDocument, ResponseStatus, S3Config, S3Service};
-use crate::auth::keys::{RootKey, SigningSecret};
+use crate::auth::keys::RootKey;
 use crate::auth::{AccessChecker, Keyring};
-use crate::cache::BodyCache;
 use crate::call::{Call, CallerIdentity, ClientOrigin, Intent, ObjectName, SignedHead};
-use crate::checksum::{encode, of};
 use crate::guard::request_id::RequestIds;
-use crate::operation::Operation;
-use crate::seal::KeyRing;
 
 const MIB: usize = 1 << 20;
 /// A version ID in a format that only Amazon S3 issues.

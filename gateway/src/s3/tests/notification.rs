@@ -1,4 +1,4 @@
-use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteSetting};
+use holdfast_wire::remote::{Remote, RemoteBucket, RemoteSetting};
 
 use super::*;
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::operation::{Operation, OperationSupport};
+use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
+
 use crate::s3s::operations::OPERATIONS;
 
 const PAGE: &str = include_str!("../../../../docs/s3-compatibility.md");

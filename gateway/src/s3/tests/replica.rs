@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use holdfast_wire::bucket::{AckMode, Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Configuration, Document};
-use holdfast_wire::elsewhere::{RemoteBucket, Remotes};
+use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Actor, FeedChange};
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
@@ -19,11 +19,11 @@ use holdfast_wire::object::{
     Attributes, Checksum, Detail, NewBody, Object, ObjectPart, Part, Piece, PieceSource, Summary, Upload,
 };
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
+use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::request::{
     Amendment, DeleteKey, Deleted, ListFrom, ListObjects, ListPage, ListedVersion, NotRead, RangeSpec, Read, Refusal,
     Request, Response, RootRefusal, RootRequest, VersionPage, Write, WriteOutcome,
 };
-use holdfast_wire::sealed;
 use holdfast_wire::service::{Body, Service, ServiceResponse};
 use parking_lot::Mutex;
 
@@ -287,7 +287,7 @@ impl Tables {
                     false => {
                         let (first, count) = match get.range {
                             RangeSpec::Stored { .. } => range,
-                            _ => sealed::stored_range(object, range),
+                            _ => encryption::stored_range(object, range),
                         };
                         bytes.slice(first as usize..(first + count) as usize)
                     }
@@ -375,7 +375,7 @@ impl Tables {
 fn plain(stored: &Bytes, sealed: bool, parts: &[ObjectPart]) -> u64 {
     match (sealed, parts.is_empty()) {
         (false, _) => stored.len() as u64,
-        (true, true) => sealed::plain_len(stored.len() as u64),
+        (true, true) => encryption::plain_len(stored.len() as u64),
         (true, false) => parts.iter().map(|part| part.size).sum(),
     }
 }

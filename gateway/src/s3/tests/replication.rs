@@ -1,7 +1,7 @@
+use holdfast_gateway_protocol::fixtures::replication::{configuration, link, rule};
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 
 use super::*;
-use crate::replicate::rules::tests::{configuration, link, rule};
 
 const PATH: &str = "/bucket?replication";
 

@@ -3,10 +3,10 @@
 //! A stored configuration may be invalid. A bad redirect code or protocol counts as absent, and a rule with a bad error
 //! code never matches.
 
+use holdfast_gateway_protocol::document::website::location;
+use holdfast_gateway_protocol::document::website::validate::{error_status, redirect_status};
 use http::StatusCode;
 use s3s::dto::{Protocol, RoutingRule, WebsiteConfiguration};
-
-use super::location;
 
 /// The URL that a visitor requested.
 #[derive(Clone, Copy, Debug)]
@@ -76,16 +76,6 @@ pub fn error_document(website: &WebsiteConfiguration, status: StatusCode) -> Opt
     (status.is_client_error() && !is_conditional && !key.is_empty()).then_some(key)
 }
 
-/// Parses an `HttpRedirectCode`.
-pub fn redirect_status(code: &str) -> Option<StatusCode> {
-    code.parse::<StatusCode>().ok().filter(|status| status.is_redirection() && *status != StatusCode::MULTIPLE_CHOICES)
-}
-
-/// Parses an `HttpErrorCodeReturnedEquals`.
-pub fn error_status(code: &str) -> Option<StatusCode> {
-    code.parse::<StatusCode>().ok().filter(|status| status.is_client_error() || status.is_server_error())
-}
-
 fn apply(rule: &RoutingRule, url: RequestedUrl<'_>, error: Option<StatusCode>) -> Option<Redirection> {
     let RoutingRule { condition, redirect } = rule;
     let wanted = match condition.as_ref().and_then(|condition| condition.http_error_code_returned_equals.as_deref()) {
@@ -134,4 +124,4 @@ fn suffix(website: &WebsiteConfiguration) -> &str {
 }
 
 #[cfg(test)]
-pub mod tests;
+mod tests;

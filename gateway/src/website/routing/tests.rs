@@ -1,26 +1,8 @@
 //! Tables of requests and their routes.
 
+use holdfast_gateway_protocol::fixtures::website::{INDEX, rules, website};
+
 use super::*;
-use crate::xml::stored;
-
-pub const INDEX: &str = "<IndexDocument><Suffix>index.html</Suffix></IndexDocument>";
-
-pub fn website(inner: &str) -> WebsiteConfiguration {
-    stored::read(&format!("<WebsiteConfiguration>{inner}</WebsiteConfiguration>")).unwrap()
-}
-
-/// An index document and rules, each from the content of its condition (none if empty) and of its redirect.
-pub fn rules(rules: &[(&str, &str)]) -> String {
-    let mut text = format!("{INDEX}<RoutingRules>");
-    for (condition, redirect) in rules {
-        text.push_str("<RoutingRule>");
-        if !condition.is_empty() {
-            text.push_str(&format!("<Condition>{}</Condition>", condition.trim()));
-        }
-        text.push_str(&format!("<Redirect>{redirect}</Redirect></RoutingRule>"));
-    }
-    text + "</RoutingRules>"
-}
 
 fn url(key: &str) -> RequestedUrl<'_> {
     RequestedUrl { secure: false, host: "site.test:81", key, query: None }

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::Remotes;
 use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Piece, PieceSource};
+use holdfast_wire::remote::Remotes;
 use holdfast_wire::replication::Era;
 use holdfast_wire::split::Split;
 use serde::Serialize;

@@ -11,7 +11,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey};
-use holdfast_wire::moving::{IngestContent, IngestVersion, KeyState, STAGING, ShardBucketState, VersionRank};
+use holdfast_wire::migration::{IngestContent, IngestVersion, KeyState, STAGING, ShardBucketState, VersionRank};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::Era;
@@ -49,7 +49,7 @@ pub fn ingest_version(
 ) -> Result<WriteOutcome, ApplyError> {
     let IngestVersion { key, id, history, rank, version, .. } = bring;
     held(draft, bucket, &key)?;
-    if ShardBucketState::of(bucket) != ShardBucketState::Moving(id) {
+    if ShardBucketState::of(bucket) != ShardBucketState::Migrating(id) {
         return Err(Refusal::NotAwaited.into());
     }
     let row = key::state(bucket.id, key.as_str());
@@ -170,7 +170,7 @@ pub fn note(
 /// local data of those keys. Object Lock does not protect these copies, because the originals remain in the source.
 pub fn clear(draft: &mut Draft<'_>, bucket: BucketId) -> Result<CommandOutcome, IndexError> {
     let aborted = match draft.bucket(bucket).as_deref().map(ShardBucketState::of) {
-        Some(ShardBucketState::Moving(_)) => return Ok(CommandOutcome::Done),
+        Some(ShardBucketState::Migrating(_)) => return Ok(CommandOutcome::Done),
         Some(ShardBucketState::Away) => true,
         Some(ShardBucketState::Here) | None => false,
     };

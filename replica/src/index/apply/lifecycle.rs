@@ -13,7 +13,7 @@ use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, UploadId};
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::lock::DAY_MS;
-use holdfast_wire::moving::ShardBucketState;
+use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::replication::SiteRole;
 

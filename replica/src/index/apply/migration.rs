@@ -2,7 +2,7 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{Configuration, Document};
-use holdfast_wire::moving::{Migration, MigrationChange, MigrationStage, SourceSettings};
+use holdfast_wire::migration::{Migration, MigrationChange, MigrationStage, SourceSettings};
 use holdfast_wire::request::RootRefusal;
 
 use super::draft::Draft;

@@ -31,23 +31,22 @@ mod version;
 
 use std::sync::Arc;
 
+pub use draft::{Draft, Effects, EntryChanges, EntryContext};
+pub use erasure::{check_codable, check_replicas};
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey};
-use holdfast_wire::moving::{MigrationStage, STAGING, ShardBucketState};
+use holdfast_wire::migration::{MigrationStage, STAGING, ShardBucketState};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
-
-use super::IndexError;
-use super::command::{Command, CommandOutcome};
-
-pub use draft::{Draft, Effects, EntryChanges, EntryContext};
-pub use erasure::{check_codable, check_replicas};
 pub use lifecycle::{awaits_delivery, due as due_of};
 pub use multipart::PART_MIN;
 pub use root::add_node;
 pub use undelete::{BATCH_SIZE, len as kept_len};
+
+use super::IndexError;
+use super::command::{Command, CommandOutcome};
 
 /// Applies a command to the draft. If the command is rejected, the only changes move its unused blobs to the trash.
 pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, IndexError> {
@@ -176,7 +175,7 @@ fn writable(draft: &Draft<'_>, bucket: BucketId) -> Result<Arc<Bucket>, Refusal>
     if ShardBucketState::of(&bucket) == ShardBucketState::Away
         || MigrationStage::of(&bucket) == Some(MigrationStage::Frozen)
     {
-        return Err(Refusal::Elsewhere);
+        return Err(Refusal::Remote);
     }
     match bucket.state {
         BucketState::Deleting => Err(Refusal::BucketFrozen),

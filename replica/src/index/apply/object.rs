@@ -3,11 +3,11 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
+use holdfast_wire::encryption;
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::object::{Detail, NewBody, Object, Piece, Summary};
 use holdfast_wire::replication::Era;
 use holdfast_wire::request::{Amend, Amendment, DeleteKey, Deleted, PutObject, Refusal, WriteOutcome};
-use holdfast_wire::sealed;
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
@@ -143,7 +143,7 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
 
 /// The plaintext size of a body, in bytes.
 pub fn plain_size(body: &NewBody, sealed: bool) -> u64 {
-    if sealed { sealed::plain_len(body.len()) } else { body.len() }
+    if sealed { encryption::plain_len(body.len()) } else { body.len() }
 }
 
 /// Stores the inline body of a write, or adds a reference to its blob.

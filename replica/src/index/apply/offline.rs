@@ -2,7 +2,7 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::BucketId;
-use holdfast_wire::moving::KeyState;
+use holdfast_wire::migration::KeyState;
 
 use super::draft::Draft;
 use super::{bucket, multipart, undelete, version};

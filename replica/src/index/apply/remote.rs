@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::elsewhere::{REMOTES_MAX, Remote, RemoteBucket, RemoteRefusal, Remotes};
+use holdfast_wire::remote::{REMOTES_MAX, Remote, RemoteBucket, RemoteRefusal, Remotes};
 use holdfast_wire::request::RootRefusal;
 
 use super::draft::Draft;

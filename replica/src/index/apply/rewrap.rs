@@ -2,12 +2,12 @@
 //! Object Lock, quotas, migrations and a bucket's replication role restrict only a change of the key ID.
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::encryption::rewrap::{Rewrap, SealHolder, SealSwap, SealedRecord};
+use holdfast_wire::encryption::{Encryption, SealedBy};
 use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::object::Upload;
 use holdfast_wire::replication::{Difference, SiteRole};
 use holdfast_wire::request::{Deleted, Refusal, WriteOutcome};
-use holdfast_wire::rewrap::{Rewrap, SealHolder, SealSwap, SealedRecord};
-use holdfast_wire::sealed::{Encryption, SealedBy};
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};

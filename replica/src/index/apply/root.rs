@@ -10,7 +10,7 @@ use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
-use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::relations::Relations;
 use holdfast_wire::replication::{ReplicationLink, ReplicationRefusal, SiteRole};
@@ -208,7 +208,7 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Lifecycle(_) | BucketChange::Quota(_)
             if elsewhere =>
         {
-            return Err(StateConflict::Elsewhere);
+            return Err(StateConflict::Remote);
         }
         BucketChange::Versioning(_)
         | BucketChange::Lock(_)
@@ -219,9 +219,9 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
             return Err(StateConflict::NotPrimary);
         }
         // A new quota could reject objects that are still to be migrated.
-        BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Moving),
+        BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Migrating),
         // Only a migration may change where a bucket is stored.
-        BucketChange::Document(Document::Elsewhere | Document::Origin, _) => return Err(StateConflict::Elsewhere),
+        BucketChange::Document(Document::Remote | Document::Origin, _) => return Err(StateConflict::Remote),
         // These are derived or checked elsewhere, and never stored as they are given.
         BucketChange::Document(Document::Feed | Document::Replication | Document::Link | Document::Era, _)
         | BucketChange::Feed(_) => {}

@@ -1,7 +1,6 @@
 //! Format stability: every record and envelope keeps its byte layout and survives a round trip.
 
 use holdfast_wire::bucket::BucketState;
-use holdfast_wire::elsewhere::{Remote, RemoteSetting};
 use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{Epoch, NodeId, RequestId, Seq, VersionId};
@@ -11,6 +10,7 @@ use holdfast_wire::object::{
     Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Detail, ObjectPart, Piece, Summary, SystemHeaders,
 };
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
+use holdfast_wire::remote::{Remote, RemoteSetting};
 use holdfast_wire::request::{Refusal, WriteOutcome};
 use holdfast_wire::usage::QuotaShare;
 use proptest::prelude::*;

@@ -1,15 +1,15 @@
 //! A bucket that is being migrated. The model is a shard that had all versions from the start and gets the same writes.
 
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::{ChangeKind, FeedSettings};
 use holdfast_wire::id::Epoch;
 use holdfast_wire::lifecycle::Lifecycle;
-use holdfast_wire::moving::{
+use holdfast_wire::migration::{
     IngestContent, IngestVersion, KeySelection, KeyState, Migration, MigrationChange, MigrationCursor, MigrationOrigin,
     MigrationStage, VersionRank, seq_of,
 };
 use holdfast_wire::object::Summary;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{DeleteKey, Refusal, RootRefusal, Write, WriteOutcome};
 use holdfast_wire::split::Split;
 use proptest::prelude::*;
@@ -202,7 +202,7 @@ fn an_abort_stops_writes_and_a_later_move_takes_nothing_of_this_one() {
     side.apply(put_part("a", 1, 1, blob(1, 9)));
     for stage in [MigrationStage::Frozen, MigrationStage::Closing] {
         side.enter(stage, 1);
-        assert_eq!(side.apply(put("a", inline("lost"))), refused(Refusal::Elsewhere));
+        assert_eq!(side.apply(put("a", inline("lost"))), refused(Refusal::Remote));
     }
     side.clear();
     assert_eq!(side.index.usage(BucketId(1)), Usage::default());

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::condition::{ETags, ReadCondition, UnmetCondition};
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::encryption::{Encryption, Salt, SealedBy};
 use holdfast_wire::id::{Seq, VersionId};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{
@@ -13,7 +14,6 @@ use holdfast_wire::object::{
 use holdfast_wire::request::{
     CompleteUpload, CopyObject, CopyPart, DeleteKey, Deleted, PutObject, Refusal, RenameObject, Write, WriteOutcome,
 };
-use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
 
 use super::support::*;
 use super::writes::{is_stored, only_if, ready, refused};

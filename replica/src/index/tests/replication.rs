@@ -12,10 +12,10 @@ use std::sync::Arc;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::FeedSettings;
 use holdfast_wire::id::{BucketId, ClusterId, VersionId};
 use holdfast_wire::object::{NewBody, Object};
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{
     Era, ListRecords, ListedRecord, READER, ReplicaContent, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
     SiteId, SiteRole,

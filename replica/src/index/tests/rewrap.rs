@@ -1,12 +1,12 @@
 //! Listing, counting and replacing wrapped data keys, and the format version of keys in a KMS.
 
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
+use holdfast_wire::encryption::rewrap::{BATCH_MAX, HolderCounts, Rewrap, SealHolder, SealSwap, SealedRecord};
+use holdfast_wire::encryption::{BucketKey, Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::lock::{BucketLock, LockMode, Retention};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{Refusal, RenameObject, Write, WriteOutcome};
-use holdfast_wire::rewrap::{BATCH_MAX, HolderCounts, Rewrap, SealHolder, SealSwap, SealedRecord};
-use holdfast_wire::sealed::{BucketKey, Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 
 use super::support::*;
 use super::*;

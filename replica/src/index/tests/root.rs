@@ -2,12 +2,12 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
-use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, Epoch, NodeId};
 use holdfast_wire::identity::{EntityKind, IdentityChange, IdentityRefusal, User};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
+use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::request::{RootRefusal, StateConflict};
 
 use super::command::RootCommand;
@@ -394,7 +394,7 @@ fn a_store_is_there_as_long_as_a_bucket_is_in_it() {
         placement: Placement::RootDirectory,
         tags: Vec::new(),
         lock: false,
-        documents: vec![(Document::Elsewhere, at.to_owned())],
+        documents: vec![(Document::Remote, at.to_owned())],
     };
     let refused = |refusal| CommandOutcome::RootRefused(RootRefusal::Remote(refusal));
     assert_eq!(root.apply(create("away", "old/theirs")), refused(RemoteRefusal::NoSuch("old".to_owned())));
@@ -404,9 +404,9 @@ fn a_store_is_there_as_long_as_a_bucket_is_in_it() {
     let CommandOutcome::Bucket(away) = root.apply(create("away", "old/theirs")) else { panic!("it is not made") };
     assert_eq!(root.apply(change(version, "old", None)), refused(RemoteRefusal::InUse { bucket: "away".to_owned() }));
     root.apply(RootCommand::ActivateBucket { bucket: away.id });
-    for (kind, text) in [(Document::Elsewhere, None), (Document::Elsewhere, Some("old/others".to_owned()))] {
+    for (kind, text) in [(Document::Remote, None), (Document::Remote, Some("old/others".to_owned()))] {
         let change = RootCommand::ChangeBucket { name: away.name.clone(), change: BucketChange::Document(kind, text) };
-        let stays = CommandOutcome::RootRefused(RootRefusal::BucketState(StateConflict::Elsewhere));
+        let stays = CommandOutcome::RootRefused(RootRefusal::BucketState(StateConflict::Remote));
         assert_eq!(root.apply(change), stays);
     }
     root.apply(RootCommand::BeginDeleteBucket { name: away.name.clone() });

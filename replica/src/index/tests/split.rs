@@ -5,12 +5,12 @@ use std::sync::atomic::AtomicBool;
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::encryption::rewrap::{Rewrap, SealSwap, SealedRecord};
+use holdfast_wire::encryption::{Encryption, Salt, SealedBy};
 use holdfast_wire::feed::{Change, ChangeId, Parking, Progress};
 use holdfast_wire::id::{Epoch, Seq};
 use holdfast_wire::placement::{self, HashRange, Placement};
 use holdfast_wire::request::{PutObject, Refusal, Write, WriteOutcome};
-use holdfast_wire::rewrap::{Rewrap, SealSwap, SealedRecord};
-use holdfast_wire::sealed::{Encryption, Salt, SealedBy};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{Quota, QuotaShare};
 use proptest::prelude::*;

@@ -11,15 +11,18 @@ mod workers;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use groups::GroupStarter;
+use holdfast_wire::encryption::key_report::KeyReports;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::key_report::KeyReports;
 use holdfast_wire::seam::Seams;
+use hosted::HostedGroups;
+pub use metrics::NodeMetrics;
 use parking_lot::Mutex;
-use tokio::time::Instant;
-use tokio::time::sleep;
+use rollback_check::RollbackCheck;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::cluster_mismatch::MismatchCheck;
@@ -43,11 +46,6 @@ use crate::task::leader_transfer::transfer_all;
 use crate::task::scrub::Scrub;
 use crate::task::split::Splitting;
 use crate::worker::Workers;
-
-use groups::GroupStarter;
-use hosted::HostedGroups;
-pub use metrics::NodeMetrics;
-use rollback_check::RollbackCheck;
 
 /// The owner of a node's parts. Workers and request handlers get the parts that they need, never the host.
 pub(super) struct Host {

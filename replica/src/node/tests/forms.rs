@@ -3,6 +3,7 @@
 use futures::StreamExt;
 use futures::future::join_all;
 use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::encryption::rewrap::Rewrap;
 use holdfast_wire::erasure::ErasureRefusal;
 use holdfast_wire::feed::{FeedChange, FeedRefusal, KEEP_MIN_MS};
 use holdfast_wire::handshake::ClusterSecret;
@@ -10,7 +11,6 @@ use holdfast_wire::id::UploadId;
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{PutPart, Refusal, RootRefusal};
-use holdfast_wire::rewrap::Rewrap;
 use holdfast_wire::service::Service;
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 use tokio::task::JoinSet;

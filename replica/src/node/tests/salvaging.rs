@@ -1,6 +1,6 @@
 //! Tests salvaging a cluster from one node after a permanent loss of quorum.
 
-use holdfast_wire::elsewhere::{Remote, RemoteSetting};
+use holdfast_wire::remote::{Remote, RemoteSetting};
 
 use super::*;
 use crate::blob::BlobStore;

@@ -1,7 +1,7 @@
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::{FeedSettings, Gap, GapCause, ReaderSettings, ReaderStatus};
 use holdfast_wire::id::{BucketId, ClusterId};
 use holdfast_wire::placement::HashRange;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{Era, PassCause, ReplicationPass, SiteId, SiteReport};
 
 use super::*;

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use holdfast_gateway::policy::ConditionFacts;
-use holdfast_gateway::policy::condition::{Condition, Operator, fold};
-use holdfast_gateway::policy::keys::{ActionKey, ConditionKey, GlobalKey};
+use holdfast_gateway_iam::policy::ConditionFacts;
+use holdfast_gateway_iam::policy::condition::{Condition, Operator, fold};
+use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey};
 use serde_json::{Map, Value};
 
 use super::resource::check_variables;
@@ -101,7 +101,8 @@ enum KeyMapping {
 }
 
 fn source(condition: &Condition, action: &str) -> KeyMapping {
-    use {ActionKey as A, GlobalKey as G};
+    use ActionKey as A;
+    use GlobalKey as G;
     let name = action.trim_start_matches("s3:");
     let reads = matches!(name, "GetObject" | "GetObjectVersion");
     let on_lock = name.ends_with("Retention") || name.ends_with("LegalHold");

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway::policy::evaluate::{OWNER_ACCESS, SHOW_BUCKET, SHOW_BY_PREFIX};
-use holdfast_gateway::policy::keys::ActionKey;
-use holdfast_gateway::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::evaluate::{OWNER_ACCESS, SHOW_BUCKET, SHOW_BY_PREFIX};
+use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use serde_json::{Map, Value, json};
 
 use super::actions::{self, Actions, MinioTarget};

@@ -1,6 +1,6 @@
 //! Translates MinIO's resources. MinIO matches a bucket request as `BUCKET/`, so `BUCKET/*` also covers the bucket.
 
-use holdfast_gateway::policy::pattern::Pattern;
+use holdfast_gateway_iam::policy::pattern::Pattern;
 
 use super::actions::MinioTarget;
 

@@ -2,10 +2,10 @@
 //! permissions from another policy in Holdfast, and the denial has to hold then.
 
 use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
-use holdfast_gateway::policy::kms::{DECRYPT, GENERATE_DATA_KEY, KeyPattern, is_key_action};
-use holdfast_gateway::policy::pattern::Pattern;
-use holdfast_gateway::policy::principal::ACCOUNT;
 use holdfast_gateway::sts::trust::ASSUME_ROLE;
+use holdfast_gateway_iam::policy::kms::{DECRYPT, GENERATE_DATA_KEY, KeyPattern, is_key_action};
+use holdfast_gateway_iam::policy::pattern::Pattern;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
 
 use super::actions::{Actions, Coverage};
 use super::resource::{ResourceElement, Resources, check_variables};

@@ -1,8 +1,10 @@
 //! Exports convert to provision files, and translated policies make the same decisions as in MinIO.
 
-use holdfast_gateway::policy::action::{self, ActionLevel};
-use holdfast_gateway::policy::review::{enforced_actions, review};
-use holdfast_gateway::policy::{AccessQuery, Caller, ConditionFacts, Policy, PolicyKind, PolicySet, evaluate};
+use holdfast_gateway_iam::policy::action::ActionLevel;
+use holdfast_gateway_iam::policy::review::{enforced_actions, review};
+use holdfast_gateway_iam::policy::{
+    AccessQuery, Caller, ConditionFacts, Policy, PolicyKind, PolicySet, action, evaluate,
+};
 
 use super::*;
 

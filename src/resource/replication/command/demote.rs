@@ -143,7 +143,7 @@ fn conclude(report: &mut ReplicateReport, view: &DemotionView, keep_in: Option<&
 
 #[cfg(test)]
 mod tests {
-    use holdfast_gateway::replicate::control::{Demotion, DemotionOutcome};
+    use holdfast_gateway_sync::replication::control::{Demotion, DemotionOutcome};
 
     use super::*;
 

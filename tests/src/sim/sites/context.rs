@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use holdfast::Admin;
 use holdfast_cluster::router::Router;
-use holdfast_gateway::replicate::Replicator;
 use holdfast_gateway::s3::{S3Config, S3Service};
-use holdfast_gateway::store::remote::RemoteRegistry;
+use holdfast_gateway_store::remote::RemoteRegistry;
+use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::replication::{ListedRecord, ReplicationLink};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::replicate::control::{DemotionOutcome, DivergenceKind, DivergentVersion, OnDivergence};
+use holdfast_gateway_sync::replication::control::{DemotionOutcome, DivergenceKind, DivergentVersion, OnDivergence};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{ListedRecord, SiteRole};
 use tokio::time::{Instant, sleep};

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use holdfast::remote::{self, RemoteSpec};
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway::replicate::control::OnDivergence;
-use holdfast_gateway::replicate::rules::ReplicationRules;
+use holdfast_gateway_sync::replication::control::OnDivergence;
+use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::configuration::{Document, Versioning};
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 use holdfast_wire::request::RootRefusal;
 use http::Method;

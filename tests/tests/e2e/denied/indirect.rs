@@ -9,8 +9,8 @@ use holdfast_tests::failure::{Failure, on_cluster};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::elsewhere::{Test, add, client, done, must, one, works};
 use crate::identities::{allow, create_key, create_user, policy};
+use crate::remote::{Test, add, client, done, must, one, works};
 use crate::replication::kms::{under_key, with_keys};
 
 fn deny(action: &str, resource: &str) -> Value {

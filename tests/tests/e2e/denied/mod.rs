@@ -9,7 +9,7 @@ mod spelling;
 
 use std::time::Duration;
 
-use holdfast_gateway::operation::{Operation, OperationSupport};
+use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
 use holdfast_tests::client::raw::{Call, Raw, Reply, Signing};
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::client::{form, xml};
@@ -20,8 +20,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use self::requests::{Fixture, MARKER, SECRET};
-use crate::elsewhere::{Test, add, client, done, must, one, works};
 use crate::identities::{allow, create_key, create_user, policy};
+use crate::remote::{Test, add, client, done, must, one, works};
 
 /// How many spellings of each operation each caller sends to each bucket, besides the plain one.
 const SPELLINGS: usize = 3;
@@ -133,7 +133,7 @@ async fn control(root: &mut Raw, fixture: &Fixture) -> Test {
 #[test]
 fn every_served_operation_has_a_request() {
     let sent: Vec<&str> = Fixture::default().requests().into_iter().map(|(operation, _)| operation).collect();
-    let served = Operation::ALL.iter().filter(|operation| operation.row().fate == OperationSupport::Served);
+    let served = Operation::ALL.iter().filter(|operation| operation.row().support == OperationSupport::Served);
     let missing: Vec<&str> = served.map(|operation| operation.name()).filter(|name| !sent.contains(name)).collect();
     assert_eq!(missing, ["PostObject"], "forms are sent separately");
 }

@@ -9,8 +9,8 @@ use holdfast_tests::failure::{Failure, on_cluster};
 use http::Method;
 use serde_json::json;
 
-use crate::elsewhere::{Test, client, done, must, one};
 use crate::identities::{allow, create_key, create_user};
+use crate::remote::{Test, client, done, must, one};
 
 const ROUNDS: usize = 30;
 

@@ -9,7 +9,7 @@ use http::Method;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use crate::elsewhere::done;
+use crate::remote::done;
 
 /// Appears in all protected data, and in no request.
 pub const MARKER: &str = "classified";

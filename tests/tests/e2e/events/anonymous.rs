@@ -9,8 +9,8 @@ use serde_json::json;
 use tokio::sync::Notify;
 
 use super::{put, run};
-use crate::elsewhere::{Test, client, done, must, one, works};
 use crate::identities::policy;
+use crate::remote::{Test, client, done, must, one, works};
 use crate::replication::kms::with_keys;
 
 const KMS_DEFAULT: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\

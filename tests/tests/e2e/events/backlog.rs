@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::pull::Puller;
 use super::{attempt, changes, delete, drained, gap, lines, notifying, put, readers, run, single, until_readers};
-use crate::elsewhere::{Test, done, refused};
+use crate::remote::{Test, done, refused};
 
 /// Far more changes with [`long_key`]s than fit into the limit.
 const WRITES_MAX: usize = 5000;

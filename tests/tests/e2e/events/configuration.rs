@@ -8,7 +8,7 @@ use holdfast_tests::webhook::{WRITES, Webhook, all_writes, configuration, rule};
 use http::Method;
 
 use super::{attempt, changes, drained, lines, notifying, put, run, single, status};
-use crate::elsewhere::{Test, client, done};
+use crate::remote::{Test, client, done};
 
 const B: &str = "photos";
 

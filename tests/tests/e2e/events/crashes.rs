@@ -10,7 +10,7 @@ use http::Method;
 use super::load::Load;
 use super::pull::Puller;
 use super::{changes, drained, lines, notifying, put, run, single, until_readers};
-use crate::elsewhere::{Test, done};
+use crate::remote::{Test, done};
 
 const B: &str = "ledger";
 const SHARDS: usize = 2;

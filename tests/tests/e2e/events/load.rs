@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use super::put;
-use crate::elsewhere::{Test, must};
+use crate::remote::{Test, must};
 
 const WRITERS: usize = 3;
 /// Each key is in a directory of its own, so that the keys are spread over the shards.

@@ -22,8 +22,8 @@ use http::Method;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::elsewhere::{Test, client, done};
 use crate::identities::{create_key, create_user};
+use crate::remote::{Test, client, done};
 
 /// One node with this many shards and these settings.
 pub fn single(shards: u32, env: &[(&str, &str)]) -> Options {

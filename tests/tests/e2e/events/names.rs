@@ -7,8 +7,8 @@ use holdfast_tests::webhook::{self, Webhook};
 use http::Method;
 
 use super::{run, single, user};
-use crate::elsewhere::{Test, client, done, refused, works};
 use crate::identities::allow;
+use crate::remote::{Test, client, done, refused, works};
 
 fn create(bucket: &str) -> Call {
     Call::bucket(Method::PUT, bucket)

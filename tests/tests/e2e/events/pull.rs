@@ -15,8 +15,8 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::{delete, lines, put, run, single, user};
-use crate::elsewhere::{Test, client, done, refused, works};
 use crate::identities::{allow, policy};
+use crate::remote::{Test, client, done, refused, works};
 
 const B: &str = "pulled";
 

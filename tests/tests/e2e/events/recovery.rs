@@ -11,8 +11,8 @@ use http::Method;
 use super::pull::Puller;
 use super::{changes, delete, drained, gap, lines, notifying, put, run, single, status, until_readers};
 use crate::backup::holdfast;
-use crate::elsewhere::{Test, add, client, done, one};
 use crate::migrate::front::Front;
+use crate::remote::{Test, add, client, done, one};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_is_silent_until_its_target_is_added_again() {

@@ -9,8 +9,8 @@ use http::Method;
 use serde_json::json;
 
 use super::{changes, delete, drained, lines, notifying, put, run, single, user};
-use crate::elsewhere::{Test, client, done, put_in_parts, refused};
 use crate::identities::allow;
+use crate::remote::{Test, client, done, put_in_parts, refused};
 
 const ALL: [&str; 7] = [
     "s3:ObjectCreated:*",

@@ -10,8 +10,8 @@ use http::Method;
 use serde_json::Value;
 
 use super::{Test, body, client, done, second};
-use crate::elsewhere::{must, works};
 use crate::migrate::versioning;
+use crate::remote::{must, works};
 
 pub const PAIRED: &str = "golden-paired";
 /// The name of each side's remote for the other.

@@ -12,8 +12,8 @@ use holdfast_tests::wait;
 use http::Method;
 
 use super::{BUCKETS, Test, body, client, done, node, start, unpack};
-use crate::elsewhere::{add, must, works};
 use crate::migrate::front::Front;
+use crate::remote::{add, must, works};
 
 pub const REMOTE: &str = "golden-remote";
 pub const MIGRATING: &str = "golden-migrating";

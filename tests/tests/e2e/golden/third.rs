@@ -11,7 +11,7 @@ use http::Method;
 use serde_json::Value;
 
 use super::{BUCKETS, Test, body, client, done, fill, node, second, start, stop};
-use crate::elsewhere::{must, works};
+use crate::remote::{must, works};
 
 pub const NOTIFYING: &str = "golden-notifying";
 pub const KEEPING: &str = "golden-keeping";

@@ -11,7 +11,7 @@ use super::front::Trick;
 use super::{
     B, WITHIN, begin, delete, finish, get, is_refused, migrate, other_store, put, reads, report_says, versioning,
 };
-use crate::elsewhere::{Test, client, done, must, one, refused, works};
+use crate::remote::{Test, client, done, must, one, refused, works};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_in_flight_survive_the_cutover() {

@@ -14,7 +14,7 @@ use super::{
     B, WITHIN, begin, delete, finish, get, is_refused, list, migrate, other_store, pages, put, reads, report_says,
 };
 use crate::disk::{Small, fill};
-use crate::elsewhere::{MIB, Test, add, client, done, must, one, put_in_parts, refused};
+use crate::remote::{MIB, Test, add, client, done, must, one, put_in_parts, refused};
 
 /// Until the gateway asks the other store again, and that works.
 async fn recovered(client: &mut Raw) -> Test {

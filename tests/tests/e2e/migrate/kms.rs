@@ -8,8 +8,8 @@ use http::Method;
 
 use super::front::Front;
 use super::{B, WITHIN, begin, finish, get, is_refused, migrate, reads};
-use crate::elsewhere::{Test, add, client, done, must, put_in_parts, refused, works};
 use crate::import::import;
+use crate::remote::{Test, add, client, done, must, put_in_parts, refused, works};
 use crate::replication::kms::{is_encrypted, under_key, with_keys};
 
 const IMPORTED: &str = "imported";

@@ -13,7 +13,7 @@ use holdfast_tests::rng::Rng;
 use http::Method;
 
 use super::{B, WITHIN, delete, get, list, pages, put, reads, versioning};
-use crate::elsewhere::{Test, add, client, done, must, one, refused, works};
+use crate::remote::{Test, add, client, done, must, one, refused, works};
 
 /// Each has keys of its own, so it knows what they must hold.
 const CLIENTS: usize = 4;

@@ -21,7 +21,7 @@ use http::Method;
 use serde_json::Value;
 
 use self::front::Front;
-use crate::elsewhere::{Test, add, client, done, holdfast, must, one, works};
+use crate::remote::{Test, add, client, done, holdfast, must, one, works};
 
 /// The bucket's name on both sides.
 const B: &str = "moved";

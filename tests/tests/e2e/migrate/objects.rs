@@ -10,7 +10,7 @@ use http::Method;
 
 use super::front::Front;
 use super::{B, WITHIN, begin, delete, finish, get, is_refused, list, other_store, pages, put, reads};
-use crate::elsewhere::{MIB, Test, add, client, done, moto, must, one, put_in_parts, refused, works};
+use crate::remote::{MIB, Test, add, client, done, moto, must, one, put_in_parts, refused, works};
 
 const ODD: &str = "a dir/ünïcode +&%.txt";
 

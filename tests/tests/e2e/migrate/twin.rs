@@ -10,7 +10,7 @@ use holdfast_tests::rng::Rng;
 use http::Method;
 
 use super::{finish, migrate, other_store, pages, report_says, versioning};
-use crate::elsewhere::{Test, client, done, must, one};
+use crate::remote::{Test, client, done, must, one};
 
 /// A bucket, and the client that uses it.
 type Side = (Raw, String);

@@ -7,8 +7,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{PRIMARY, STANDBY, configuration, get, put, reads, rule, under};
-use crate::elsewhere::{Test, done, refused};
 use crate::identities::policy;
+use crate::remote::{Test, done, refused};
 
 pub async fn check(sites: &mut Sites) -> Test {
     callers(sites).await?;

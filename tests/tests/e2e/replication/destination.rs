@@ -11,7 +11,7 @@ use http::Method;
 use tokio::time::sleep;
 
 use super::{delete, get, on_sites, put, reads, small, tag, write};
-use crate::elsewhere::{Test, done, must};
+use crate::remote::{Test, done, must};
 
 /// The source at east and its destination at west.
 const BUCKET: &str = "docs";

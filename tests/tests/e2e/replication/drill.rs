@@ -17,8 +17,8 @@ use serde_json::Value;
 
 use super::page::{RECOVERY, SECOND_SITE, follow, write_users_file};
 use super::{PRIMARY, equal_versions, get, on_sites, put};
-use crate::elsewhere::{Test, done, must, refused};
 use crate::migrate::versioning;
+use crate::remote::{Test, done, must, refused};
 
 const NODES: usize = 3;
 /// The pause between the requests of a client.

@@ -8,7 +8,7 @@ use http::Method;
 
 use super::page::{RECOVERY, follow};
 use super::{PRIMARY, create_versioned, delete, equal_versions, get, on_sites, put, reads, small, versions, write};
-use crate::elsewhere::{Test, done, must, refused};
+use crate::remote::{Test, done, must, refused};
 
 /// The page gives the bucket the same name at both sites.
 const STANDBY: &str = PRIMARY;

@@ -8,8 +8,8 @@ use serde_json::json;
 use super::{
     PRIMARY, STANDBY, configuration, create_versioned, get, on_sites, put, reads, replication_status, rule, under,
 };
-use crate::elsewhere::{Test, done, must, refused};
 use crate::events::single;
+use crate::remote::{Test, done, must, refused};
 
 const METHOD: &str = "x-amz-server-side-encryption";
 const KEY_ID: &str = "x-amz-server-side-encryption-aws-kms-key-id";

@@ -7,8 +7,8 @@ use http::Method;
 
 use super::page::{RECOVERY, follow};
 use super::{PRIMARY, delete, equal_versions, get, on_sites, put, reads, versions, with_customer_key, write};
-use crate::elsewhere::{Test, done, must, refused};
 use crate::events::single;
+use crate::remote::{Test, done, must, refused};
 
 const KEPT: &str = "photos-kept";
 const UNTIL: &str = "2090-01-01T00:00:00Z";

@@ -27,9 +27,9 @@ use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::Sites;
 use http::Method;
 
-use crate::elsewhere::{Test, done, must};
 use crate::events::single;
 use crate::migrate::{pages, versioning};
+use crate::remote::{Test, done, must};
 
 /// A bucket at east, and a standby of another name at west. The documentation uses the first name at both sites.
 const PRIMARY: &str = "photos";

@@ -7,8 +7,8 @@ use holdfast_tests::sites::{SETTLES_WITHIN, Site};
 use holdfast_tests::wait;
 
 use super::{FOR, PRIMARY, STANDBY, delete, equal_versions, get, on_sites, put, replication_status, small, tag};
-use crate::elsewhere::{Test, done, must};
 use crate::events::single;
+use crate::remote::{Test, done, must};
 
 /// More changes with [`long_key`]s than fit into the limit.
 const WRITES: usize = 400;

@@ -6,7 +6,7 @@ use holdfast_tests::client::sign::Keys;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{Site, Sites};
 
-use crate::elsewhere::must;
+use crate::remote::must;
 
 pub const SECOND_SITE: &str = include_str!("../../../../docs/second-site.md");
 pub const RECOVERY: &str = include_str!("../../../../docs/disaster-recovery.md");

@@ -8,9 +8,9 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{FOR, PRIMARY, STANDBY, get, on_sites, put, reads, small};
-use crate::elsewhere::{Test, done, must, refused};
 use crate::events::single;
 use crate::identities::policy;
+use crate::remote::{Test, done, must, refused};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_demotion_changes_nothing_unless_the_other_site_can_take_over() {

@@ -10,8 +10,8 @@ use super::{
     PRIMARY, configuration, create_versioned, equal_versions, get, on_sites, put, reads, rule, small, under, versions,
 };
 use crate::backup::holdfast;
-use crate::elsewhere::{Test, done, must, refused};
 use crate::events::single;
+use crate::remote::{Test, done, must, refused};
 
 /// It replicates to an ordinary bucket of the same name.
 const SOURCE: &str = "logs";

@@ -9,7 +9,7 @@ use http::Method;
 
 use super::page::{RECOVERY, follow};
 use super::{PRIMARY, create_versioned, delete, equal_versions, get, on_sites, put, reads, small};
-use crate::elsewhere::{Test, done, must, refused};
+use crate::remote::{Test, done, must, refused};
 
 /// It replicates to an ordinary bucket of the same name.
 const SOURCE: &str = "logs";

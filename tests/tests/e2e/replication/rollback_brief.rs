@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use super::snapshot::DiskSnapshot;
 use super::{PRIMARY, get, on_sites, put, reads, small};
-use crate::elsewhere::{Test, done, must};
 use crate::events::single;
+use crate::remote::{Test, done, must};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_repair_of_a_gap_spares_what_a_brief_rollback_has_lost() {

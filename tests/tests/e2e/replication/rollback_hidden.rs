@@ -12,8 +12,8 @@ use tokio::time::sleep;
 
 use super::snapshot::DiskSnapshot;
 use super::{equal_versions, get, on_sites, put, reads, small, versions, write};
-use crate::elsewhere::{Test, done, must};
 use crate::events::single;
+use crate::remote::{Test, done, must};
 
 /// Its standby is deleted and created again after the snapshot.
 const REBUILT: &str = "rebuilt";

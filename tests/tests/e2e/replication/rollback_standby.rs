@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::snapshot::DiskSnapshot;
 use super::{create_versioned, delete, equal_versions, on_sites, put, small, write};
-use crate::elsewhere::{Test, done};
+use crate::remote::{Test, done};
 
 /// Nothing but its regular report reaches the standby.
 const IDLE: &str = "idle";

@@ -6,7 +6,7 @@ use holdfast_tests::cluster::READY_WITHIN;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::Site;
 
-use crate::elsewhere::Test;
+use crate::remote::Test;
 
 /// A copy of a node's data directory. The node is killed and started again, both to take and to restore it.
 pub struct DiskSnapshot(PathBuf);

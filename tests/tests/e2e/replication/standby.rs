@@ -13,8 +13,8 @@ use super::{
     PRIMARY, STANDBY, access, delete, equal_versions, get, on_sites, put, reads, replication_status, tag,
     with_customer_key, write,
 };
-use crate::elsewhere::{MIB, Test, done, must, put_in_parts, refused};
 use crate::events::single;
+use crate::remote::{MIB, Test, done, must, put_in_parts, refused};
 
 /// It has no versioning, and a standby of the same name.
 const PLAIN: &str = "plain";

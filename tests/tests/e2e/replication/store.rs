@@ -11,8 +11,8 @@ use super::{
     configuration, create_versioned, delete, get, on_sites, put, reads, replication_status, rule, small, tag, under,
     versions, with_customer_key, write,
 };
-use crate::elsewhere::{Test, done, must, refused};
 use crate::events::single;
+use crate::remote::{Test, done, must, refused};
 
 const SOURCE: &str = "docs";
 const COPY: &str = "docs-copy";

@@ -22,7 +22,7 @@ struct Upload {
 }
 
 fn crc32(bytes: &[u8]) -> String {
-    STANDARD.encode(crate::checksum::of(holdfast_wire::object::ChecksumAlgorithm::Crc32, bytes))
+    STANDARD.encode(holdfast_gateway_protocol::checksum::of(holdfast_wire::object::ChecksumAlgorithm::Crc32, bytes))
 }
 
 fn body() -> Vec<u8> {

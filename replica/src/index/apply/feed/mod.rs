@@ -9,16 +9,15 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::feed::{Change, ChangeId, ChangeKind, FeedSettings, GapCause, READERS_MAX};
 use holdfast_wire::id::{BucketId, ObjectKey};
-use holdfast_wire::moving::{ShardBucketState, VersionRank};
+use holdfast_wire::migration::{ShardBucketState, VersionRank};
 use holdfast_wire::object::Summary;
 use holdfast_wire::replication::{Difference, Era, READER, ReplicationLink};
 use holdfast_wire::request::Write;
 
 use super::draft::Draft;
-use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, FeedCommand};
 use crate::index::feed::{Cursor, Feed, ReaderId, StoredChange};
-use crate::index::key;
+use crate::index::{IndexError, key};
 
 pub fn apply(draft: &mut Draft<'_>, bucket: BucketId, command: FeedCommand) -> Result<CommandOutcome, IndexError> {
     let Some(mut feed) = draft.feed(bucket) else { return Ok(CommandOutcome::None) };

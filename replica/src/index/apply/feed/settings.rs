@@ -2,9 +2,9 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::{Remote, RemoteRefusal};
 use holdfast_wire::feed::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, READERS_MAX, ReaderSettings};
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::replication;
 
 use crate::index::apply::Draft;

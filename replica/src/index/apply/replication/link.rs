@@ -2,11 +2,11 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal};
 use holdfast_wire::feed::{FeedSettings, ReaderSettings};
 use holdfast_wire::id::BucketId;
-use holdfast_wire::moving::MigrationStage;
+use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal};
 use holdfast_wire::replication::{
     Era, PassCause, READER, ReplicationChange, ReplicationLink, ReplicationPass, ReplicationProgress,
     ReplicationRefusal, SiteId, SiteReport, SiteRole,
@@ -99,10 +99,10 @@ impl LinkedBucket {
 
     fn check_start(&self, draft: &Draft<'_>, to: &RemoteBucket, resume: bool) -> Result<(), ReplicationRefusal> {
         if RemoteBucket::of(&self.bucket).is_some() {
-            return Err(ReplicationRefusal::Elsewhere);
+            return Err(ReplicationRefusal::Remote);
         }
         if MigrationStage::of(&self.bucket).is_some_and(|stage| !stage.has_ended()) {
-            return Err(ReplicationRefusal::Moving);
+            return Err(ReplicationRefusal::Migrating);
         }
         let offered =
             draft.remotes().stores.get(&to.remote).and_then(|it| it.destination_of(self.bucket.name.as_str()));
@@ -236,7 +236,7 @@ pub fn create_standby(draft: &mut Draft<'_>, bucket: Bucket, asked: ReplicationL
         return Err(RootRefusal::Replication(ReplicationRefusal::Role(asked.role)));
     }
     if RemoteBucket::of(&bucket).is_some() {
-        return Err(RootRefusal::Replication(ReplicationRefusal::Elsewhere));
+        return Err(RootRefusal::Replication(ReplicationRefusal::Remote));
     }
     if !draft.remotes().stores.get(&asked.other.remote).is_some_and(Remote::is_store) {
         return Err(RootRefusal::Remote(RemoteRefusal::NoSuch(asked.other.remote)));

@@ -10,7 +10,7 @@ mod switch;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::PAGE_MAX;
-use holdfast_wire::moving::STAGING;
+use holdfast_wire::migration::STAGING;
 use holdfast_wire::replication::{KeyDifferences, ReplicaRefusal, SiteRole};
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 

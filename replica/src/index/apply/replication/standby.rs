@@ -6,6 +6,7 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
+use holdfast_wire::encryption::{KmsChoice, SealedBy};
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{ObjectKey, Seq, VersionId};
@@ -16,7 +17,6 @@ use holdfast_wire::replication::{
     Era, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, ReplicationLink,
 };
 use holdfast_wire::request::{Refusal, WriteOutcome};
-use holdfast_wire::sealed::{KmsChoice, SealedBy};
 
 use super::{done, marks};
 use crate::index::apply::object::{stored, take_body};

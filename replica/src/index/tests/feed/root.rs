@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::elsewhere::{Remote, RemoteRefusal, RemoteSetting};
 use holdfast_wire::feed::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, READERS_MAX};
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::{Remote, RemoteRefusal, RemoteSetting};
 use holdfast_wire::request::RootRefusal;
 
 use super::{LEDGER, THUMBS};
@@ -125,7 +125,7 @@ fn a_new_bucket_cannot_bring_its_own_feed() {
 #[test]
 fn a_target_cannot_hold_objects() {
     let mut root = Root::new();
-    let at = |remote: &str| vec![(Document::Elsewhere, format!("{remote}/theirs"))];
+    let at = |remote: &str| vec![(Document::Remote, format!("{remote}/theirs"))];
     root.set_remote(THUMBS, target("*", false)).unwrap();
     assert_eq!(root.create("away", at(THUMBS)), Err(RootRefusal::Remote(RemoteRefusal::NoSuch(THUMBS.to_owned()))));
     root.set_remote("store", Some(store())).unwrap();

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use holdfast_wire::condition::{ETags, WriteCondition};
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::elsewhere::RemoteBucket;
 use holdfast_wire::feed::ChangeKind::{
     AclChanged, Completed, Copied, Covered, Expired, ExpiredCovered, LegalHoldChanged, Put, Removed, RetentionChanged,
     Tagged, Untagged,
@@ -13,6 +12,7 @@ use holdfast_wire::feed::{Actor, Change, ChangeId, ChangeKind, FeedResponse, Gap
 use holdfast_wire::id::{Seq, VersionId};
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
 use holdfast_wire::lock::{BucketLock, LockMode, Retention};
+use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{Amend, Amendment, DeleteKey, PutObject, Refusal, RenameObject, Write, WriteOutcome};
 use holdfast_wire::usage::Quota;
 

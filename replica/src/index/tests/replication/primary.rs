@@ -1,6 +1,8 @@
 //! A version counts as replicated, and a time as complete, only when that is true.
 
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::encryption::rewrap::{Rewrap, SealSwap};
+use holdfast_wire::encryption::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 use holdfast_wire::feed::{Parking, Progress, ShardFeeds};
 use holdfast_wire::id::VersionId;
 use holdfast_wire::placement::HashRange;
@@ -9,8 +11,6 @@ use holdfast_wire::replication::{
     ReplicationProgress, SiteRole,
 };
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
-use holdfast_wire::rewrap::{Rewrap, SealSwap};
-use holdfast_wire::sealed::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 
 use super::{BUCKET, Side};
 use crate::index::command::{Command, FeedCommand};

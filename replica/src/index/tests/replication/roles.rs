@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
-use holdfast_wire::elsewhere::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting};
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::placement::Placement;
+use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting};
 use holdfast_wire::replication::{
     Era, PassCause, ProgressSelection, READER, ReplicationChange as Change, ReplicationLink, ReplicationProgress,
     ReplicationRefusal as Refusal, SharedSettings, SiteAnnouncement, SiteReport, SiteRole,

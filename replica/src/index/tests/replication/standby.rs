@@ -1,14 +1,14 @@
 //! A standby becomes what its primary is, however late or often requests arrive.
 
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::encryption::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy, stored_len};
 use holdfast_wire::id::{ClusterId, UploadId, VersionId};
 use holdfast_wire::lock::{BucketLock, LockMode, ObjectLock, Retention};
-use holdfast_wire::moving::STAGING;
+use holdfast_wire::migration::STAGING;
 use holdfast_wire::replication::{
     Era, READ_AGE_MAX_MS, ReplicaContent, ReplicaRefusal, ReplicaStep, ReplicaVersion, ReplicaWrite, SiteRole,
 };
 use holdfast_wire::request::{Amend, Amendment, Refusal, Write, WriteOutcome};
-use holdfast_wire::sealed::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy, stored_len};
 use holdfast_wire::usage::Quota;
 use proptest::prelude::*;
 

@@ -1,0 +1,4 @@
+//! Website configurations, and the URLs in them.
+
+pub mod location;
+pub mod validate;

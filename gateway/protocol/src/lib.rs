@@ -1,0 +1,18 @@
+//! What S3 specifies, apart from any caller or store: operations, documents and their limits, bodies, checksums and
+//! errors. The lowest crate of the gateway.
+
+pub mod body;
+pub mod checksum;
+pub mod document;
+pub mod document_limits;
+pub mod error;
+pub mod error_xml;
+#[cfg(any(test, feature = "fixtures"))]
+pub mod fixtures;
+pub mod header;
+pub mod limits;
+pub mod operation;
+pub mod refusal;
+pub mod secret;
+pub mod throughput;
+pub mod xml;

@@ -1,0 +1,71 @@
+//! S3's operations. The [`table`] has one row for each: what selects it, how it is supported, and which permissions it
+//! needs.
+//!
+//! The guard determines a request's operation once, and later stages receive the [`Operation`].
+
+mod requirement;
+#[macro_use]
+mod row;
+mod table;
+
+pub use self::requirement::{Requirement, RequirementCondition, RequirementTarget};
+pub use self::row::{OperationGroup, OperationRow, OperationSupport};
+pub use self::table::Operation;
+
+/// The kind of resource that a request's path names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PathKind {
+    /// The service root, which covers all buckets.
+    Service,
+    Bucket,
+    Object,
+}
+
+impl PathKind {
+    /// The name that CORS errors use.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Service => "SERVICE",
+            Self::Bucket => "BUCKET",
+            Self::Object => "OBJECT",
+        }
+    }
+}
+
+impl Operation {
+    /// Whether the body is an object's content, streamed; every other body is a small document.
+    pub fn streams(self) -> bool {
+        matches!(self, Self::PutObject | Self::UploadPart | Self::PostObject | Self::Replicate)
+    }
+
+    /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. The body of an STS request is a
+    /// form.
+    pub fn has_document(self) -> bool {
+        !self.streams() && self != Self::SecurityToken
+    }
+
+    /// Whether the operation reads the change feed. The gateway serves it without a handler of s3s.
+    pub fn watches(self) -> bool {
+        matches!(self, Self::ListenBucketNotification | Self::PullChanges)
+    }
+
+    /// The operation under which metrics and logs report this one. Configurations of one kind share an operation.
+    pub fn counted(self) -> Self {
+        self.row().counted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_carried_out_has_rights_that_allow_it() {
+        for operation in Operation::ALL
+            .iter()
+            .filter(|of| matches!(of.row().fate, OperationSupport::Served | OperationSupport::Stub))
+        {
+            assert!(!operation.row().needs.is_empty(), "{} is the root key's alone", operation.name());
+        }
+    }
+}

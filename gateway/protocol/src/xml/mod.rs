@@ -1,0 +1,119 @@
+//! Parses the XML that clients send according to XML 1.0, in one place for all documents and forms.
+//!
+//! The parser of s3s drops CDATA sections, supports only half of the character references, ignores encodings and skips
+//! unknown elements. So it receives documents from this module, normalized to a form that it cannot misread:
+//!
+//! ```text
+//!  bytes ─▶ encoding: text ─▶ shape: limits ─▶ reading: elements and text, each known to the schema ─▶ s3s
+//! ```
+
+pub mod encoding;
+pub mod malformed;
+pub mod reading;
+pub mod schema;
+pub mod shape;
+pub mod stored;
+pub mod writing;
+
+use std::borrow::Cow;
+
+use http::StatusCode;
+use s3s::{S3Error, s3_error};
+
+use self::schema::Schema;
+use crate::document_limits::{BodyLimit, COMPLETION_PARTS};
+use crate::error_xml;
+use crate::operation::Operation;
+use crate::refusal::{GuardRefusal, RefusalCause};
+
+/// S3's message for a document that it cannot parse.
+pub const MALFORMED: &str = "The XML you provided was not well-formed or did not validate against our published schema";
+
+/// The error for a document with more than `max` of `what`. S3 calls such a document malformed.
+pub fn too_many(max: usize, what: &'static str) -> S3Error {
+    let limit = shape::XmlLimitExceeded { max, what };
+    s3_error!(MalformedXML, "{MALFORMED}: {limit}")
+}
+
+/// Normalizes the document of `operation` for s3s, or rejects it.
+pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefusal> {
+    match schema::of(operation) {
+        Some(Schema::Xml(known)) => {
+            let text = encoding::of_xml(document).map_err(|error| unreadable("MalformedXML", &error))?;
+            shape::check(&text, BodyLimit::of(operation).elements).map_err(exceeded)?;
+            let plain = match reading::plain(&text, known) {
+                Ok(plain) if operation == Operation::PutBucketReplication => without_delete_replication(&plain),
+                // s3s would allocate hundreds of bytes for each empty part, before the caller is authorized.
+                Ok(plain)
+                    if operation == Operation::CompleteMultipartUpload
+                        && plain.matches("<Part>").count() > COMPLETION_PARTS =>
+                {
+                    return Err(exceeded(shape::XmlLimitExceeded { max: COMPLETION_PARTS, what: "parts" }));
+                }
+                plain => plain,
+            };
+            plain.map_err(|error| refused(&text, error))
+        }
+        Some(Schema::Json) => {
+            let text = encoding::of_json(document).map_err(|error| unreadable("MalformedPolicy", &error))?;
+            Ok(text.into_owned())
+        }
+        None => Err(GuardRefusal::not_implemented(RefusalCause::Document).with("Operation", operation.name())),
+    }
+}
+
+/// Removes MinIO's `DeleteReplication` from a normalized document, unless it is enabled. MinIO's clients always send
+/// the element, and s3s does not know it.
+fn without_delete_replication(plain: &str) -> Result<String, reading::XmlReadError> {
+    let mut pieces = plain.split("<DeleteReplication>");
+    let mut kept = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (inner, rest) = piece.split_once("</DeleteReplication>").ok_or(reading::XmlReadError::Malformed)?;
+        if !matches!(inner.trim(), "" | "<Status></Status>" | "<Status>Disabled</Status>") {
+            return Err(reading::XmlReadError::Unknown("Rule/DeleteReplication".to_owned()));
+        }
+        kept.push_str(rest);
+    }
+    Ok(kept)
+}
+
+/// The text of a document, as far as its encoding is known.
+pub fn text(document: &[u8]) -> Cow<'_, str> {
+    encoding::of_xml(document).unwrap_or_else(|_| String::from_utf8_lossy(document))
+}
+
+fn exceeded(limit: shape::XmlLimitExceeded) -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, "MalformedXML", format!("{MALFORMED}: {limit}"), RefusalCause::Document)
+}
+
+fn unreadable(code: &'static str, error: &encoding::XmlEncodingError) -> GuardRefusal {
+    GuardRefusal::new(StatusCode::BAD_REQUEST, code, error.to_string(), RefusalCause::Document)
+}
+
+fn refused(text: &str, error: reading::XmlReadError) -> GuardRefusal {
+    match error {
+        reading::XmlReadError::Malformed => {
+            let refusal = GuardRefusal::new(StatusCode::BAD_REQUEST, "MalformedXML", MALFORMED, RefusalCause::Document);
+            match malformed::element(text.as_bytes()) {
+                Some(element) => refusal.with("Element", element),
+                None => refusal,
+            }
+        }
+        reading::XmlReadError::Unknown(element) => {
+            let message = format!("The element {element} implies functionality that is not implemented.");
+            GuardRefusal { message: message.into(), ..GuardRefusal::not_implemented(RefusalCause::Document) }
+                .with("Element", element)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
+
+/// The text of an error document's `Message`, or its code if it has none.
+pub fn error_message(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    let document = shape::response(&text);
+    let message = document.as_ref().and_then(|it| it.descendants().find(|node| node.has_tag_name("Message"))?.text());
+    message.or(error_xml::code(body)).unwrap_or_default().to_owned()
+}

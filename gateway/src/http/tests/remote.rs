@@ -1,0 +1,374 @@
+//! What clients see of a bucket in a misbehaving remote store: never a truncated object or listing with a 200, and
+//! never a 404 for an object that may exist.
+
+use std::time::Duration;
+
+use holdfast_cluster::membership::Membership;
+use holdfast_cluster::router::{RouteError, Router, RouterOptions};
+use holdfast_gateway_store::cache::BodyCache;
+use holdfast_gateway_store::remote::{RemoteNets, RemoteRegistry, RemoteShared, registry};
+use holdfast_wire::encryption::secrets::Seal;
+use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::remote;
+use holdfast_wire::remote::Remote;
+use holdfast_wire::seam::{Net, OsRandom};
+use holdfast_wire::service::Service;
+use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::task::JoinSet;
+
+use super::*;
+use crate::s3::replica::Replica;
+use crate::s3::{S3Config, S3Service};
+
+/// How the remote store handles a request.
+#[derive(Clone)]
+enum Act {
+    /// Sends this response and closes the connection.
+    Say(String),
+    /// Reads the request and never responds.
+    Stall,
+    /// Closes the connection.
+    Hang,
+}
+
+type Script = Arc<Mutex<Box<dyn FnMut(&str) -> Act + Send>>>;
+
+/// A scripted remote store.
+struct Hostile {
+    address: String,
+    script: Script,
+    /// The head of each request, with the part of its body that arrived.
+    asked: Arc<Mutex<Vec<String>>>,
+    _tasks: JoinSet<()>,
+}
+
+impl Hostile {
+    async fn start() -> Self {
+        let listener = Seams::real().net.listen("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let script: Script = Arc::new(Mutex::new(Box::new(|_| Act::Hang)));
+        let asked: Arc<Mutex<Vec<String>>> = Arc::default();
+        let (does, hears) = (script.clone(), asked.clone());
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((stream, _)) = listener.accept().await {
+                connections.spawn(serve(stream, does.clone(), hears.clone()));
+            }
+        });
+        Self { address, script, asked, _tasks: tasks }
+    }
+
+    fn does(&self, script: impl FnMut(&str) -> Act + Send + 'static) {
+        *self.script.lock() = Box::new(script);
+        self.asked.lock().clear();
+    }
+
+    fn says(&self, answer: &str) {
+        let answer = answer.to_owned();
+        self.does(move |_| Act::Say(answer.clone()));
+    }
+}
+
+async fn serve(mut stream: Box<dyn holdfast_wire::seam::Connection>, script: Script, asked: Arc<Mutex<Vec<String>>>) {
+    let mut bytes = Vec::new();
+    let mut chunk = vec![0; 64 << 10];
+    let head = loop {
+        if let Some(end) = bytes.windows(4).position(|window| window == b"\r\n\r\n") {
+            break end + 4;
+        }
+        match stream.read(&mut chunk).await {
+            Ok(count) if count > 0 => bytes.extend_from_slice(&chunk[..count]),
+            _ => return,
+        }
+    };
+    let text = String::from_utf8_lossy(&bytes[..head]).into_owned();
+    let length = text.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
+    while bytes.len() < head + length.unwrap_or(0) {
+        match stream.read(&mut chunk).await {
+            Ok(count) if count > 0 => bytes.extend_from_slice(&chunk[..count]),
+            _ => {
+                asked.lock().push(format!("{text}CUT OFF"));
+                return;
+            }
+        }
+    }
+    asked.lock().push(String::from_utf8_lossy(&bytes).into_owned());
+    let act = (script.lock())(&text);
+    match act {
+        Act::Say(answer) => {
+            let _ = stream.write_all(answer.as_bytes()).await;
+            let _ = stream.shutdown().await;
+        }
+        Act::Stall => std::future::pending().await,
+        Act::Hang => {}
+    }
+}
+
+struct Loopback;
+
+impl RemoteNets for Loopback {
+    fn plain(&self) -> Arc<dyn Net> {
+        Seams::real().net
+    }
+
+    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
+        Err("not in this test".to_owned())
+    }
+}
+
+struct Known(remote::Remotes);
+
+#[async_trait::async_trait]
+impl registry::RemotesSource for Known {
+    async fn newer(&self, known: u64) -> Result<Option<remote::Remotes>, RouteError> {
+        Ok((self.0.version > known).then(|| self.0.clone()))
+    }
+}
+
+/// A gateway whose one bucket is in a hostile store.
+struct Stand {
+    gateway: Gateway,
+    there: Hostile,
+    replica: Replica,
+}
+
+impl Stand {
+    async fn start() -> Self {
+        let (seams, there) = (Seams::real(), Hostile::start().await);
+        let endpoint = format!("http://{}", there.address);
+        let secret = ClusterSecret::new("");
+        let sealed = Seal::new(&secret, remote::KEYS).seal(&OsRandom, &Remote::context("old", &endpoint), b"theirs");
+        let (region, access_key) = ("us-east-1".to_owned(), "THEIRKEY".to_owned());
+        let remote = Remote { endpoint, region, access_key, sealed, settings: Default::default() };
+        let known = Known(remote::Remotes { version: 1, stores: [("old".to_owned(), remote)].into() });
+        let common = RemoteShared::new(Arc::new(Loopback), seams.clock.clone(), seams.turns.clone(), Limits::default());
+        let common = common.with_read_timeout(Duration::from_millis(500));
+        let remotes = Arc::new(RemoteRegistry::new(Arc::new(known), &secret, Arc::new(common)));
+        let replica = Replica::default();
+        replica.away("old/theirs");
+        let local: Arc<dyn Service> = Arc::new(replica.clone());
+        let membership = Membership::start_with(Arc::new(replica.clone()), Some(local), Vec::new(), seams.clone());
+        let router = Router::new(membership, seams.clone(), RouterOptions::default());
+        let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
+        let cache = BodyCache::new(Some(32 << 20), Vec::new(), None, seams.random.clone());
+        let s3 = s3.with_remotes(remotes, &seams).with_cache(Some(Arc::new(cache)));
+        let buckets: Arc<dyn BucketSource> = Arc::new(s3.clone());
+        let gateway =
+            Gateway::start(config(Limits::default()), seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());
+        Self { gateway: gateway.await.unwrap(), there, replica }
+    }
+
+    fn request(&self, method: &str, target: &str) -> Request {
+        Request::new(method, target, &self.gateway.local_addr().to_string())
+    }
+
+    /// `None` if the connection was interrupted before the response was complete.
+    async fn send(&self, request: Request) -> Option<Response> {
+        let mut connection = Connection::open(&self.gateway.local_addr().to_string()).await;
+        let request = request.sign();
+        let _ = connection.try_write(&request.bytes()).await;
+        connection.response(request.method == "HEAD").await
+    }
+
+    async fn ask(&self, method: &str, target: &str, body: &str) -> (u16, String) {
+        let answer = self.send(self.request(method, target).body(body)).await.expect("an answer");
+        (answer.status, answer.code())
+    }
+}
+
+fn answer(status: &str, headers: &[&str], body: &str) -> String {
+    let headers: String = headers.iter().map(|header| format!("{header}\r\n")).collect();
+    format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n{headers}\r\n{body}", body.len())
+}
+
+fn error(status: &str, code: &str) -> String {
+    answer(status, &[], &format!("<?xml version=\"1.0\"?><Error><Code>{code}</Code><Message>secret</Message></Error>"))
+}
+
+const AWAY: (u16, &str) = (503, "ServiceUnavailable");
+
+#[tokio::test]
+async fn what_no_s3_would_say_is_a_503_and_what_it_says_is_passed_on() {
+    let stand = Stand::start().await;
+    let page = "<html><body>Welcome to the hotel</body></html>";
+    let cut = "<ListBucketResult><Name>theirs</Name><Contents><Key>a</Key>";
+    let within = "<?xml version=\"1.0\"?><Error><Code>InternalError</Code></Error>";
+    let (get, list) = (("GET", "/bucket/key", ""), ("GET", "/bucket?list-type=2", ""));
+    let complete = (
+        "POST",
+        "/bucket/key?uploadId=u",
+        "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>e</ETag></Part></CompleteMultipartUpload>",
+    );
+    let cases = [
+        (get, answer("200 OK", &["content-type: text/html"], page), AWAY),
+        (list, answer("200 OK", &["content-type: text/html"], page), AWAY),
+        (list, answer("200 OK", &[], cut), AWAY),
+        (list, answer("200 OK", &[], ""), AWAY),
+        (get, answer("302 Found", &["location: http://127.0.0.1:1/"], ""), AWAY),
+        (get, answer("404 Not Found", &[], page), AWAY),
+        (get, answer("502 Bad Gateway", &[], page), AWAY),
+        (get, error("503 Service Unavailable", "SlowDown"), AWAY),
+        (get, error("403 Forbidden", "InvalidAccessKeyId"), AWAY),
+        (get, error("403 Forbidden", "RequestTimeTooSkewed"), AWAY),
+        (get, "HTTP/1.1 200 OK\r\netag: \"e\"\r\n\r\nendless".to_owned(), AWAY),
+        (get, "nonsense\r\n\r\n".to_owned(), AWAY),
+        (complete, answer("200 OK", &[], within), AWAY),
+        (("PUT", "/bucket/key", "hello"), answer("200 OK", &["etag: \"00000000000000000000000000000000\""], ""), AWAY),
+        (get, error("404 Not Found", "NoSuchKey"), (404, "NoSuchKey")),
+        (get, error("412 Precondition Failed", "PreconditionFailed"), (412, "PreconditionFailed")),
+        (get, error("403 Forbidden", "AccessDenied"), (403, "AccessDenied")),
+        (("PUT", "/bucket/key", "hello"), error("403 Forbidden", "QuotaExceeded"), (403, "QuotaExceeded")),
+        (("GET", "/bucket/key?acl", ""), String::new(), (501, "NotImplemented")),
+        (("GET", "/bucket/a/../b", ""), String::new(), (400, "InvalidArgument")),
+    ];
+    for ((method, target, body), says, expected) in cases {
+        // Interleave a success, because five consecutive failures open the circuit breaker.
+        stand.there.says(&answer("204 No Content", &[], ""));
+        assert_eq!(stand.ask("DELETE", "/bucket/key", "").await.0, 204);
+        stand.there.says(&says);
+        let (status, code) = stand.ask(method, target, body).await;
+        assert_eq!((status, code.as_str()), expected, "{method} {target}: {says}");
+    }
+    assert_eq!(stand.replica.writes(), 1, "nothing was written here but that the bucket is there");
+}
+
+#[tokio::test]
+async fn a_store_that_is_gone_or_silent_is_a_503_and_left_alone() {
+    let stand = Stand::start().await;
+    stand.there.does(|_| Act::Stall);
+    let code = |(status, code): (u16, String)| (status, code);
+    let away = (503, "ServiceUnavailable".to_owned());
+    assert_eq!(code(stand.ask("GET", "/bucket/key", "").await), away);
+    assert_eq!(stand.there.asked.lock().len(), 1, "what was slow once is not asked again at once");
+    stand.there.does(|_| Act::Hang);
+    assert_eq!(code(stand.ask("GET", "/bucket/key", "").await), away);
+    assert_eq!(stand.there.asked.lock().len(), 3, "a read is tried three times");
+    assert_eq!(code(stand.ask("PUT", "/bucket/key", "x").await), away);
+    assert_eq!(stand.there.asked.lock().len(), 4, "a write once: it may have happened");
+    assert_eq!(code(stand.ask("GET", "/bucket/key", "").await), away);
+    assert_eq!(stand.there.asked.lock().len(), 4, "it is left alone");
+}
+
+#[tokio::test]
+async fn an_object_that_breaks_off_goes_on_or_breaks_the_connection() {
+    let stand = Stand::start().await;
+    let whole = "0123456789";
+    let begins = format!("HTTP/1.1 200 OK\r\netag: \"e\"\r\ncontent-length: 10\r\n\r\n{}", &whole[..4]);
+    let first = begins.clone();
+    stand.there.does(move |head| {
+        let Some(range) = head.lines().find(|line| line.starts_with("range: ")) else { return Act::Say(first.clone()) };
+        assert_eq!(range, "range: bytes=4-9");
+        assert!(head.contains("if-match: \"e\""), "{head}");
+        Act::Say(answer("206 Partial Content", &["etag: \"e\"", "content-range: bytes 4-9/10"], &whole[4..]))
+    });
+    let answered = stand.send(stand.request("GET", "/bucket/key")).await.expect("it went on");
+    assert_eq!((answered.status, answered.text().as_str()), (200, whole));
+
+    let (first, other) =
+        (begins.clone(), answer("206 Partial Content", &["etag: \"f\"", "content-range: bytes 4-9/10"], &whole[4..]));
+    stand.there.does(move |head| Act::Say(if head.contains("range: ") { other.clone() } else { first.clone() }));
+    assert!(stand.send(stand.request("GET", "/bucket/key")).await.is_none(), "the rest of another object");
+    stand.there.says(&begins);
+    assert!(stand.send(stand.request("GET", "/bucket/key")).await.is_none(), "a short object");
+}
+
+#[tokio::test]
+async fn a_404_without_a_word_counts_only_if_the_bucket_answers() {
+    let stand = Stand::start().await;
+    stand.there.says(&answer("404 Not Found", &[], ""));
+    let head = |stand: &Stand| stand.request("HEAD", "/bucket/key");
+    assert_eq!(stand.send(head(&stand)).await.unwrap().status, 503, "any server says that");
+    stand.there.does(|head| match head.starts_with("HEAD") {
+        true => Act::Say(answer("404 Not Found", &[], "")),
+        false => Act::Say(error("404 Not Found", "NoSuchKey")),
+    });
+    assert_eq!(stand.send(head(&stand)).await.unwrap().status, 404);
+    assert_eq!(stand.there.asked.lock().len(), 2, "it was asked what it meant");
+    assert_eq!(stand.send(head(&stand)).await.unwrap().status, 404);
+    assert_eq!(stand.there.asked.lock().len(), 3, "the bucket has answered a moment ago");
+}
+
+#[tokio::test]
+async fn a_body_that_is_not_what_the_client_says_never_becomes_whole() {
+    let stand = Stand::start().await;
+    stand.there.says(&answer("200 OK", &["etag: \"x\""], ""));
+    for length in [5, 300_000] {
+        let request = stand.request("PUT", "/bucket/key").header("x-amz-checksum-crc32", "AAAAAA==");
+        let answered = stand.send(request.body(&"x".repeat(length))).await.unwrap();
+        assert_eq!((answered.status, answered.code().as_str()), (400, "BadDigest"), "{length}");
+        let whole = |asked: &String| !asked.ends_with("CUT OFF");
+        assert!(!stand.there.asked.lock().iter().any(whole), "{length}");
+    }
+    let answered = stand.send(stand.request("PUT", "/bucket/key").body(&"x".repeat(300_000))).await.unwrap();
+    assert_eq!(answered.status, 200);
+    assert!(stand.there.asked.lock().last().unwrap().ends_with("xxx"));
+}
+
+#[tokio::test]
+async fn what_goes_there_is_signed_with_our_key_and_named_as_there() {
+    let stand = Stand::start().await;
+    stand.there.says(&answer(
+        "200 OK",
+        &["etag: \"e\"", "x-amz-version-id: v7", "set-cookie: c", "server: theirs"],
+        "hello",
+    ));
+    let request = stand.request("GET", "/bucket/a%20b?versionId=v7").header("x-amz-checksum-mode", "ENABLED");
+    let answered = stand.send(request).await.unwrap();
+    assert_eq!((answered.status, answered.text().as_str()), (200, "hello"));
+    assert_eq!(answered.header("x-amz-version-id"), Some("v7"));
+    assert_eq!((answered.header("set-cookie"), answered.header("server")), (None, None));
+    let asked = stand.there.asked.lock()[0].clone();
+    assert!(asked.starts_with("GET /theirs/a%20b?versionId=v7 HTTP/1.1\r\n"), "{asked}");
+    assert!(asked.contains("Credential=THEIRKEY/") && !asked.contains(ACCESS_KEY), "{asked}");
+    assert!(asked.contains("x-amz-checksum-mode: ENABLED"), "{asked}");
+}
+
+#[tokio::test]
+async fn bytes_may_be_cached_but_the_store_says_what_an_object_is() {
+    let stand = Stand::start().await;
+    let has = |etag: &'static str, note: &'static str, body: String| {
+        let headers =
+            [format!("etag: {etag}"), format!("x-amz-meta-note: {note}"), "x-amz-version-id: null".to_owned()];
+        let whole = answer("200 OK", &headers.each_ref().map(String::as_str), &body);
+        let head = whole.strip_suffix(&body).unwrap().to_owned();
+        let part = format!("content-range: bytes 100000-{}/{}", body.len() - 1, body.len());
+        let part = answer("206 Partial Content", &[&headers[0], &headers[1], &headers[2], &part], &body[100_000..]);
+        stand.there.does(move |asked| match (asked.starts_with("HEAD"), asked.contains("range: bytes=100000-")) {
+            (true, false) => Act::Say(head.clone()),
+            (true, true) => Act::Say(part.split_inclusive("\r\n\r\n").next().unwrap().to_owned()),
+            (false, true) => Act::Say(part.clone()),
+            (false, false) => Act::Say(whole.clone()),
+        });
+    };
+    let get = async |range: Option<&str>| {
+        let mut request = stand.request("GET", "/bucket/key");
+        if let Some(range) = range {
+            request = request.header("range", range);
+        }
+        let answer = stand.send(request).await.expect("an answer");
+        let asked: Vec<_> = stand.there.asked.lock().drain(..).map(|asked| asked[..4].trim().to_owned()).collect();
+        (answer.text(), answer.header("x-amz-meta-note").unwrap_or_default().to_owned(), asked.join(" "))
+    };
+    let (one, two) = ("1".repeat(200_000), "2".repeat(200_000));
+    has("\"a\"", "first", one.clone());
+    assert!(get(None).await == (one.clone(), "first".to_owned(), "GET".to_owned()));
+    assert!(get(None).await == (one.clone(), "first".to_owned(), "HEAD".to_owned()), "bytes are here");
+    has("\"a\"", "second", one.clone());
+    assert!(get(None).await == (one.clone(), "second".to_owned(), "HEAD".to_owned()), "what else has changed is seen");
+    let part = get(Some("bytes=100000-")).await;
+    assert!(part == (one[100_000..].to_owned(), "second".to_owned(), "HEAD".to_owned()), "{}", part.2);
+    has("\"b\"", "third", two.clone());
+    assert!(get(None).await == (two.clone(), "third".to_owned(), "HEAD GET".to_owned()), "it was replaced");
+    stand.there.does(|head| match head.starts_with("HEAD") {
+        true => Act::Say(answer("404 Not Found", &[], "")),
+        false => Act::Say(error("404 Not Found", "NoSuchKey")),
+    });
+    assert_eq!(stand.ask("GET", "/bucket/key", "").await, (404, "NoSuchKey".to_owned()));
+    has("W/\"c\"", "weak", one.clone());
+    for _ in 0..3 {
+        let (body, _, asked) = get(None).await;
+        assert!(body == one && asked.ends_with("GET"), "a weak ETag says nothing of bytes: {asked}");
+    }
+}

@@ -1,0 +1,7 @@
+//! The work that gateways do in the background on top of the object layer: they deliver events, replicate buckets and
+//! migrate them.
+
+pub mod feed;
+mod jobs;
+pub mod migration;
+pub mod replication;

@@ -1,0 +1,60 @@
+//! Recognizes what releases without SSE-KMS would fail to decode, or would misread.
+
+use crate::configuration::{BucketChange, Document};
+use crate::encryption::SealedBy;
+use crate::migration::MigrationChange;
+use crate::request::{RootRequest, Write};
+
+/// Whether a stored document makes SSE-KMS the bucket's default. An older gateway would apply SSE-S3 instead.
+pub fn is_kms_default(kind: Document, text: Option<&str>) -> bool {
+    kind == Document::Encryption && text.is_some_and(|text| text.contains("<SSEAlgorithm>aws:kms"))
+}
+
+impl Write {
+    /// Whether the write requires [`KMS_FORMAT`](crate::format::KMS_FORMAT) because of its keys.
+    pub fn needs_kms_format(&self) -> bool {
+        let seal = match self {
+            Self::Rewrap(_) => return true,
+            Self::Put(put) => put.attributes.seal.as_ref(),
+            Self::Copy(copy) => copy.attributes.seal.as_ref(),
+            Self::CreateUpload { upload, .. } => upload.attributes.seal.as_ref(),
+            Self::Bring(bring) => bring.version.as_ref().and_then(|(object, _)| object.detail.seal.as_ref()),
+            Self::Replicate(replica) => replica.version().and_then(|version| version.object.detail.seal.as_ref()),
+            Self::Delete { .. } | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::PutPart(_) => None,
+            Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) | Self::Differs(_) => None,
+        };
+        seal.is_some_and(|seal| matches!(seal.by, SealedBy::Transit(_) | SealedBy::Kms(_)))
+    }
+}
+
+impl BucketChange {
+    pub fn needs_kms_format(&self) -> bool {
+        matches!(self, Self::Document(kind, text) if is_kms_default(*kind, text.as_deref()))
+    }
+}
+
+impl MigrationChange {
+    pub fn needs_kms_format(&self) -> bool {
+        match self {
+            Self::Save(next) | Self::Progress(next) => {
+                is_kms_default(Document::Encryption, next.settings.encryption.as_deref())
+            }
+            Self::BeginWrite(..) | Self::EndWrite(..) => false,
+        }
+    }
+}
+
+impl RootRequest {
+    pub fn needs_kms_format(&self) -> bool {
+        match self {
+            Self::CreateBucket { documents, .. } => {
+                documents.iter().any(|(kind, text)| is_kms_default(*kind, Some(text)))
+            }
+            Self::ChangeBucket { change, .. } => change.needs_kms_format(),
+            Self::ReplaceDocument { kind, to, .. } => is_kms_default(*kind, to.as_deref()),
+            Self::ChangeMove(change) => change.needs_kms_format(),
+            Self::RaiseKmsFormat => true,
+            _ => false,
+        }
+    }
+}
