@@ -9,16 +9,13 @@
 //! An idle frame says that the sender is alive, and is read as an empty chunk. Releases before format 3 reject it.
 
 use std::collections::VecDeque;
-use std::hash::Hasher;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
-// Unlike `xxhash-rust`, which we use for short inputs, this crate detects AVX2 at run time and is twice as fast on long
-// bodies.
-use twox_hash::XxHash3_64;
+use holdfast_wire_sum::Sum;
 
 use crate::error::CallError;
 
@@ -83,26 +80,6 @@ fn data_head(len: usize) -> Bytes {
     head.put_u8(DATA);
     head.put_u32_le(len as u32);
     head.freeze()
-}
-
-/// The length and hash that an end frame carries. Unlike [`Framer`], it is not generic, so it is compiled in this
-/// crate, which is optimized even in debug builds.
-#[derive(Default)]
-struct Sum {
-    hash: XxHash3_64,
-    total: u64,
-}
-
-impl Sum {
-    fn update(&mut self, bytes: &[u8]) {
-        self.hash.write(bytes);
-        self.total += bytes.len() as u64;
-    }
-
-    /// The total and the hash.
-    fn close(&self) -> [u64; 2] {
-        [self.total, self.hash.finish()]
-    }
 }
 
 impl<S> Framer<S> {
@@ -191,8 +168,8 @@ impl Unframer {
             }
             END if self.gather(END_FRAME) => {
                 self.buffer.advance(1);
-                let said = [self.buffer.get_u64_le(), self.buffer.get_u64_le()];
-                Some(if said == self.sum.close() {
+                let claimed = [self.buffer.get_u64_le(), self.buffer.get_u64_le()];
+                Some(if claimed == self.sum.close() {
                     Ok(None)
                 } else {
                     Err(malformed("body length or checksum mismatch"))

@@ -67,7 +67,7 @@ impl AccessChecker {
     /// document is read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
         let (operation, who) = (call.operation, self.identify(call, access_key).await?);
-        let refused = operation.row().fate == OperationSupport::Refused;
+        let refused = operation.row().support == OperationSupport::Refused;
         if !who.is_root() && (refused || (!call.head.method.is_safe() && is_decided_by_path(operation))) {
             let intent = Intent { target: ObjectName::new(bucket, key), ..Intent::default() };
             Box::pin(self.check(call, &intent)).await?;

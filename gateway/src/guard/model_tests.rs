@@ -154,7 +154,7 @@ fn all_that_s3_has_is_known_or_refused() {
                     judge(wire, if wire == "list-type" { Ok(()) } else { inspect(value).map(drop) });
                 }
                 Some(_) => {}
-                None if found.row().fate == OperationSupport::Refused || of["streaming"] == true => {}
+                None if found.row().support == OperationSupport::Refused || of["streaming"] == true => {}
                 None => {
                     let mut elements = Vec::new();
                     documents(&model, of["shape"].as_str().expect("a shape"), &[wire], &mut elements);

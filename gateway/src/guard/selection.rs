@@ -97,7 +97,7 @@ pub fn operation(method: &Method, kind: PathKind, query: &str, headers: &HeaderM
         None => return posted_form(kind, headers).ok_or_else(|| method_not_allowed(method)),
     };
     modified.check(group.operations[at], selected.is_some())?;
-    Ok(group.told(at, |what| modified.has(what, headers)))
+    Ok(group.refined(at, |what| modified.has(what, headers)))
 }
 
 impl QueryModifiers {

@@ -31,8 +31,8 @@ pub enum PolicyProblem {
     SameSid(String),
     #[error("Statement IDs (SID) must be alpha-numeric: {0:?}")]
     Sid(String),
-    #[error("Policy has invalid action: {name:?}{}", meant.map_or(String::new(), |meant| format!(" (did you mean s3:{meant}?)")))]
-    Action { name: String, meant: Option<&'static str> },
+    #[error("Policy has invalid action: {name:?}{}", suggestion.map_or(String::new(), |suggestion| format!(" (did you mean s3:{suggestion}?)")))]
+    Action { name: String, suggestion: Option<&'static str> },
     #[error("Policy has invalid resource: {0:?}")]
     Resource(String),
     #[error("Action does not apply to any resource(s) in statement: {0}")]

@@ -238,7 +238,7 @@ impl PolicyParser<'_> {
         let names = texts(tree, &at)?;
         let mut patterns = Vec::with_capacity(names.len());
         for name in &names {
-            let bad = || wrong(&at, PolicyProblem::Action { name: name.clone(), meant: suggest_action(name) });
+            let bad = || wrong(&at, PolicyProblem::Action { name: name.clone(), suggestion: suggest_action(name) });
             if !self.is_action(name) || self.new && suggest_action(name).is_some() {
                 return Err(bad());
             }
@@ -402,8 +402,8 @@ fn wrong(at: impl Into<String>, problem: PolicyProblem) -> MalformedPolicy {
 
 /// The JSON parser's error, with the offending character.
 fn no_json(text: &str, error: &serde_json::Error) -> MalformedPolicy {
-    let said = json_too_deep(error).unwrap_or_else(|| error.to_string());
-    let reason = said.rsplit_once(" at line ").map_or(said.as_str(), |(reason, _)| reason);
+    let message = json_too_deep(error).unwrap_or_else(|| error.to_string());
+    let reason = message.rsplit_once(" at line ").map_or(message.as_str(), |(reason, _)| reason);
     let before: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
     let offset = text.floor_char_boundary(before + error.column().saturating_sub(1));
     let found = text[offset..].chars().next().filter(|_| !error.is_eof());

@@ -92,7 +92,7 @@ impl Issue {
 
 /// Every action that some request needs, sorted.
 pub fn enforced_actions() -> BTreeSet<&'static str> {
-    let served = Operation::ALL.iter().filter(|operation| operation.row().fate != OperationSupport::Refused);
+    let served = Operation::ALL.iter().filter(|operation| operation.row().support != OperationSupport::Refused);
     let s3 = served.flat_map(|operation| operation.row().needs).map(|need| need.action);
     let others = ["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "admin:Read", "admin:Write"];
     s3.chain(others).chain([DECRYPT, GENERATE_DATA_KEY, TAG_RESOURCE]).collect()

@@ -227,8 +227,8 @@ pub fn shown(rule: &Rule) -> LifecycleRule {
 
 /// Parses `x-amz-transition-default-minimum-object-size`. It is stored because clients poll until they read back the
 /// value that they set.
-pub fn size_varies(said: Option<&TransitionDefaultMinimumObjectSize>) -> S3Result<bool> {
-    match said.map(TransitionDefaultMinimumObjectSize::as_str) {
+pub fn size_varies(requested: Option<&TransitionDefaultMinimumObjectSize>) -> S3Result<bool> {
+    match requested.map(TransitionDefaultMinimumObjectSize::as_str) {
         None | Some(TransitionDefaultMinimumObjectSize::ALL_STORAGE_CLASSES_128K) => Ok(false),
         Some(TransitionDefaultMinimumObjectSize::VARIES_BY_STORAGE_CLASS) => Ok(true),
         Some(_) => Err(s3_error!(InvalidArgument, "Invalid value for x-amz-transition-default-minimum-object-size")),

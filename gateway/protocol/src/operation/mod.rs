@@ -63,7 +63,7 @@ mod tests {
     fn what_is_carried_out_has_rights_that_allow_it() {
         for operation in Operation::ALL
             .iter()
-            .filter(|of| matches!(of.row().fate, OperationSupport::Served | OperationSupport::Stub))
+            .filter(|of| matches!(of.row().support, OperationSupport::Served | OperationSupport::Stub))
         {
             assert!(!operation.row().needs.is_empty(), "{} is the root key's alone", operation.name());
         }

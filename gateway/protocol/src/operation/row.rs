@@ -23,7 +23,7 @@ pub struct OperationRow {
     /// The parameter or header that distinguishes it from the operation in the previous row, which has the same
     /// selector.
     pub with: Option<&'static str>,
-    pub fate: OperationSupport,
+    pub support: OperationSupport,
     /// The permissions that it requires. If empty, only the root key may perform it.
     pub needs: &'static [Requirement],
     /// The operation under which it is counted.
@@ -52,7 +52,7 @@ impl OperationGroup {
     }
 
     /// The operation at this index, or the next one if the request has its distinguishing parameter or header.
-    pub fn told(&self, at: usize, is_there: impl Fn(&str) -> bool) -> Operation {
+    pub fn refined(&self, at: usize, is_there: impl Fn(&str) -> bool) -> Operation {
         let next = self.operations.get(at + 1);
         let next = next.filter(|next| next.row().with.is_some_and(is_there));
         *next.unwrap_or(&self.operations[at])
@@ -62,12 +62,12 @@ impl OperationGroup {
 /// One row: `{ "SELECTOR" + "WITH" FATE: ACTION ON if WHEN, … }`.
 macro_rules! row {
     ($counted:ident {
-        $($selector:literal)? $(+ $with:literal)? $fate:ident $(: $($action:ident $on:ident $(if $when:ident)?),+)?
+        $($selector:literal)? $(+ $with:literal)? $support:ident $(: $($action:ident $on:ident $(if $when:ident)?),+)?
     }) => {
         OperationRow {
             selector: row!(@optional $($selector)?),
             with: row!(@optional $($with)?),
-            fate: OperationSupport::$fate,
+            support: OperationSupport::$support,
             needs: &[$($(Requirement {
                 action: concat!("s3:", stringify!($action)),
                 on: RequirementTarget::$on,

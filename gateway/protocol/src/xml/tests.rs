@@ -24,7 +24,7 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 
 #[test]
 fn text_is_text_however_it_is_written() {
-    for (written, meant) in [
+    for (written, expected) in [
         ("a<![CDATA[&]]>b", "a&b"),
         ("<![CDATA[tmp/]]>", "tmp/"),
         ("<![CDATA[<a>]]]]><![CDATA[>]]>", "<a>]]>"),
@@ -36,7 +36,7 @@ fn text_is_text_however_it_is_written() {
         (" a ", " a "),
         ("&amp;amp;", "&amp;"),
     ] {
-        assert_eq!(keys(delete(written).as_bytes()), Ok(vec![meant.to_owned()]), "{written}");
+        assert_eq!(keys(delete(written).as_bytes()), Ok(vec![expected.to_owned()]), "{written}");
     }
     let named =
         "<a:Delete xmlns:a='http://s3.amazonaws.com/doc/2006-03-01/'><a:Object><a:Key>k</a:Key></a:Object></a:Delete>";

@@ -40,7 +40,7 @@ fn refused() -> Vec<(&'static str, &'static str, &'static str)> {
 async fn what_is_never_carried_out_is_a_501_whatever_its_body() {
     let harness = Harness::plain().await;
     let all = refused();
-    let refused = Operation::ALL.iter().filter(|operation| operation.row().fate == OperationSupport::Refused);
+    let refused = Operation::ALL.iter().filter(|operation| operation.row().support == OperationSupport::Refused);
     let mut refused: Vec<_> = refused.map(|operation| operation.name()).collect();
     refused.sort_unstable();
     assert_eq!(all.iter().map(|(operation, ..)| *operation).collect::<Vec<_>>(), refused);

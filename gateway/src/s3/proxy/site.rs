@@ -70,7 +70,7 @@ mod tests {
     fn nothing_of_an_object_is_looked_for_here() {
         for method in ["GET", "HEAD", "PUT", "POST", "DELETE"] {
             let operations = OperationGroup::of(method, PathKind::Object).unwrap().operations.iter();
-            for operation in operations.filter(|operation| operation.row().fate == OperationSupport::Served) {
+            for operation in operations.filter(|operation| operation.row().support == OperationSupport::Served) {
                 assert_ne!(OperationSite::of(*operation), OperationSite::Local, "{}", operation.name());
             }
         }

@@ -47,7 +47,7 @@ fn every_operation_is_documented_as_it_is() {
     let documented = documented();
     assert_eq!(documented.len(), ALL);
     let mut carried_out = 0;
-    let all = Operation::ALL.iter().filter(|operation| operation.row().fate != OperationSupport::None);
+    let all = Operation::ALL.iter().filter(|operation| operation.row().support != OperationSupport::None);
     assert_eq!(all.clone().count(), ALL);
     for operation in all {
         let name = operation.name();
@@ -61,7 +61,7 @@ fn every_operation_is_documented_as_it_is() {
             }
             Some(_) => OperationSupport::Stub,
         };
-        assert_eq!(operation.row().fate, actual, "{name}: stubs, and only they, are in `stubs` or `unconfigured`");
+        assert_eq!(operation.row().support, actual, "{name}: stubs, and only they, are in `stubs` or `unconfigured`");
         let state = match actual {
             OperationSupport::Served => "yes",
             OperationSupport::Stub => "stub",

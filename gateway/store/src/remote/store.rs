@@ -329,9 +329,9 @@ impl RemoteStore {
 
     /// Finds out what an error without a document means. A 404 from a proxy looks the same as one from the store.
     async fn clarify(&self, outgoing: &OutgoingRequest, head: &Parts) -> RemoteRequestError {
-        let meant = response::of_status(outgoing, head);
+        let by_status = response::of_status(outgoing, head);
         let confirmed = self.observed.lock().confirmed.get(outgoing.bucket()).copied();
-        let probe = match meant {
+        let probe = match by_status {
             Some(error) if confirmed.is_some_and(|at| at.elapsed() < BUCKET_CONFIRMATION_TTL) => {
                 return RemoteRequestError::Rejected(Box::new(error));
             }
@@ -345,7 +345,7 @@ impl RemoteStore {
             }
             _ => OutgoingRequest::new(Method::GET, outgoing.bucket(), "").with("list-type", "2").with("max-keys", "1"),
         };
-        match (self.attempt(&probe, RequestPayload::Whole(Bytes::new()), RESPONSE_TIMEOUT).await, meant) {
+        match (self.attempt(&probe, RequestPayload::Whole(Bytes::new()), RESPONSE_TIMEOUT).await, by_status) {
             (Attempt::Done(Err(error)), _) => error,
             (Attempt::Done(Ok(_)), Some(error)) if outgoing.method == Method::GET => {
                 RemoteRequestError::Rejected(Box::new(error))

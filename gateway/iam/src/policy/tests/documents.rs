@@ -122,7 +122,7 @@ fn misspelt_actions_are_refused_with_the_right_name_and_stored_ones_count_as_eve
             "{{\"Statement\": {{\"Effect\": \"Deny\",\n \"Action\": [\"s3:ListBucket\", \"{action}\"], \"Resource\": \"*\"}}}}"
         )
     };
-    for (action, meant) in [
+    for (action, suggestion) in [
         ("s3:GetObjct", Some("GetObject")),
         ("S3:getobjetc", Some("GetObject")),
         ("s3:DeleteObjects", Some("DeleteObject")),
@@ -135,10 +135,10 @@ fn misspelt_actions_are_refused_with_the_right_name_and_stored_ones_count_as_eve
         ("sqs:GetObjct", None),
     ] {
         let refused = Policy::parse_new(&policy(action), PolicyKind::Identity, "").err();
-        assert_eq!(refused.is_some(), meant.is_some(), "{action}: {refused:?}");
-        if let (Some(error), Some(meant)) = (refused, meant) {
+        assert_eq!(refused.is_some(), suggestion.is_some(), "{action}: {refused:?}");
+        if let (Some(error), Some(suggestion)) = (refused, suggestion) {
             let expected = format!(
-                "Policy has invalid action: {action:?} (did you mean s3:{meant}?), line 2, character 30 (at Statement[0].Action)"
+                "Policy has invalid action: {action:?} (did you mean s3:{suggestion}?), line 2, character 30 (at Statement[0].Action)"
             );
             assert_eq!(error.to_string(), expected);
         }
@@ -151,14 +151,14 @@ fn misspelt_actions_are_refused_with_the_right_name_and_stored_ones_count_as_eve
 
 #[test]
 fn what_is_no_json_is_refused_with_the_character() {
-    for (text, said) in [
+    for (text, message) in [
         ("{\n \u{201c}Version\u{201d}: 1}", "key must be a string, found '“', line 2, character 2"),
         ("{\"Sid\": \"ö\", }", "trailing comma, found '}', line 1, character 14"),
         ("{\"Version\": 1", "EOF while parsing an object, line 1, character 13"),
         ("```json\n{}\n```", "expected value, found '`', line 1, character 1"),
     ] {
         let error = Policy::identity(text).unwrap_err().to_string();
-        assert!(error.ends_with(said), "{error}");
+        assert!(error.ends_with(message), "{error}");
     }
 }
 

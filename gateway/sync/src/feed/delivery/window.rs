@@ -143,7 +143,7 @@ pub struct Window {
 struct GapNotice {
     pending: Option<Gap>,
     /// The index of the last gap that the target has confirmed.
-    told: Option<u64>,
+    reported: Option<u64>,
     /// The earliest time of the next attempt; `Duration::MAX` during one.
     due: Duration,
     failures: u32,

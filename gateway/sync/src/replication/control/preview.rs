@@ -181,11 +181,11 @@ impl Replicator {
                 continue;
             };
             let ours = ours.as_ref().map(|it| (&it.summary, &it.lock));
-            let fate = match Loss::between(ours, (&theirs.summary, &theirs.lock), self.now_ms()) {
+            let outcome = match Loss::between(ours, (&theirs.summary, &theirs.lock), self.now_ms()) {
                 Some(Loss::Version(_)) => "exists only at the standby, and is removed",
                 _ => "gets this bucket's tags, locks and ACL",
             };
-            let (key, what) = (theirs.key.clone(), format!("version {} {fate}", theirs.summary.version()));
+            let (key, what) = (theirs.key.clone(), format!("version {} {outcome}", theirs.summary.version()));
             page.effects.push(ForeseenEffect {
                 key,
                 kind: EffectKind::Destroys,

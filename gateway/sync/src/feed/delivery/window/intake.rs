@@ -36,7 +36,7 @@ impl Window {
             self.ledger.follow(page.cursor);
         }
         self.rounds.observe(page.parked, page.retries, now);
-        self.gap.pending = page.gap.filter(|gap| Some(gap.index) != self.gap.told);
+        self.gap.pending = page.gap.filter(|gap| Some(gap.index) != self.gap.reported);
 
         let (start, is_large) = (after.max(page.cursor), page.changes.len() >= PAGE_MAX as usize / 2);
         let changes = page.changes.into_iter().filter(|(change, _)| wanted(change));

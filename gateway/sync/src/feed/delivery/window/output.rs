@@ -173,7 +173,7 @@ impl Window {
             Load::Scouted(_) => {}
             Load::Gap(gap) => {
                 let pending = self.gap.pending.filter(|pending| pending.index != gap.index);
-                self.gap = GapNotice { pending, told: Some(gap.index), ..GapNotice::default() };
+                self.gap = GapNotice { pending, reported: Some(gap.index), ..GapNotice::default() };
                 self.ledger.announce(gap.index);
             }
             Load::Changes(changes) => {
