@@ -59,7 +59,7 @@ class Listeners(unittest.TestCase):
         return status_of(self.server.send(listener, head))
 
     def test_only_the_front_serves_http(self):
-        files = [*REPOSITORY.glob("src/**/*.rs"), *REPOSITORY.glob("gateway/src/**/*.rs")]
+        files = [*REPOSITORY.glob("src/**/*.rs"), *REPOSITORY.glob("gateway/**/*.rs")]
         product = [file.relative_to(REPOSITORY) for file in files if "serve_connection" in file.read_text()]
         self.assertEqual([str(file) for file in product if "tests" not in str(file)], ["gateway/src/front/connection.rs"])
 

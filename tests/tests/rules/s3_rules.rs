@@ -18,7 +18,7 @@ const AROUND: &[Row] = &[
         "gateway/src/http/tests/guarding.rs",
         &["every_response_carries_the_ids_and_every_error_names_them", "errors_of_head_requests_have_ids_but_no_body"],
     ),
-    ("small error documents are completed", "gateway/src/guard/error_xml.rs", &["what_is_missing_is_added_once"]),
+    ("small error documents are completed", "gateway/protocol/src/error_xml.rs", &["what_is_missing_is_added_once"]),
     (
         "preflights and headers by the bucket's CORS rules",
         "gateway/src/http/tests/guarding.rs",
@@ -73,11 +73,11 @@ const AROUND: &[Row] = &[
     ),
     (
         "announced trailers must arrive and be the announced ones",
-        "gateway/src/checksum/claim.rs",
+        "gateway/protocol/src/checksum/claim.rs",
         &["an_announced_trailer_must_arrive_and_be_the_announced_one", "headers_hold"],
     ),
-    ("errors of streams are told apart and never a 500", "gateway/src/error.rs", &["bodies_never_become_a_500"]),
-    ("through all wrappers", "gateway/src/body.rs", &["stream_errors_are_told_apart_through_wrappers"]),
+    ("errors of streams are told apart and never a 500", "gateway/protocol/src/error.rs", &["bodies_never_become_a_500"]),
+    ("through all wrappers", "gateway/protocol/src/body.rs", &["stream_errors_are_told_apart_through_wrappers"]),
     (
         "aws-chunked is stripped from the content encoding wherever it stands",
         "gateway/src/s3/request.rs",
@@ -90,7 +90,7 @@ const AROUND: &[Row] = &[
     ("url encoding of listings", "gateway/src/s3/list.rs", &["url_encoding_keeps_slashes_and_escapes_plus_and_space"]),
     (
         "documents mean what XML 1.0 says, in every encoding, and have no element that nothing reads",
-        "gateway/src/xml/tests.rs",
+        "gateway/protocol/src/xml/tests.rs",
         &[
             "every_document_means_what_another_parser_says",
             "encodings_are_those_that_documents_are_in",
@@ -115,7 +115,7 @@ const AROUND: &[Row] = &[
     ),
     (
         "errors have their statuses and keep their headers",
-        "gateway/src/error.rs",
+        "gateway/protocol/src/error.rs",
         &[
             "refusals_are_those_of_s3",
             "what_may_be_repeated_is_a_503_with_retry_after",
@@ -169,7 +169,7 @@ const BEHAVIOUR: &[Row] = &[
     ),
     (
         "multipart: checksums of parts make the whole's",
-        "gateway/src/checksum/combine.rs",
+        "gateway/protocol/src/checksum/combine.rs",
         &["a_combined_crc_is_that_of_the_whole"],
     ),
     (
