@@ -10,7 +10,7 @@ import time
 import pages
 from engine import ROOT
 from namespace import Skipped, zones
-from release import Release
+from release import IMAGE_UNDER_TEST, Release
 
 OLD_CHART = "c299f35"
 
@@ -99,9 +99,10 @@ def old_chart(release, options):
         raise Skipped(f"this clone does not have commit {OLD_CHART}")
     (release.namespace.directory / "old.tar").write_bytes(archive.stdout)
     release.sh(pages.code("create secret generic holdfast "))
-    release.sh("""mkdir old && tar -C old -xf old.tar
-        helm install holdfast ./old --set image.repository="$IMAGE",tls.mode=none,route.enabled=false,fsGroup=1001""",
-               env={"IMAGE": options.old_image} if options.old_image else None)
+    # The old chart's default tag is that of its own release.
+    image = f"image.repository={shlex.quote(options.old_image)}" if options.old_image else IMAGE_UNDER_TEST
+    release.sh(f"""mkdir old && tar -C old -xf old.tar
+        helm install holdfast ./old --set {image},tls.mode=none,route.enabled=false,fsGroup=1001""")
     release.healthy()
     release.expose()
     release.verify()

@@ -6,6 +6,7 @@ import pages
 from botocore.exceptions import ClientError
 from engine import until
 from namespace import TIMEOUT, Skipped
+from release import IMAGE_UNDER_TEST
 
 CHART = "openshift/helm/holdfast"
 
@@ -43,7 +44,7 @@ def upgrade(release, _options):
     before = identities(release)
     release.sh(f"helm get values holdfast -o yaml >ours.yaml && helm upgrade holdfast {CHART} -f ours.yaml --dry-run=server")
     with release.load():
-        release.sh(f'helm upgrade holdfast {CHART} --reuse-values --set image.repository="$IMAGE"')
+        release.sh(f"helm upgrade holdfast {CHART} --reuse-values --set {IMAGE_UNDER_TEST}")
         release.healthy()
     assert not before & identities(release), "a pod was not replaced"
 

@@ -3,16 +3,20 @@
 import contextlib
 import json
 import random
+import re
 import warnings
 
 from clients import BUCKET, Clients, connect
-from engine import until
+from engine import ROOT, until
 from namespace import TIMEOUT, nodes
 
 # Seconds between the requests of each of three clients.
 PAUSE = 0.25
 # Each client run also verifies this many objects of earlier runs.
 SAMPLE = 40
+TAG = re.search(r"^  tag: (.*)", (ROOT / "openshift/helm/holdfast/values.yaml").read_text(), re.MULTILINE)[1]
+# The chart values that select the image under test, whatever the chart's defaults are.
+IMAGE_UNDER_TEST = f'image.repository="$IMAGE",image.tag={TAG}'
 
 # The certificates name the Service, whereas the clients connect to a node's address.
 warnings.filterwarnings("ignore", "Unverified HTTPS request")
