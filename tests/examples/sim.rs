@@ -58,6 +58,9 @@ struct Arguments {
     /// Start no further run after this many CPU seconds
     #[arg(long)]
     budget: Option<u64>,
+    /// Begin with the scenario at this position in the list, so that runs with a budget can take turns
+    #[arg(long, default_value_t = 0)]
+    turn: usize,
     /// A bug to plant, in a build with the feature `planted-faults`
     #[arg(long, default_value = "")]
     planted: String,
@@ -84,7 +87,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    let scenarios: Vec<Scenario> = match arguments.scenario.as_str() {
+    let mut scenarios: Vec<Scenario> = match arguments.scenario.as_str() {
         "all" => Scenario::ALL.to_vec(),
         names => names.split(',').map(Scenario::of).collect::<Option<_>>().unwrap_or_default(),
     };
@@ -92,6 +95,8 @@ fn main() -> ExitCode {
         eprintln!("sim: unknown scenario {}", arguments.scenario);
         return ExitCode::from(2);
     }
+    let first = arguments.turn % scenarios.len();
+    scenarios.rotate_left(first);
     if scenarios.len() > 1 || arguments.seeds > 1 {
         return many(&arguments, &scenarios);
     }

@@ -1,5 +1,5 @@
-//! The quick simulation test: first determinism, and then as many seeds as fit in sixteen CPU seconds.
-//! `SIM_CPU_SECONDS=600` extends it, and `make prove` runs the long version with planted bugs.
+//! Simulations with fixed seeds, and the quick one: as many runs as fit in sixteen CPU seconds, beginning with the
+//! scenario whose turn it is. `SIM_CPU_SECONDS=600` extends it, and `make prove` runs the long version with planted bugs.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -112,12 +112,21 @@ fn blobs_are_coded_moved_and_decoded_again() {
 }
 
 #[test]
+fn each_turn_begins_with_the_next_scenario() {
+    // The budget ends in the first run.
+    let first = |turn| sim(&["power,kill", "--turn", turn, "--safety", "1", "--budget", "1"]).1;
+    assert!(first("1").starts_with("kill seed 1 ") && first("2").starts_with("power seed 1 "));
+}
+
+#[test]
 fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);
     // Side by side: a simulation has one thread.
     let half = u64::max(budget / 2, 1).to_string();
+    // The Makefile sets it to the number of commits.
+    let turn = format!("--turn={}", std::env::var("SIM_TURN").as_deref().unwrap_or("0"));
     let run = |(scenarios, first, erasure)| {
-        sim(&[scenarios, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half, erasure])
+        sim(&[scenarios, &turn, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half, erasure])
     };
     std::thread::scope(|scope| {
         // The budget ends within the first seeds, so each side takes one half.
