@@ -14,10 +14,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use holdfast_cluster::membership::{Dial, Membership};
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway::auth::{BucketSource, RootKey};
+use holdfast_gateway::assembly::{GatewaySettings, assemble};
+use holdfast_gateway::auth::RootKey;
 use holdfast_gateway::http::{Gateway, GatewayConfig};
 use holdfast_gateway::s3::replica::Replica;
-use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::seam::{Clock, Connection, Listener, Net, Random, Scheduler, Seams, SystemClock};
 use holdfast_wire::service::Service;
@@ -162,11 +162,8 @@ async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gate
     let local: Arc<dyn Service> = Arc::new(replica.clone());
     let membership = Membership::start_with(Arc::new(Dialed(replica)), Some(local), Vec::new(), seams.clone());
     let router = Router::new(membership, seams.clone(), RouterOptions::default());
-    let buckets: Arc<dyn BucketSource> = Arc::new(router.clone());
-    let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
     let config = GatewayConfig { domains: vec![DOMAIN.to_owned()], ..GatewayConfig::new("stand", root) };
-    let starting = Gateway::start(config, seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());
-    starting.await.expect("a gateway")
+    assemble(GatewaySettings::new(config, &seams), router, seams).await.expect("a gateway").server
 }
 
 /// Parses the last response, skipping interim ones.

@@ -7,11 +7,12 @@ use futures::FutureExt;
 use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
+use holdfast_gateway::assembly::AssembledGateway;
 use holdfast_gateway::front::Front;
 use holdfast_gateway::http::Gateway;
-use holdfast_gateway::metrics::{self as gateway_metrics, GatewayMetrics};
+use holdfast_gateway::metrics as gateway_metrics;
 use holdfast_gateway_store::outbound::proxy::ProxySettings;
-use holdfast_gateway_store::remote::{RemoteRegistry, RemoteShared};
+use holdfast_gateway_store::remote::RemoteShared;
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
@@ -193,33 +194,29 @@ impl Process {
         let (buckets, stop) = (TaskTracker::new(), CancellationToken::new());
         if let Some(root) = &config.root {
             let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
-            let elsewhere = RemoteRegistry::new(Arc::new(router.clone()), &config.shared_secret(), common.clone());
-            let elsewhere = remotes.insert(Arc::new(elsewhere)).clone();
-            let used = elsewhere.clone();
-            registry.register(move |page| metrics::remote::remotes(page, &used.request_counts(), &used.errors()));
-            let counters = Arc::new(GatewayMetrics::default());
             let kept = config.shared_secret();
             let kept = (!config.cluster_secret.reveal().is_empty()).then_some(&kept);
             let cache = cache::open(&config.cache, kept, seams.random.clone(), &files).await;
             let counted = cache.clone();
-            registry.register(move |page| {
-                metrics::cache(page, &counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
-            });
             let minio = config.minio.clone().map(|minio| {
                 let creator = BucketCreator::new(minio, router.clone(), files.clone(), config.default_ownership);
                 buckets.spawn(stop.clone().run_until_cancelled_owned(creator.clone().create_at_startup()));
                 creator.gateway_defaults()
             });
-            let (server, service, keyring) = gateway::start(
+            let AssembledGateway { server, service, keyring, remotes: used, metrics: counters } = gateway::start(
                 &config,
                 root,
-                (&router, elsewhere, cache, minio),
+                (&router, common.clone(), cache, minio),
                 (&seams, providers.clone(), &master_keys),
-                counters.clone(),
                 faults.as_deref(),
                 audit.clone(),
             )
             .await?;
+            remotes = Some(used.clone());
+            registry.register(move |page| metrics::remote::remotes(page, &used.request_counts(), &used.errors()));
+            registry.register(move |page| {
+                metrics::cache(page, &counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
+            });
             if let Some(listener) = config.minio.as_ref().and_then(|it| sockets.take(it.loopback_listen.as_ref()?)) {
                 server.also_listen(listener, config.tls.covers(Port::S3));
             }

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use holdfast_cluster::router::Router;
+use holdfast_gateway::assembly::{AssembledGateway, GatewaySettings, assemble};
 use holdfast_gateway::audit::Auditor;
-use holdfast_gateway::auth::{BucketSource, Keyring, RootKey};
+use holdfast_gateway::auth::RootKey;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
-use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway::minio::MinioDefaults;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::sts::code::RelyingParty;
@@ -93,20 +93,19 @@ pub fn serve_websites(config: &Config, server: &Gateway, service: &S3Service, li
     }
 }
 
-/// Starts the gateway. Also returns its S3 service and its keyring.
+/// Starts the gateway.
 pub async fn start(
     config: &Config,
     root: &crate::config::RootCredentials,
-    (router, remotes, cache, minio): (&Router, Arc<RemoteRegistry>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
+    (router, remotes, cache, minio): (&Router, Arc<RemoteShared>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
     (seams, providers, keys): (&Seams, OidcNets, &MasterKeys),
-    metrics: Arc<GatewayMetrics>,
     faults: Option<&FaultInjector>,
     audit: AuditLog,
-) -> Result<(Gateway, S3Service, Arc<Keyring>), StartError> {
+) -> Result<AssembledGateway, StartError> {
     let (access, secret) = (root.access.clone(), SigningSecret::new(root.secret.reveal()));
     let key =
         if minio.is_some() { RootKey::with_any_characters(access, secret) } else { RootKey::new(access, secret) }?;
-    let mut gateway = GatewayConfig::new(config.s3_listen.clone(), key.clone());
+    let mut gateway = GatewayConfig::new(config.s3_listen.clone(), key);
     gateway.domains = config.s3_domains.clone();
     gateway.limits = config.limits.clone();
     gateway.region = config.region.clone();
@@ -118,15 +117,6 @@ pub async fn start(
     gateway.oidc_nets = Some(providers);
     gateway.secure = config.tls.covers(Port::S3);
     gateway.trusted_proxies.clone_from(&config.trusted_proxies);
-    let source = Arc::new(router.clone());
-    let mut keyring = Keyring::new(key, &config.shared_secret(), seams.clock.clone(), Some(source));
-    if config.cluster_secret.reveal().is_empty() {
-        // Anyone could derive session credentials from the empty secret, and the S3 port may be public.
-        let other = config.other_cluster_secret.as_ref().map(Secret::reveal);
-        keyring = keyring.with_session_secret(&ClusterSecret::new(root.secret.reveal()).or(other));
-    }
-    let keyring = Arc::new(keyring);
-    gateway.keyring = Some(keyring.clone());
     gateway.access_log = config.access_log;
     gateway.sampling = config.sampling;
     gateway.minio.clone_from(&minio);
@@ -138,14 +128,25 @@ pub async fn start(
     s3.region = config.region.clone();
     s3.keys = keys.provider();
     s3.customer_keys_over_http = config.customer_keys_over_http;
-    let service = S3Service::new(router.clone(), seams.random.clone(), s3);
-    let service = service.with_remotes(remotes, seams).with_cache(cache);
+    // Anyone could derive session credentials from the empty secret, and the S3 port may be public.
+    let session_secret =
+        config.cluster_secret.reveal().is_empty().then(|| {
+            ClusterSecret::new(root.secret.reveal()).or(config.other_cluster_secret.as_ref().map(Secret::reveal))
+        });
     let view = router.clone();
     let readiness: Readiness = Arc::new(move || {
         let reasons = ops::not_ready(view.view().as_deref(), &[], false);
         if reasons.is_empty() { Ok(()) } else { Err(reasons.join("; ")) }
     });
-    let buckets: Arc<dyn BucketSource> = Arc::new(service.clone());
-    let server = Gateway::start(gateway, seams.clone(), service.clone(), Some(buckets), readiness, metrics).await?;
-    Ok((server, service, keyring))
+    let settings = GatewaySettings {
+        listener: gateway,
+        s3,
+        secret: config.shared_secret(),
+        session_secret,
+        identities: Some(Arc::new(router.clone())),
+        remotes,
+        cache,
+        readiness,
+    };
+    Ok(assemble(settings, router.clone(), seams.clone()).await?)
 }

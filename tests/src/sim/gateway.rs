@@ -5,20 +5,19 @@ use std::sync::Arc;
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway::auth::{BucketSource, RootKey};
-use holdfast_gateway::http::{Gateway, GatewayConfig};
-use holdfast_gateway::metrics::GatewayMetrics;
-use holdfast_gateway::s3::{S3Config, S3Service};
+use holdfast_gateway::assembly::{AssembledGateway, GatewaySettings, assemble};
+use holdfast_gateway::auth::RootKey;
+use holdfast_gateway::http::GatewayConfig;
 use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::cache::tier::{BlockName, Tier, TierError};
-use holdfast_gateway_store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
+use holdfast_gateway_store::remote::{PlainNets, RemoteShared};
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::{Net, Seams, SystemClock};
+use holdfast_wire::seam::{Seams, SystemClock};
 use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
@@ -33,7 +32,7 @@ pub struct GatewayPlan {
     /// The cluster secret.
     pub secret: &'static str,
     pub seeds: Vec<String>,
-    /// With a cache tier, the gateway also serves remote buckets and works on migrations.
+    /// With a cache tier, the gateway also works on migrations.
     pub tier: Option<Arc<FaultyTier>>,
     /// Whether the gateway delivers changes to targets and standbys.
     pub delivers: bool,
@@ -42,52 +41,44 @@ pub struct GatewayPlan {
 }
 
 impl GatewayPlan {
-    /// Assembles the product's own components, as the product does, and runs them forever.
+    /// Runs the gateway forever. Its clients use only the root key.
     pub async fn run(self, seams: Seams) {
         let secret = ClusterSecret::new(self.secret);
         let client = Client::new(seams.clone(), secret.clone());
         let membership = Membership::start(client, None, self.seeds, seams.clone());
         let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
         let keys = keys();
-        let root = RootKey::new(keys.access.clone(), SigningSecret::new(keys.secret)).expect("a valid key");
-        let mut s3 = S3Config::new(keys.access);
-        if self.tier.is_some() || self.replicates {
-            // Small bodies then become blobs, which are cached and replicated in their own way.
-            s3.inline_max = SMALL_INLINE_MAX;
-        }
-        let day_ms = s3.lifecycle_day_ms;
-        let mut service = S3Service::new(router.clone(), seams.random.clone(), s3);
-        if self.tier.is_some() || self.delivers {
-            let remotes = RemoteRegistry::new(Arc::new(router.clone()), &secret, remote_shared(&seams));
-            service = service.with_remotes(Arc::new(remotes), &seams);
-        }
-        let serves_all = self.tier.is_some() || self.replicates;
-        if let Some(tier) = self.tier {
+        let root = RootKey::new(keys.access, SigningSecret::new(keys.secret)).expect("a valid key");
+        let listener = GatewayConfig::new(format!("{}:9000", self.name), root);
+        let cache = self.tier.map(|tier| {
             // Only one gateway also caches in memory, so that many reads reach the tier.
-            let cache =
-                BodyCache::new((self.name == "g1").then_some(8 << 20), vec![tier], Some(&secret), seams.random.clone());
-            service = service.with_cache(Some(Arc::new(cache)));
+            let memory = (self.name == "g1").then_some(8 << 20);
+            Arc::new(BodyCache::new(memory, vec![tier], Some(&secret), seams.random.clone()))
+        });
+        let migrates = cache.is_some();
+        let remotes = remote_shared(&seams);
+        let mut settings = GatewaySettings { secret, remotes, cache, ..GatewaySettings::new(listener, &seams) };
+        if migrates || self.replicates {
+            // Small bodies then become blobs, which are cached and replicated in their own way.
+            settings.s3.inline_max = SMALL_INLINE_MAX;
+        }
+        let (region, day_ms) = (settings.s3.region.clone(), settings.s3.lifecycle_day_ms);
+        let AssembledGateway { server: _server, service, metrics, .. } =
+            assemble(settings, router.clone(), seams.clone()).await.expect("the simulated port is free");
+        if migrates {
             tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).run(seams.clone()));
         }
-        let buckets: Arc<dyn BucketSource> =
-            if serves_all { Arc::new(service.clone()) } else { Arc::new(router.clone()) };
-        let config = GatewayConfig::new(format!("{}:9000", self.name), root);
-        let metrics = Arc::new(GatewayMetrics::default());
         if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
             if self.replicates {
                 tokio::spawn(ReplicationJob::new(replicator.clone()).run(seams.clone()));
             }
             if self.delivers {
-                let (region, metrics) = (config.region.clone(), metrics.clone());
                 tokio::spawn(
                     Delivery::new(router, targets, replicator, region, metrics.deliveries().clone(), seams.clone())
                         .run(),
                 );
             }
         }
-        let _gateway = Gateway::start(config, seams, service, Some(buckets), Arc::new(|| Ok(())), metrics)
-            .await
-            .expect("the simulated port is free");
         let _membership = membership;
         std::future::pending().await
     }
@@ -98,18 +89,6 @@ pub fn remote_shared(seams: &Seams) -> Arc<RemoteShared> {
     // `s3s` compares the time of a signature with the real clock.
     let (nets, clock) = (Arc::new(PlainNets(seams.net.clone())), Arc::new(SystemClock));
     Arc::new(RemoteShared::new(nets, clock, seams.turns.clone(), Limits::default()))
-}
-
-struct PlainNets(Arc<dyn Net>);
-
-impl RemoteNets for PlainNets {
-    fn plain(&self) -> Arc<dyn Net> {
-        self.0.clone()
-    }
-
-    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
-        Err("the simulated network has no TLS".to_owned())
-    }
 }
 
 /// A cache tier that all gateways share. It sometimes fails, flips a bit, or returns a different block.

@@ -76,7 +76,11 @@ const AROUND: &[Row] = &[
         "gateway/protocol/src/checksum/claim.rs",
         &["an_announced_trailer_must_arrive_and_be_the_announced_one", "headers_hold"],
     ),
-    ("errors of streams are told apart and never a 500", "gateway/protocol/src/error.rs", &["bodies_never_become_a_500"]),
+    (
+        "errors of streams are told apart and never a 500",
+        "gateway/protocol/src/error.rs",
+        &["bodies_never_become_a_500"],
+    ),
     ("through all wrappers", "gateway/protocol/src/body.rs", &["stream_errors_are_told_apart_through_wrappers"]),
     (
         "aws-chunked is stripped from the content encoding wherever it stands",

@@ -29,7 +29,7 @@ mod walk;
 pub use self::exchange::{RemoteResponse, RequestPayload};
 pub use self::objects::{RemoteObjects, parse_tags};
 pub use self::registry::RemoteRegistry;
-pub use self::shared::{LONG_RESPONSE_TIMEOUT, RESPONSE_TIMEOUT, RemoteNets, RemoteShared, TlsClient};
+pub use self::shared::{LONG_RESPONSE_TIMEOUT, PlainNets, RESPONSE_TIMEOUT, RemoteNets, RemoteShared, TlsClient};
 pub use self::sign::{PayloadSigning, RemoteSecret, RemoteSigner, SignableRequest};
 pub use self::sink::{RemoteSink, metadata_value};
 pub use self::store::{Product, RemoteStore};

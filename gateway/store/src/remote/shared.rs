@@ -30,6 +30,19 @@ pub trait RemoteNets: Send + Sync + 'static {
     }
 }
 
+/// One network, without TLS.
+pub struct PlainNets(pub Arc<dyn Net>);
+
+impl RemoteNets for PlainNets {
+    fn plain(&self) -> Arc<dyn Net> {
+        self.0.clone()
+    }
+
+    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
+        Err("this network has no TLS".to_owned())
+    }
+}
+
 /// The parts of a network with TLS.
 #[async_trait::async_trait]
 pub trait TlsClient: Send + Sync + 'static {
