@@ -56,6 +56,9 @@ struct Arguments {
     /// Markdown page to write the results into
     #[arg(long)]
     write: Option<PathBuf>,
+    /// The commit under test, which the page names above each result
+    #[arg(long, default_value = "", env = "BUILD_COMMIT")]
+    commit: String,
 }
 
 fn main() -> ExitCode {
@@ -73,7 +76,10 @@ fn main() -> ExitCode {
 fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
     let wanted = |part| arguments.parts.is_empty() || arguments.parts.contains(&part);
     let sim = std::env::current_exe().unwrap_or_default().with_file_name("sim");
-    let write = |part: &str, text: &str| arguments.write.as_ref().map_or(Ok(()), |path| page::write(path, part, text));
+    let write = |part: &str, text: &str| {
+        let text = page::with_commit(&arguments.commit, text);
+        arguments.write.as_ref().map_or(Ok(()), |path| page::write(path, part, &text))
+    };
     let show = |part: &str, text: String| {
         println!("{text}");
         write(part, &text)

@@ -134,6 +134,14 @@ pub fn fuzz(outcomes: &[Fuzzed], seconds: u64) -> String {
     text
 }
 
+/// Prefixes a result with the commit that it was measured on. `commit` is empty outside a Git checkout.
+pub fn with_commit(commit: &str, text: &str) -> String {
+    match commit {
+        "" => format!("The commit is unknown.\n\n{text}"),
+        _ => format!("Commit `{commit:.7}`.\n\n{text}"),
+    }
+}
+
 /// Puts `text` into a part of the page at `path`.
 pub fn write(path: &Path, part: &str, text: &str) -> Result<(), HarnessError> {
     let file = |source| HarnessError::File { path: path.display().to_string(), source };
@@ -166,6 +174,12 @@ mod tests {
         assert_eq!(new, page.replace("old", "new"));
         assert_eq!(replaced(&new, "teeth", "new"), Some(new.clone()), "writing twice changes nothing");
         assert_eq!(replaced(page, "real", "x"), None);
+    }
+
+    #[test]
+    fn a_result_names_its_commit() {
+        assert_eq!(with_commit("7538f97c1", "passed"), "Commit `7538f97`.\n\npassed");
+        assert_eq!(with_commit("", "passed"), "The commit is unknown.\n\npassed");
     }
 
     #[test]

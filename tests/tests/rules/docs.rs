@@ -1,8 +1,13 @@
-//! Checks that the pages, headings and repository files that the documentation refers to exist.
+//! Checks that the pages, headings and repository files that the documentation refers to exist, and that its lists of
+//! reliability tests are complete.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+
+use holdfast_tests::prove::real::SUITES;
+use holdfast_tests::sim::scenario::Scenario;
+use holdfast_wire::planted::PlantedBug;
 
 /// Folders whose files pages name.
 const FOLDERS: [&str; 12] = [
@@ -105,6 +110,23 @@ fn every_page_is_in_the_table_of_pages() {
     for page in pages().iter().filter(|page| page.parent() == Some(&root().join("docs"))) {
         let name = page.file_name().unwrap().to_str().unwrap();
         assert!(name == "README.md" || listed.contains(name), "docs/README.md does not list {name}");
+    }
+}
+
+#[test]
+fn the_reliability_page_lists_every_scenario_planted_bug_suite_and_fuzz_target() {
+    let page = fs::read_to_string(root().join("docs/reliability.md")).unwrap();
+    let corpus = fs::read_dir(root().join("fuzz/corpus")).unwrap().map(|entry| entry.unwrap().file_name());
+    let lists: [(&str, Vec<String>); 4] = [
+        ("Scenarios and planted bugs", Scenario::ALL.map(|scenario| scenario.to_string()).into()),
+        ("Scenarios and planted bugs", PlantedBug::ALL.map(|(name, _)| name.to_owned()).into()),
+        ("Real fault tests", SUITES.map(|suite| suite.module.to_owned()).into()),
+        ("Fuzz targets", corpus.map(|name| name.to_string_lossy().replace(".tar.gz", "")).collect()),
+    ];
+    for (heading, names) in lists {
+        let section = page.split("\n### ").find(|section| section.starts_with(heading)).expect(heading);
+        let missing: Vec<_> = names.iter().filter(|name| !section.contains(&format!("`{name}`"))).collect();
+        assert!(missing.is_empty(), "\"{heading}\" in docs/reliability.md lacks {missing:?}");
     }
 }
 
