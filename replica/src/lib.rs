@@ -3,12 +3,14 @@
 //! From the bottom up: [`file`] (the file seam), [`log`] (the write-ahead log), [`index`] (the pure state machine and
 //! its tables), [`blob`] (immutable data), [`raft`] (adapters to openraft, no decisions), [`group`] (one Raft group),
 //! `member` (this node's groups and its view of the cluster), `worker` (the runner of background work), [`custody`]
-//! (blob replication and deletion rules), `coordinator` (operations that span all shards), `report` (heartbeats),
-//! [`plan`] (group placement), [`task`] (the background workers), `service` (request handlers), [`node`] (the process).
+//! (blob replication and deletion rules), `erasure` (erasure coding), `coordinator` (operations that span all shards),
+//! `report` (heartbeats), [`plan`] (group placement), `task` (the background workers), `service` (request handlers),
+//! [`node`] (the process).
 
 pub mod blob;
 mod coordinator;
 pub mod custody;
+mod erasure;
 mod feed;
 pub mod file;
 pub mod format;
@@ -24,6 +26,6 @@ pub mod position;
 pub mod raft;
 mod report;
 mod service;
-pub mod task;
+mod task;
 pub mod verify;
 mod worker;

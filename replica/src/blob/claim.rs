@@ -18,12 +18,11 @@ use holdfast_wire::id::{BlobId, GroupId};
 use tokio::sync::Mutex;
 
 use super::buffer::{BufferBatch, Buffers};
-use super::code;
 use super::content::{BlobContent, BlockCutter};
 use super::encode::{EncoderInput, EncoderPlan, FileEncoder};
 use super::error::{BlobError, Damage};
 use super::format::{BLOCK, BlobTrailer};
-use super::fragment::FragmentFooter;
+use super::fragment::{FragmentFooter, code};
 use super::lanes::{Lanes, begun};
 use super::reader::BlobReader;
 use super::staged::{StagedFile, StagingPurpose};

@@ -10,9 +10,10 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::SystemClock;
 
 use super::format::{BLOCK, FooterBuilder};
-use super::testing::{GROUP, body, bytes, kind, read};
+use super::fragment::code;
+use super::tests::fixtures::{GROUP, body, bytes, kind, read};
 use super::writer::BATCH;
-use super::{BlobContent, BlobError, BlobForm, BlobStore, Damage, FragmentReader, HeldBlob, StoredBlob, code};
+use super::{BlobContent, BlobError, BlobForm, BlobStore, Damage, FragmentReader, HeldBlob, StoredBlob};
 use crate::file::{self, IoFault, PowerCut, SimulatedFiles};
 
 const ID: BlobId = BlobId(1);

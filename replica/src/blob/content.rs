@@ -26,7 +26,7 @@ impl BlobContent {
 }
 
 /// Cuts chunks of any size into blocks. A block is copied only if it spans chunks.
-pub(super) struct BlockCutter {
+pub(crate) struct BlockCutter {
     chunks: BoxStream<'static, Result<Bytes, CallError>>,
     chunk: Bytes,
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use holdfast_wire::id::BlobId;
 use holdfast_wire::seam::SystemClock;
 
-use super::testing::{GROUP, bytes, read};
+use super::tests::fixtures::{GROUP, bytes, read};
 use super::writer::BATCH;
 use super::{BlobError, BlobStore};
 use crate::file::{Files, PowerCut, SimulatedFiles};

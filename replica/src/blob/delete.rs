@@ -5,11 +5,49 @@ use std::io;
 use holdfast_wire::id::{BlobId, GroupId};
 
 use super::error::BlobError;
+use super::pins::DeletionGuard;
 use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
-use crate::custody::DeletionProof;
 
 /// How many files are deleted before other work gets a turn on the lane.
 const BATCH: usize = 100;
+
+/// Evidence that no shard relies on some files of this node. Only [`BlobStore::delete`] takes one. The proof for a
+/// failed upload is made here, and all others by `custody::proof`.
+#[must_use = "nothing is deleted until the proof is passed to the blob store"]
+pub struct DeletionProof {
+    group: GroupId,
+    /// `None`: the group's whole directory.
+    blobs: Option<Vec<BlobId>>,
+    /// Keeps the blobs from being counted as copies until they are gone.
+    _condemned: Option<DeletionGuard>,
+}
+
+impl DeletionProof {
+    /// The group whose directory has the files.
+    pub fn group(&self) -> GroupId {
+        self.group
+    }
+
+    /// The blobs that may be deleted; `None` for the whole directory.
+    pub fn blobs(&self) -> Option<&[BlobId]> {
+        self.blobs.as_deref()
+    }
+
+    /// Only for `custody::proof`, which checks that the group's directory may go.
+    pub(crate) fn directory(group: GroupId) -> Self {
+        Self { group, blobs: None, _condemned: None }
+    }
+
+    /// Only for `custody::proof`, which checks that nothing references these of the `condemned` blobs.
+    pub(crate) fn of_condemned(group: GroupId, blobs: Vec<BlobId>, condemned: DeletionGuard) -> Self {
+        Self { group, blobs: Some(blobs), _condemned: Some(condemned) }
+    }
+
+    /// *Never proposed*: the upload has failed. Every attempt has a new blob id, so no entry will reference this one.
+    pub(super) fn never_proposed(group: GroupId, blob: BlobId) -> Self {
+        Self { group, blobs: Some(vec![blob]), _condemned: None }
+    }
+}
 
 impl BlobStore {
     /// Deletes the files that `proof` covers; missing files count as deleted. Readers that have a file open are not

@@ -7,10 +7,9 @@ use bytes::Bytes;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::planted::PlantedBug;
 
-use super::code;
 use super::error::{BlobError, Damage};
 use super::format::{self, BLOCK, BlobTrailer, Footer, SUM};
-use super::fragment::{self, FragmentFooter};
+use super::fragment::{self, FragmentFooter, code};
 use super::stored::BlobForm;
 
 /// Which blocks an encoder is given.

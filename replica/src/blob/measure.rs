@@ -10,8 +10,9 @@ use rustfs_erasure_codec::galois_8;
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-use super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client, kind};
-use super::{code, fanout, format, peer};
+use super::fragment::code;
+use super::tests::fixtures::{BlobTestNode, GROUP, Rig, body, bytes, client, kind};
+use super::{fanout, format, peer};
 use crate::file::{Files, OpenMode, RealFiles};
 
 const SIZE: usize = 64 << 20;

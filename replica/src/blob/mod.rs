@@ -6,22 +6,17 @@
 //! - an upload is on disk on a majority, including this node, once [`fanout::receive`] succeeds. A failed or aborted
 //!   upload is stored nowhere, except on unreachable nodes, where it is later collected as unreferenced;
 //! - a file is replaced only by one that has been checked and synced, be it a copy or a fragment ([`BlobClaim`]);
-//! - a finished blob is deleted only by [`BlobStore::delete`], which takes a
-//!   [`DeletionProof`](crate::custody::DeletionProof).
+//! - a finished blob is deleted only by [`BlobStore::delete`], which takes a [`DeletionProof`].
 //!
-//! From the bottom up: [`format`] (the file of a copy), [`code`] and [`fragment`] (erasure coding and its file),
-//! [`store`] (file names, [`writer`], [`reader`]), [`peer`] (node-to-node transfers), [`assemble`] (reading from fragments), [`fanout`] (the receiver's side of
-//! an upload).
+//! From the bottom up: [`format`] (the file of a copy), [`fragment`] (the file of a fragment), [`store`] (file names,
+//! [`writer`], [`reader`]), [`peer`] (node-to-node transfers), [`fanout`] (the receiver's side of an upload). The store
+//! only keeps fragments. `erasure` decides which one a node needs, and assembles blobs from them.
 
-pub mod assemble;
 mod buffer;
 mod claim;
 #[cfg(test)]
 mod claim_tests;
-pub mod code;
-#[cfg(test)]
-mod code_tests;
-mod content;
+pub(crate) mod content;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
@@ -30,7 +25,6 @@ mod error;
 pub mod fanout;
 pub mod format;
 pub mod fragment;
-mod fragment_reader;
 mod lanes;
 #[cfg(test)]
 mod measure;
@@ -38,7 +32,6 @@ mod offline;
 pub mod peer;
 mod pins;
 pub mod reader;
-pub mod rebuild;
 mod staged;
 pub mod stats;
 pub mod store;
@@ -47,15 +40,14 @@ pub mod verbatim;
 pub mod writer;
 
 #[cfg(test)]
-mod testing;
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use claim::BlobClaim;
 pub use content::BlobContent;
+pub use delete::DeletionProof;
 pub use error::{BlobError, Damage};
 pub use fragment::FragmentFooter;
-pub use fragment_reader::FragmentReader;
+pub use fragment::reader::FragmentReader;
 pub use pins::DeletionGuard;
 pub use reader::BlobReader;
 pub use stats::BlobStats;

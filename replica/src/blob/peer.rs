@@ -14,12 +14,12 @@ use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
+use super::delete::DeletionProof;
 use super::error::BlobError;
 use super::format::BlobTrailer;
 use super::store::BlobStore;
 use super::stored::{BlobForm, HeldBlob};
 use super::writer::BlobWriter;
-use crate::custody::DeletionProof;
 
 /// The RPC path for sending a blob to a follower.
 pub const WRITE: &str = "/blob/write";
@@ -34,7 +34,7 @@ pub const DROP: &str = "/blob/drop";
 /// and finished the upload without this node.
 const PREEMPT_AFTER: Duration = Duration::from_secs(1);
 /// A transfer is aborted if the holder sends nothing for this long.
-pub(super) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct WriteHead {
@@ -65,7 +65,7 @@ struct ReadHead {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct BlobReadResponse {
+pub(crate) struct BlobReadResponse {
     /// The length of the whole blob.
     len: u64,
     pub created_ms: u64,
@@ -207,7 +207,7 @@ pub async fn fetch(
     copy(client, target, group, id, |answer| create(store, group, id, answer.created_ms)).await
 }
 
-pub(super) async fn copy(
+pub(crate) async fn copy(
     client: &Client,
     target: &PeerTarget,
     group: GroupId,
@@ -237,7 +237,7 @@ pub(super) async fn copy(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::blob::testing::{Rig, until};
+    use crate::blob::tests::fixtures::{Rig, until};
 
     #[tokio::test]
     async fn a_copy_from_a_silent_sender_gives_way_to_a_repair() {

@@ -17,8 +17,8 @@ use tokio::task::{coop, yield_now};
 use super::buffer::{Buffer, RUN};
 use super::error::{BlobError, Damage};
 use super::format::{self, BLOCK, Footer};
+use super::fragment::reader::FragmentReader;
 use super::fragment::{self, FragmentFooter, StoredFooter};
-use super::fragment_reader::FragmentReader;
 use super::lanes::begun;
 use super::stats::count;
 use super::store::BlobStoreShared;
@@ -122,7 +122,7 @@ impl StoredBlob {
 }
 
 impl BlobReader {
-    pub(super) fn id(&self) -> BlobId {
+    pub(crate) fn id(&self) -> BlobId {
         self.0.id
     }
 

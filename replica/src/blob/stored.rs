@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::claim::BlobClaim;
 use super::error::BlobError;
-use super::fragment_reader::FragmentReader;
+use super::fragment::reader::FragmentReader;
 use super::reader::{BlobReader, InheritedLookup};
 use super::store::BlobStore;
 

@@ -1,15 +1,17 @@
 //! The store, its writers and readers, on real files.
 #![expect(clippy::disallowed_methods, reason = "the tests alter files behind the store's back")]
 
+pub mod fixtures;
+
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use holdfast_wire::id::BlobId;
 
+use self::fixtures::{GROUP, Rig, bytes, read};
 use super::format::BLOCK;
 use super::reader::READ;
 use super::staged::DIRECT_FROM;
-use super::testing::{GROUP, Rig, bytes, read};
 use super::writer::BATCH;
 use super::{BlobError, Damage};
 
@@ -347,7 +349,7 @@ async fn listings_are_paged_in_order_and_per_group() {
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     assert!(!rig.store.holds(GROUP, ids[3]).await.unwrap());
-    rig.store.delete(crate::custody::DeletionProof::left_earlier(GROUP)).await.unwrap();
+    rig.store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
     assert_eq!(rig.store.list(GROUP, None, 99).await.unwrap(), []);
     assert!(rig.store.holds(holdfast_wire::id::GroupId(2), A).await.unwrap());
     rig.put(A, &Bytes::from_static(b"again")).await;

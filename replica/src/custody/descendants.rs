@@ -25,7 +25,7 @@ pub(super) struct DescendantCache(Mutex<BTreeMap<GroupId, (Split, Descendants)>>
 
 /// The descendants of a shard that run on this node. All others have passed the handover test.
 #[derive(Clone)]
-pub(super) struct Descendants {
+pub struct Descendants {
     ancestor: GroupId,
     /// Each with the range that it had. If one splits again, the search has to be repeated.
     local: Vec<(GroupId, HashRange)>,

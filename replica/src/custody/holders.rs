@@ -1,24 +1,18 @@
 //! Counts the copies or fragments of a blob before an entry may reference it.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
-use holdfast_wire::bucket::AckMode;
-use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
-use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::race::Race;
-use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::direct::{self, DirectPlan};
+use super::Custody;
 use super::fetch::{self, BlobQuery};
-use super::{Custody, living_nodes_upgraded, restore};
 use crate::blob::{BlobForm, HeldBlob};
 use crate::group::quorum::{self, is_quorum};
-use crate::group::{Holders, ProposalPermit, RaftGroup};
 
 /// The RPC path for checking whether a node holds a blob. It takes a [`BlobQuery`] and returns the blob's length as
 /// `Option<u64>`.
@@ -34,48 +28,6 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const HEDGE_AFTER: Duration = Duration::from_millis(20);
 /// How long to wait for the other wanted nodes once a majority has confirmed.
 const GRACE: Duration = Duration::from_millis(300);
-/// How long a write waits for learners to fetch its blob. The write does not fail if they time out.
-const LEARNER_PULL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often holders are counted for one write while the membership keeps changing.
-const ATTEMPTS: usize = 4;
-/// An upload that no write has referenced after this long is forgotten.
-const UPLOAD_RETENTION: Duration = Duration::from_secs(10);
-
-/// Uploads that this node has received as the leader, with their holders and length. They save the first count.
-#[derive(Default)]
-pub(super) struct Uploads(Mutex<HashMap<BlobQuery, CountedUpload>>);
-
-struct CountedUpload {
-    holders: Holders,
-    len: u64,
-    /// The fragments that the holders have; `None` for copies.
-    code: Option<DirectPlan>,
-}
-
-impl Uploads {
-    fn insert(&self, blob: BlobQuery, upload: CountedUpload) {
-        let mut uploads = self.0.lock();
-        uploads.retain(|_, upload| upload.holders.counted.elapsed() < UPLOAD_RETENTION);
-        uploads.insert(blob, upload);
-    }
-}
-
-/// Records which nodes have confirmed their copies of an upload.
-pub fn uploaded(custody: &Custody, blob: BlobQuery, holders: Holders, len: u64) {
-    custody.uploads.insert(blob, CountedUpload { holders, len, code: None });
-}
-
-/// Records which nodes have confirmed their fragments of an upload.
-pub fn uploaded_fragments(
-    custody: &Custody,
-    blob: BlobQuery,
-    holders: Holders,
-    len: u64,
-    k: CodeWidth,
-    seats: BTreeMap<NodeId, Seat>,
-) {
-    custody.uploads.insert(blob, CountedUpload { holders, len, code: Some(DirectPlan { k, seats }) });
-}
 
 /// Handles [`HOLDS`]. The blob is pinned, because the leader is about to rely on the response.
 pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<Option<u64>, CallError> {
@@ -86,7 +38,7 @@ pub async fn holds(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> R
 }
 
 /// The length of a node's copy; `None` if it has none or does not answer.
-pub(super) async fn held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
+pub async fn held_by(custody: &Custody, node: NodeId, blob: BlobQuery, within: Duration) -> Option<u64> {
     let held = match node == custody.member.id() {
         true => holds(custody, blob).await,
         false => custody.member.ask_peer(node, HOLDS, &blob, within).await,
@@ -130,124 +82,15 @@ pub fn next_voters(custody: &Custody, group: GroupId, sets: &[BTreeSet<u64>]) ->
     (!arrived).then(|| voters.clone())
 }
 
-/// The permit for an entry that references a new blob.
-pub struct Admission<'a> {
-    pub permit: ProposalPermit<'a>,
-    /// The nodes that are known to hold the blob.
-    pub holders: Vec<NodeId>,
-    /// Set if they were counted for a coded write. Otherwise they have copies.
-    pub code: Option<DirectPlan>,
-}
-
-/// Obtains the permit for an entry that references a blob of `len` bytes. This node may lack the blob, like any
-/// follower: each node fetches the blobs that its index references.
-///
-/// A blob that was uploaded as fragments is admitted as coded if every voter has its share and the caller `may_code`.
-/// Otherwise a majority restores copies first.
-///
-/// # Errors
-/// Fails if no majority of the voters has the blob or can get it in time.
-pub async fn admit<'a>(
-    custody: &Custody,
-    group: &'a RaftGroup,
-    (blob, len): (BlobId, u64),
-    ack: AckMode,
-    may_code: bool,
-    deadline: Instant,
-) -> Result<Admission<'a>, CallError> {
-    let blob = BlobQuery { group: group.id(), blob };
-    let other_length = || CallError::Malformed { reason: "the blob has an unexpected length".to_owned() };
-    let admissible = || direct::admissible(custody, group).filter(|_| may_code);
-    let upload = custody.uploads.0.lock().remove(&blob);
-    if let Some(CountedUpload { holders, len: held, code }) = upload {
-        if held != len {
-            return Err(other_length());
-        }
-        if (code.is_none() || code == admissible() || may_code && PlantedBug::SeatsUnchecked.is_planted())
-            && let Some(admission) = permit(group, holders, code).await?
-        {
-            return Ok(admission);
-        }
-    }
-    // Older releases do not send uploads to learners, so each of theirs would reset the barrier.
-    let mut supply_learners = living_nodes_upgraded(&custody.member).is_err();
-    for _ in 0..ATTEMPTS {
-        let (membership, sets) = (group.membership().id, group.voter_sets());
-        let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
-        // A copy that is not counted resets the barrier, or makes `ack=all` ask again.
-        let mut wanted = next_voters(custody, group.id(), &sets).unwrap_or_default();
-        wanted.extend(voters.iter().filter(|_| ack == AckMode::All));
-        wanted.retain(|node| is_alive(custody, *node));
-        let seated = !group.index().coding().seats.is_empty();
-        let found = count(custody, blob, &sets, &wanted, seated, deadline).await;
-        if found.iter().any(|(_, held)| held.len != len) {
-            return Err(other_length());
-        }
-        let mut nodes: Vec<NodeId> =
-            found.iter().filter(|(_, held)| held.form == BlobForm::Copy).map(|(node, _)| *node).collect();
-        if !is_quorum(&sets, &nodes) {
-            if let Some(plan) = admissible() {
-                let holders = Holders { nodes: plan.served_by(&found), membership, counted: Instant::now() };
-                if let Some(admission) = permit(group, holders, Some(plan)).await? {
-                    return Ok(admission);
-                }
-            }
-            if nodes.len() < found.len() {
-                direct::fell_back(custody, group.id());
-            }
-            if PlantedBug::FallbackSkipped.is_planted() {
-                nodes = found.iter().map(|(node, _)| *node).collect();
-            }
-        }
-        if !is_quorum(&sets, &nodes) {
-            // The voters may have changed during the upload. The former ones still have the blob.
-            let lacking: Vec<NodeId> = voters.iter().copied().filter(|voter| !nodes.contains(voter)).collect();
-            if !seated && pull(custody, blob, &lacking, deadline).await {
-                continue;
-            }
-            // Even a shard without seats may have had them when the upload began.
-            let living: Vec<NodeId> = voters.iter().copied().filter(|voter| is_alive(custody, *voter)).collect();
-            if is_quorum(&sets, &Box::pin(restore::copies(custody, blob, len, &living, deadline)).await?) {
-                continue;
-            }
-            let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());
-            return Err(CallError::Unavailable { reason });
-        }
-        wanted.retain(|node| !voters.contains(node) && !nodes.contains(node));
-        if std::mem::take(&mut supply_learners)
-            && pull(custody, blob, &wanted, deadline.min(Instant::now() + LEARNER_PULL_TIMEOUT)).await
-        {
-            continue;
-        }
-        let holders = Holders { nodes, membership, counted: Instant::now() };
-        if let Some(admission) = permit(group, holders, None).await? {
-            return Ok(admission);
-        }
-    }
-    Err(CallError::Unavailable { reason: "the voters kept changing while the blob's copies were counted".to_owned() })
-}
-
-/// Returns `None` if `holders` do not suffice, or have to be counted again.
-async fn permit(
-    group: &RaftGroup,
-    holders: Holders,
-    code: Option<DirectPlan>,
-) -> Result<Option<Admission<'_>>, CallError> {
-    let permit = match &code {
-        Some(plan) => group.admit_coded(&holders, &plan.voters()).await?,
-        None => group.admit(&holders).await?,
-    };
-    Ok(permit.map(|permit| Admission { permit, holders: holders.nodes, code }))
-}
-
-fn is_alive(custody: &Custody, node: NodeId) -> bool {
+/// Whether `node` is this one, or sends heartbeats.
+pub fn is_alive(custody: &Custody, node: NodeId) -> bool {
     node == custody.member.id() || custody.member.peer(node).is_some()
 }
 
 /// Returns the nodes that have the blob on disk, with their files. Queries a quorum of `sets` and all of `wanted`, and
 /// other voters only if that does not yield a quorum of copies. An unresponsive node causes only a short delay.
 /// Fragments are asked for only if the shard is `seated`, and not of older releases, which do not know the request.
-async fn count(
+pub async fn count(
     custody: &Custody,
     blob: BlobQuery,
     sets: &[BTreeSet<u64>],
@@ -306,7 +149,7 @@ async fn count(
 }
 
 /// Makes the live nodes among `nodes` fetch a blob from any holder. Returns whether any succeeded.
-async fn pull(custody: &Custody, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
+pub async fn pull(custody: &Custody, blob: BlobQuery, nodes: &[NodeId], deadline: Instant) -> bool {
     let within = deadline.saturating_duration_since(Instant::now());
     let pulls = nodes.iter().map(|&node| async move {
         match node == custody.member.id() {

@@ -3,10 +3,9 @@
 //!
 //! Raft guarantees this for the log. Blobs are replicated outside the log, so three rules guarantee it for them:
 //!
-//! 1. Voters change only behind a barrier (`group/barrier.rs`). [`holders`] counts the copies of a new blob for it, and
-//!    [`report`] asks members how far they have all blobs.
-//! 2. A node deletes a file only with a [`DeletionProof`]. [`descendants`] finds the younger shards that may own a
-//!    file.
+//! 1. Voters change only behind a barrier (`group/barrier.rs`). [`holders`] counts the copies of a new blob for it
+//!    (`service/admission.rs`), and [`report`] asks members how far they have all blobs.
+//! 2. A node deletes a file only with a [`proof`]. [`descendants`] finds the younger shards that may own a file.
 //! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a
 //!    node, and [`missing`] names the objects that it waits for.
 //!
@@ -14,29 +13,19 @@
 //! [`survey`] finds out whether the blob is lost, and which nodes still have something of it.
 //!
 //! With erasure coding the promise is that any majority of the voters can rebuild the blob, so every voter needs its
-//! [`share`]. A blob is coded only when all voters [`confirm`] their copies, and a file is then [`replace`]d only in
-//! one order, by the encoder or by [`refill`]. [`coding`] has the queues: a leader's [`backlog`], and the copies that are
-//! still [`unreduced`]. An upload may also be stored as fragments at once ([`direct`]). Its write is committed as coded
-//! only if all voters have theirs; otherwise a majority has to [`restore`] copies first.
+//! [`share`]. A copy is as good as any fragment, and stays [`unreduced`] until `erasure` replaces it.
 //!
 //! A missing response is never evidence, and a report counts only for the log index and hash range that it covers.
 
 pub(crate) mod ack_all;
-pub(crate) mod backlog;
-pub(crate) mod coding;
-pub(crate) mod confirm;
-mod descendants;
-pub(crate) mod direct;
+mod applied;
+pub(crate) mod descendants;
 pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
 pub(crate) mod missing;
-mod proof;
-pub(crate) mod read;
-mod refill;
-pub(crate) mod replace;
+pub(crate) mod proof;
 pub(crate) mod report;
-pub(crate) mod restore;
 pub(crate) mod share;
 pub(crate) mod survey;
 pub(crate) mod unreduced;
@@ -46,7 +35,6 @@ use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-pub use proof::DeletionProof;
 
 use crate::blob::{BlobError, BlobStore};
 use crate::file::Lane;
@@ -58,12 +46,9 @@ pub(crate) struct Custody {
     pub member: Arc<Member>,
     pub blobs: BlobStore,
     pub repair: Arc<wanted::Repair>,
-    pub coding: Arc<coding::CodingState>,
+    pub unreduced: Arc<unreduced::UnreducedCopies>,
     /// Runs long scans of the index.
     lane: Lane,
-    uploads: holders::Uploads,
-    fallbacks: direct::Fallbacks,
-    restorations: restore::Restorations,
     handovers: handover::HandoverMarks,
     heirs: descendants::DescendantCache,
     missing: missing::MissingScanCache,
@@ -75,11 +60,8 @@ impl Custody {
             member,
             blobs,
             repair: Arc::default(),
-            coding: Arc::default(),
+            unreduced: Arc::default(),
             lane,
-            uploads: Default::default(),
-            fallbacks: Default::default(),
-            restorations: Default::default(),
             handovers: Default::default(),
             heirs: Default::default(),
             missing: Default::default(),

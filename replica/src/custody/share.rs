@@ -70,7 +70,7 @@ pub async fn inspect(custody: &Custody, group: GroupId, blob: BlobId, row: BlobR
         Ok(Some(held)) if !serves(held.form, called_for(row.k, seat)) => ShareState::OtherFragment,
         Ok(Some(held)) if held.len == row.len => {
             if row.k.is_coded() && held.form == BlobForm::Copy {
-                custody.coding.unreduced.add(group, blob, row.len);
+                custody.unreduced.add(group, blob, row.len);
             }
             ShareState::Held
         }

@@ -67,7 +67,7 @@ impl BlobSurvey {
 }
 
 /// Judges a blob that this node has failed to fetch or rebuild. `coded` tells that the shard may have fragments.
-pub(super) async fn judge(custody: &Custody, group: &RaftGroup, blob: BlobId, coded: bool) -> RepairOutcome {
+pub async fn judge(custody: &Custody, group: &RaftGroup, blob: BlobId, coded: bool) -> RepairOutcome {
     verdict(custody, group, blob, coded).await.unwrap_or(RepairOutcome::Failed)
 }
 

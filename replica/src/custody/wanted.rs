@@ -33,9 +33,9 @@ const REPORTED: usize = 10;
 pub struct Repair {
     state: Mutex<RepairState>,
     pub work: Notify,
-    pub(super) fetched: AtomicU64,
+    pub fetched: AtomicU64,
     /// Held during a throttled fetch.
-    pub(super) throttled: tokio::sync::Mutex<()>,
+    pub throttled: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]

@@ -17,8 +17,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::custody::coding::CodingState;
+use crate::custody::unreduced::UnreducedCopies;
 use crate::custody::wanted::Repair;
+use crate::erasure::state::CodingState;
 use crate::file::Files;
 use crate::format::Format;
 use crate::group::RaftGroup;
@@ -43,6 +44,7 @@ pub struct Reporter {
     pub health: Arc<NodeHealth>,
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
+    pub unreduced: Arc<UnreducedCopies>,
     pub coding: Arc<CodingState>,
     pub format: Arc<Format>,
     pub log: Log,
@@ -175,7 +177,9 @@ impl Reporter {
             memory: self.settings.memory_limit.or_else(|| load::machine_memory(&*self.files)).unwrap_or(0),
             groups: held.collect(),
             index_bytes: TrailingField(Some(self.engine.stats().disk_bytes)),
-            storage: TrailingField(Some(groups.iter().filter_map(|group| self.coding.storage(group)).collect())),
+            storage: TrailingField(Some(
+                groups.iter().filter_map(|group| self.coding.storage(group, &self.unreduced)).collect(),
+            )),
             shared: TrailingField(Some(shared.collect())),
         }
     }

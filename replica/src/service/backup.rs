@@ -12,7 +12,7 @@ use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::custody::read;
+use super::readable;
 
 /// The longest time for which one request can suspend garbage collection.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
@@ -51,6 +51,6 @@ async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceRes
 }
 
 async fn whole_blob(handler: &Handler, group: GroupId, blob: BlobId) -> ServiceResponse {
-    let content = read::open(&handler.custody, group, blob).await?.content().await?;
+    let content = readable::open(&handler.custody, group, blob).await?.content().await?;
     Ok((Response::Done, Body { len: Some(content.len), stream: content.bytes }))
 }

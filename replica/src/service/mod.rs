@@ -1,10 +1,14 @@
 //! Handles the requests of gateways and of other nodes.
 
+mod admission;
 mod backup;
 mod census;
 mod feed;
+mod join;
 mod peer;
+mod place;
 mod read;
+mod readable;
 mod repeat;
 mod snapshot;
 mod upload;
@@ -26,6 +30,7 @@ use tokio::time::Instant;
 
 use crate::coordinator::Coordinator;
 use crate::custody::{Custody, handover};
+use crate::erasure::Erasure;
 use crate::feed::Feeds;
 use crate::log::Log;
 use crate::member::marks::PeerMarks;
@@ -51,6 +56,8 @@ pub struct Handler {
     pub health: Arc<NodeHealth>,
     pub log: Log,
     pub custody: Arc<Custody>,
+    pub erasure: Arc<Erasure>,
+    pub uploads: admission::Uploads,
     pub coordinator: Arc<Coordinator>,
     pub reporter: Arc<Reporter>,
     pub divergence: Arc<Divergence>,
@@ -107,10 +114,10 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             read::read(&handler, read, deadline).await
         }
         Request::Root(request) => {
-            done(Box::pin(crate::task::place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
+            done(Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
         }
         Request::AnonymousRoot(request) => {
-            let work = Box::pin(crate::task::place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT));
+            let work = Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT));
             done(Arc::new(Actor::default()).scope(work).await?)
         }
         Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,

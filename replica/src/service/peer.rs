@@ -19,26 +19,27 @@ use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serv
 use holdfast_wire::worker::WORKERS;
 use tokio::time::Instant;
 
+use super::place;
 use super::upload::{self, RECLAIM};
 use super::{Handler, snapshot};
-use crate::blob::{assemble, peer as blob_peer, verbatim};
+use crate::blob::{peer as blob_peer, verbatim};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
-use crate::custody::confirm::{self, CONFIRM_COPIES};
 use crate::custody::fetch::{self, BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
 use crate::custody::holders::{self, HOLDS, HOLDS_FORM, PULL};
 use crate::custody::missing;
 use crate::custody::report::{self, REPORT};
-use crate::custody::restore::{self, RESTORE};
 use crate::custody::share::{self, HOLDS_SHARE};
 use crate::custody::survey::{self, EXAMINE};
+use crate::erasure::assemble;
+use crate::erasure::recode::confirm::{self, CONFIRM_COPIES};
+use crate::erasure::restore::{self, RESTORE};
 use crate::member::marks::MARKS;
 use crate::plan::change::PLACE;
 use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery, VoteReply,
 };
-use crate::task::place;
 
 /// The maximum size of a batch of entries, in bytes.
 const ENTRIES_MAX: usize = 64 << 20;
@@ -132,7 +133,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
                 .boxed()
         }
         RESTORE => {
-            async move { Ok((encode(&restore::respond(&handler.custody, decode(&head)?).await?), Body::empty())) }
+            async move { Ok((encode(&restore::respond(&handler.erasure, decode(&head)?).await?), Body::empty())) }
                 .boxed()
         }
         PULL => {
@@ -154,7 +155,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             async move { Ok((encode(&share::holds(&handler.custody, decode(&head)?).await?), Body::empty())) }.boxed()
         }
         CONFIRM_COPIES => {
-            async move { Ok((encode(&confirm::respond(&handler.custody, &decode(&head)?).await?), Body::empty())) }
+            async move { Ok((encode(&confirm::respond(&handler.erasure, &decode(&head)?).await?), Body::empty())) }
                 .boxed()
         }
         REPORT => async move { Ok((encode(&report::own(&handler.custody, decode(&head)?)?), Body::empty())) }.boxed(),

@@ -20,10 +20,9 @@ use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
 use tokio::time::Instant;
 
+use super::readable::{self, ReadableBlob};
 use super::{Handler, census};
-use crate::blob::assemble;
-use crate::custody;
-use crate::custody::read::ReadableBlob;
+use crate::erasure::assemble;
 use crate::group::RaftGroup;
 use crate::index::CensusScan;
 
@@ -271,7 +270,7 @@ async fn body(
                     }
                 }
                 PieceSource::Blob(blob) => {
-                    runs.push(ByteRun::Blob(custody::read::open(&handler.custody, group.id(), *blob).await?, within))
+                    runs.push(ByteRun::Blob(readable::open(&handler.custody, group.id(), *blob).await?, within))
                 }
             }
         }

@@ -13,11 +13,12 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::{PeerTarget, encode};
 use tokio::time::Instant;
 
-use super::Handler;
+use super::{Handler, admission};
 use crate::blob::fanout::{self, FollowerRole, UploadForm};
-use crate::custody::direct::{self, DirectPlan};
 use crate::custody::fetch::BlobQuery;
-use crate::custody::{DeletionProof, holders, restore};
+use crate::custody::{holders, proof};
+use crate::erasure::direct::{self, DirectPlan};
+use crate::erasure::restore;
 use crate::group::{Holders, RaftGroup, quorum};
 use crate::task::members::keeps_up;
 
@@ -51,9 +52,9 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     let query = BlobQuery { group: id, blob };
     let is_complete = nodes.len() > followers.len() || PlantedBug::PutOnMajority.is_planted();
     if plan.is_some() && !is_complete && !PlantedBug::FallbackSkipped.is_planted() {
-        direct::fell_back(&handler.custody, id);
+        direct::fell_back(&handler.erasure, id);
         let deadline = Instant::now() + RESTORE_TIMEOUT + restore_allowance(len);
-        nodes = match restore::copies(&handler.custody, query, len, &nodes, deadline).await {
+        nodes = match restore::copies(&handler.erasure, query, len, &nodes, deadline).await {
             Ok(restored) if quorum::is_quorum(&sets, &restored) => restored,
             failed => {
                 fanout::discard(store, client, &followers, id, blob).await;
@@ -65,8 +66,8 @@ pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) ->
     if group.leads() {
         let holders = Holders { nodes: nodes.clone(), membership, counted: Instant::now() };
         match plan.filter(|_| is_complete) {
-            Some(plan) => holders::uploaded_fragments(&handler.custody, query, holders, len, plan.k, plan.seats),
-            None => holders::uploaded(&handler.custody, query, holders, len),
+            Some(plan) => admission::uploaded_fragments(handler, query, holders, len, plan.k, plan.seats),
+            None => admission::uploaded(handler, query, holders, len),
         }
     }
     Ok(Response::Uploaded { holders: nodes })
@@ -81,7 +82,7 @@ fn fragments(
     len: Option<u64>,
 ) -> Option<(UploadForm, DirectPlan)> {
     let len = len?;
-    let plan = direct::plan(&handler.custody, group, len)?;
+    let plan = direct::plan(&handler.erasure, group, len)?;
     let nodes = std::iter::once(handler.member.id()).chain(followers.iter().map(|(node, ..)| *node));
     let seats: Vec<_> = nodes.map(|node| plan.seats.get(&node).copied()).collect::<Option<_>>()?;
     (seats.len() == plan.seats.len()).then_some((UploadForm::Fragments { len, k: plan.k, seats }, plan))
@@ -135,6 +136,6 @@ pub async fn drop_here(handler: &Handler, id: GroupId, blob: BlobId) -> Result<(
         return Err(CallError::Malformed { reason: "an object references the blob".to_owned() });
     }
     handler.custody.blobs.unpin(id, blob);
-    let proof = DeletionProof::unreferenced(&handler.custody, &group, &[blob]).await.map_err(CallError::unavailable)?;
+    let proof = proof::unreferenced(&handler.custody, &group, &[blob]).await.map_err(CallError::unavailable)?;
     Ok(handler.custody.blobs.delete(proof).await?)
 }

@@ -14,12 +14,12 @@ use holdfast_wire::request::{ObjectPin, Refusal, Response, Write, WriteOutcome, 
 use tokio::time::Instant;
 
 use super::Handler;
+use super::admission::{self, Admission};
 use super::repeat::{self, Attempt};
 use crate::coordinator::{format, quota};
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
-use crate::custody::direct::DirectPlan;
-use crate::custody::holders::{self, Admission};
-use crate::custody::{Custody, share};
+use crate::custody::share;
+use crate::erasure::direct::DirectPlan;
 use crate::group::{Proposed, RaftGroup};
 use crate::index::command::{CodedWrite, Command, CommandOutcome, PinnedWrite};
 
@@ -151,10 +151,7 @@ async fn propose(
 ) -> Result<(WriteOutcome, AckMode), CallError> {
     let mut awaited = (ack == AckMode::All).then(|| Destination::of(&write)).flatten();
     let (proposed, mut holders) = match new_blob(group, bucket, &write)? {
-        Some(blob) => {
-            let custody = &handler.custody;
-            Box::pin(propose_blob(custody, group, request, (write, actor), blob, ack, deadline)).await?
-        }
+        Some(blob) => Box::pin(propose_blob(handler, group, request, (write, actor), blob, ack, deadline)).await?,
         None => {
             let command = match pin {
                 Some(pin) => Command::PinnedWrite(Box::new(PinnedWrite { write, actor, pin: *pin })),
@@ -185,7 +182,7 @@ async fn propose(
 
 /// Proposes a write that brings a new blob. Also returns the nodes that are known to have their share of it.
 async fn propose_blob(
-    custody: &Custody,
+    handler: &Handler,
     group: &RaftGroup,
     request: Option<RequestId>,
     (write, actor): (Write, Option<Arc<Actor>>),
@@ -196,7 +193,7 @@ async fn propose_blob(
     let mut may_code = true;
     loop {
         let Admission { permit, holders: mut nodes, code } =
-            holders::admit(custody, group, blob, ack, may_code, deadline).await?;
+            admission::admit(handler, group, blob, ack, may_code, deadline).await?;
         let Some(DirectPlan { k, seats }) = code else {
             return Ok((group.propose_with(Some(permit), request, command(write, actor), ack, deadline).await?, nodes));
         };

@@ -34,9 +34,9 @@ pub struct Balancing {
     /// The result of the planner's last round; `None` until this node leads the root group and has run one.
     pub(super) last: Mutex<Option<Balance>>,
     /// The last known zone of each node. A node that is down can no longer report it.
-    pub(super) zones: Mutex<BTreeMap<NodeId, String>>,
+    pub zones: Mutex<BTreeMap<NodeId, String>>,
     /// Held from reading the shard map to changing it, so that the planner and commands never count on the same room.
-    pub(super) placing: tokio::sync::Mutex<()>,
+    pub placing: tokio::sync::Mutex<()>,
 }
 
 impl Balancing {
@@ -108,7 +108,7 @@ impl Balancing {
     }
 
     /// Returns the heartbeat and figures of every live node, and exchanges the pause setting with them.
-    pub(super) async fn collect_figures(&self, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, NodeFigures)>, String> {
+    pub async fn collect_figures(&self, layout: &Layout) -> Result<Vec<(Arc<Heartbeat>, NodeFigures)>, String> {
         let (member, pause) = (&self.member, *self.pause.lock());
         let alive = layout.nodes.iter().filter_map(|node| match node.id == member.id() {
             true => Some(Arc::new(self.reporter.heartbeat())),

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use super::hold::BackupHolds;
 use super::leader_transfer::is_full;
 use super::orphans::{OrphanAges, Orphans};
-use crate::custody::{Custody, DeletionProof};
+use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
 use crate::index::IndexError;
 use crate::index::command::Command;
@@ -249,8 +249,7 @@ impl GarbageCollector {
                 return Ok(());
             }
             let blobs: Vec<BlobId> = trash.iter().map(|(_, blob)| *blob).collect();
-            let proof =
-                DeletionProof::unreferenced(&self.custody, group, &blobs).await.map_err(|error| error.to_string())?;
+            let proof = proof::unreferenced(&self.custody, group, &blobs).await.map_err(|error| error.to_string())?;
             // The proof keeps the order. It omits a blob that a write is about to reference again, and the next round
             // resumes there.
             let proven = proof.blobs().unwrap_or_default();

@@ -2,14 +2,8 @@
 //! blobs as learners. Once they have passed a barrier (`group/barrier.rs`), they become voters in the same step that
 //! removes the old ones.
 //!
-//! The same task gives the members their [`seats`] and [`code`]s the shard's blobs, so that each of these steps knows
-//! all earlier ones ([`lead`]).
-
-mod batch;
-mod code;
-mod lead;
-mod seats;
-mod standing;
+//! The same task gives the members their [`seats`] and [`recode`]s the shard's blobs, so that each of these steps knows
+//! all earlier ones ([`GroupLead`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,9 +16,10 @@ use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use self::lead::GroupLead;
 use crate::custody::Custody;
 use crate::custody::report::{self, CustodyReport, CustodyReports};
+use crate::erasure::recode::lead::GroupLead;
+use crate::erasure::{Erasure, recode, seats};
 use crate::group::{MemberFacts, RaftGroup};
 use crate::index::command::Command;
 use crate::worker::{Activity, GroupWorker};
@@ -39,7 +34,7 @@ const CAUGHT_UP_LAG: u64 = 200;
 
 /// Changes the members, seats and codes of the groups that this node leads.
 pub struct MembershipWorker {
-    custody: Arc<Custody>,
+    erasure: Arc<Erasure>,
     /// The age at which a blob is coded.
     erasure_delay: Duration,
     /// A group's entry is taken out while it is worked on.
@@ -72,7 +67,7 @@ impl GroupWorker for MembershipWorker {
             self.change_members(group, &mut lead, activity).await;
         }
         if id != GroupId::ROOT && lead.next_step <= Instant::now() {
-            Box::pin(code::step(&self.custody, group, &mut lead, self.erasure_delay, activity)).await;
+            Box::pin(recode::step(&self.erasure, group, &mut lead, self.erasure_delay, activity)).await;
         }
         match self.uses_coding(group) || self.differs(group) || lead.is_in_doubt() || self.has_backlog(id) {
             true => drop(self.leads.lock().insert(id, lead)),
@@ -82,35 +77,35 @@ impl GroupWorker for MembershipWorker {
 }
 
 impl MembershipWorker {
-    pub fn new(custody: Arc<Custody>, erasure_delay: Duration) -> Self {
-        Self { custody, erasure_delay, leads: Mutex::default() }
+    pub fn new(erasure: Arc<Erasure>, erasure_delay: Duration) -> Self {
+        Self { erasure, erasure_delay, leads: Mutex::default() }
     }
 
     /// Whether the group's members are not those of the map yet.
     fn differs(&self, group: &RaftGroup) -> bool {
         let differs = |place: &GroupPlacement| !group.has_only(&place.voters) || group.sealed_barrier().is_some();
-        self.custody.member.layout().map.group(group.id()).is_some_and(differs)
+        self.erasure.custody.member.layout().map.group(group.id()).is_some_and(differs)
     }
 
     fn uses_coding(&self, group: &RaftGroup) -> bool {
-        let enabled = self.custody.coding.switch() == Some(true);
+        let enabled = self.erasure.coding.switch() == Some(true);
         group.id() != GroupId::ROOT && (enabled || !group.index().coding().seats.is_empty())
     }
 
     fn has_backlog(&self, group: GroupId) -> bool {
-        self.custody.coding.with_backlog(group, |_| ()).is_some()
+        self.erasure.coding.with_backlog(group, |_| ()).is_some()
     }
 
     fn forget(&self, group: GroupId) {
-        self.custody.coding.stop_backlog(group);
-        self.custody.coding.set_wait(group, None);
+        self.erasure.coding.stop_backlog(group);
+        self.erasure.coding.set_wait(group, None);
     }
 
     async fn change_members(&self, group: &RaftGroup, lead: &mut GroupLead, activity: &Activity) {
         if self.differs(group) {
             activity.progress(format!("group {}: changing voters", group.id()));
         }
-        match timeout(STEP_TIMEOUT, step(&self.custody, group, lead)).await {
+        match timeout(STEP_TIMEOUT, step(&self.erasure.custody, group, lead)).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => {
                 tracing::debug!(group = %group.id(), error, "failed to change the group's members; will retry");

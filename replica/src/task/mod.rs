@@ -4,9 +4,7 @@
 //! |---|---|
 //! | `disk_full` | A node whose disk is full leads no group. |
 //! | `divergence` | A replica does not follow a leader that lacks committed entries. |
-//! | `encode` | This node keeps only its fragment of each coded blob. |
 //! | `engine` | A node that cannot read its index leads no group. |
-//! | `erasure_switch` | A node that leads a shard knows whether erasure coding is on. |
 //! | `feed` | Change feeds stay within their bound, and every reader with a backlog has a sender. |
 //! | `gc` | Unreferenced blobs are deleted after a grace period. |
 //! | `invite` | A node that has lost its disk or its peers finds the cluster. |
@@ -18,36 +16,33 @@
 //! | `requests` | An idle group remembers no expired request IDs. |
 //! | `root` | Interrupted bucket operations complete, and the layout has the nodes' addresses. |
 //! | `scrub` | All stored data is verified periodically. |
-//! | [`slow_disk`] | A node whose disk is slow leads no group. |
+//! | `slow_disk` | A node whose disk is slow leads no group. |
 //! | `split` | Planned shard splits are prepared and completed. |
 //! | `sweep` | The index holds no obsolete rows. |
 //! | `trim` | The log holds only what followers may still need. |
 //!
-//! The workers that start and leave groups and check the data directory are in `node/host`.
+//! The workers that start and leave groups and check the data directory are in `node/host`, and those of erasure coding
+//! in `erasure`.
 
 pub(crate) mod balancing;
 pub(crate) mod disk_full;
 pub(crate) mod divergence;
-pub(crate) mod encode;
 pub(crate) mod engine;
-pub(crate) mod erasure_switch;
 pub(crate) mod feed;
 pub(crate) mod gc;
 pub(crate) mod hold;
 pub(crate) mod invite;
-mod join;
 pub(crate) mod leader_transfer;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 mod orphans;
 pub(crate) mod peers;
-pub(crate) mod place;
 pub(crate) mod plan;
 pub(crate) mod repair;
 pub(crate) mod requests;
 pub(crate) mod root;
 pub(crate) mod scrub;
-pub mod slow_disk;
+pub(crate) mod slow_disk;
 pub(crate) mod split;
 pub(crate) mod sweep;
 pub(crate) mod trim;

@@ -11,7 +11,7 @@ use holdfast_wire::seam::Clock;
 use holdfast_wire::split::Split;
 use tokio::time::Instant;
 
-use crate::custody::{Custody, DeletionProof};
+use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
 
 /// A file that looks old must also stay unreferenced for this long in monotonic time: its age comes from the wall clock
@@ -68,8 +68,7 @@ impl Orphans {
                     false => unknown.push(*blob),
                 }
             }
-            let proof =
-                DeletionProof::unreferenced(custody, group, &unknown).await.map_err(|error| error.to_string())?;
+            let proof = proof::unreferenced(custody, group, &unknown).await.map_err(|error| error.to_string())?;
             let blobs = proof.blobs().unwrap_or_default().to_vec();
             custody.blobs.delete(proof).await.map_err(|error| error.to_string())?;
             if !blobs.is_empty() {

@@ -46,7 +46,7 @@ const SPLIT_RETRY_DELAY: Duration = Duration::from_secs(6 * 3600);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The heartbeat and the figures of each live node.
-pub(super) type NodeSamples = [(Arc<Heartbeat>, NodeFigures)];
+pub type NodeSamples = [(Arc<Heartbeat>, NodeFigures)];
 
 /// Rebalances the cluster while this node leads the root group.
 pub struct Planner {
@@ -127,7 +127,7 @@ struct ObservedGroup<'a> {
 }
 
 impl PlannerHistory {
-    pub(super) fn new() -> Self {
+    pub fn new() -> Self {
         let now = Instant::now();
         Self {
             began: now,
@@ -244,7 +244,7 @@ impl PlannerHistory {
         }
     }
 
-    pub(super) fn reports(
+    pub fn reports(
         &mut self,
         blobs: &BlobStore,
         layout: &Layout,
@@ -327,13 +327,13 @@ impl PlannerHistory {
     }
 }
 
-pub(super) fn storage_of(figures: &NodeFigures, group: GroupId) -> Option<&ShardStorage> {
+pub fn storage_of(figures: &NodeFigures, group: GroupId) -> Option<&ShardStorage> {
     figures.storage.0.iter().flatten().find(|storage| storage.group == group)
 }
 
 /// The rows of a group on one node, and its bytes before erasure coding. Data that objects share counts once, as soon as
 /// the node has counted it.
-pub(super) fn distinct_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
+pub fn distinct_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
     let held = figures.groups.iter().find(|held| held.group == group)?;
     let shared = figures.shared.0.iter().flatten().find(|(of, _)| *of == group);
     Some((held.rows, held.bytes.saturating_sub(shared.map_or(0, |(_, shared)| shared.coded + shared.copied))))

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::leader_transfer::{LeadershipHandoff, candidates};
 use crate::blob::BlobStore;
-use crate::log::Log;
+use crate::log::{Log, SLOW_P99_US};
 use crate::member::{Member, NodeHealth};
 use crate::worker::{Activity, Next, Worker};
 
@@ -27,8 +27,6 @@ const WINDOW_SAMPLES: usize = 5;
 const SYNCS_MIN: u64 = 5;
 /// A disk is slow if its mean sync time exceeds this many microseconds, and [`SLOW_P99_US`] is exceeded too.
 pub const SLOW_MEAN_US: u64 = 50_000;
-/// The threshold for the 99th percentile of sync times, in microseconds.
-pub const SLOW_P99_US: u64 = 100_000;
 /// A disk is treated as slow for this long after it last was.
 const SLOW_STATE_TTL: Duration = Duration::from_secs(60);
 /// The new leader's disk must be this many times faster.

@@ -14,7 +14,7 @@ const DISK_PART: u64 = 20;
 const AMPLE_DISK_BYTES: u64 = 512 << 20;
 
 /// The fsync latency from which a node considers its disk slow.
-const SLOW_SYNC_US: u32 = holdfast_replica::task::slow_disk::SLOW_P99_US as u32;
+const SLOW_SYNC_US: u32 = holdfast_replica::log::SLOW_P99_US as u32;
 
 impl ClusterStatus {
     /// Fills in `health`, `problems`, `doing` and `todo`.

@@ -10,9 +10,9 @@ use holdfast_wire::transport::encode;
 use tokio::time::Instant;
 
 use super::feed::FeedSender;
-use super::stripes::StripeCutter;
 use crate::blob::error::BlobError;
 use crate::blob::format::BlobTrailer;
+use crate::blob::fragment::stripes::StripeCutter;
 use crate::blob::peer::{FragmentWriteHead, WRITE, WRITE_FRAGMENT, WriteHead};
 use crate::blob::store::BlobStore;
 use crate::blob::writer::BlobWriter;

@@ -9,13 +9,13 @@ use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::error::CallError;
 
 use super::UploadForm;
-use super::stripes::StripeCutter;
 use super::tests::{ID, ThreeNodes, nodes};
 use crate::blob::BlobForm;
 use crate::blob::encode::{EncoderInput, EncoderPlan, FileEncoder};
 use crate::blob::format::{BLOCK, BlobTrailer, FooterBuilder};
 use crate::blob::fragment::FragmentFooterBuilder;
-use crate::blob::testing::{GROUP, Rig, body, bytes, kind, until};
+use crate::blob::fragment::stripes::StripeCutter;
+use crate::blob::tests::fixtures::{GROUP, Rig, body, bytes, kind, until};
 use crate::file::{self, RealFiles};
 
 /// The seats of the receiver and its two followers.

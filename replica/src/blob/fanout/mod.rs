@@ -16,7 +16,6 @@ mod fragment_tests;
 mod state;
 #[cfg(test)]
 mod state_tests;
-mod stripes;
 #[cfg(test)]
 mod tests;
 
@@ -40,12 +39,12 @@ use self::form::Distributor;
 pub use self::form::UploadForm;
 pub use self::state::FollowerRole;
 use self::state::{FanoutState, FanoutStep};
+use super::delete::DeletionProof;
 use super::error::BlobError;
 use super::peer::{BlobWriteResponse, DROP, DropHead, WriteHead};
 use super::stats::count;
 use super::store::BlobStore;
 use super::writer::BlobWriter;
-use crate::custody::DeletionProof;
 
 /// The overall timeout of a request to a follower. [`state`] detects stalls much earlier.
 const TIMEOUT: Duration = Duration::from_secs(24 * 3600);

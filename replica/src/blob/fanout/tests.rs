@@ -12,10 +12,10 @@ use holdfast_wire::transport::{Client, PeerTarget};
 use tokio_util::task::TaskTracker;
 
 use super::super::peer::{self, FetchError};
-use super::super::rebuild;
-use super::super::testing::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
+use super::super::tests::fixtures::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
 use super::super::{BlobError, Damage};
 use super::{UploadForm, receive};
+use crate::task::repair::rebuild;
 
 pub const ID: BlobId = BlobId(0xabc << 100);
 

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::custody::Custody;
+use crate::erasure::Erasure;
 use crate::index::engine::Engine;
 use crate::index::{Effects, Index};
 use crate::log::Log;
@@ -35,6 +36,7 @@ pub struct HostedGroups {
     /// Cancels the tasks of each running group.
     pub group_tasks: Mutex<BTreeMap<GroupId, CancellationToken>>,
     pub stop: CancellationToken,
+    erasure: Arc<Erasure>,
     tasks: TaskTracker,
 }
 
@@ -47,7 +49,7 @@ pub struct LeavingGroups {
 
 impl HostedGroups {
     pub fn new(
-        custody: Arc<Custody>,
+        erasure: Arc<Erasure>,
         health: Arc<NodeHealth>,
         log: Log,
         engine: Arc<dyn Engine>,
@@ -56,8 +58,8 @@ impl HostedGroups {
         stop: CancellationToken,
     ) -> Self {
         Self {
-            member: custody.member.clone(),
-            custody,
+            member: erasure.custody.member.clone(),
+            custody: erasure.custody.clone(),
             health,
             log,
             engine,
@@ -68,6 +70,7 @@ impl HostedGroups {
             layout_applied: Arc::default(),
             group_tasks: Mutex::default(),
             stop,
+            erasure,
             tasks,
         }
     }
@@ -101,6 +104,7 @@ impl HostedGroups {
         for blob in effects.referenced.iter().chain(&effects.released) {
             self.custody.blobs.unpin(group, *blob);
         }
+        self.erasure.applied(group, &effects);
         self.custody.applied(group, index, effects);
     }
 }

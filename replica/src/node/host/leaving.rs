@@ -8,7 +8,8 @@ use holdfast_wire::id::GroupId;
 use holdfast_wire::planted::PlantedBug;
 
 use super::hosted::{HostedGroups, LeavingGroups};
-use crate::custody::DeletionProof;
+use crate::blob::DeletionProof;
+use crate::custody::proof;
 use crate::group::{FormerGroup, RaftGroup};
 use crate::index::Index;
 use crate::position::{Ballot, Position};
@@ -32,7 +33,7 @@ impl GroupWorker for GroupLeaver {
         let Some(at) = hosted.dismissed_at(group) else { return };
         let last = group.log().state().last;
         activity.progress(format!("group {}: waiting for the handover", group.id()));
-        let proof = match DeletionProof::handed_over(&hosted.custody, group.id()).await {
+        let proof = match proof::handed_over(&hosted.custody, group.id()).await {
             Ok(proof) => proof,
             Err(reason) => {
                 tracing::debug!(group = %group.id(), %reason, "keeping the group's data for now");
@@ -63,7 +64,7 @@ impl Worker for DirectoryCleaner {
         let hosted = &self.0;
         for shard in hosted.custody.blobs.directories().into_iter().filter(|shard| hosted.is_elsewhere(*shard)) {
             activity.progress(format!("group {shard}"));
-            let Ok(proof) = DeletionProof::handed_over(&hosted.custody, shard).await else { continue };
+            let Ok(proof) = proof::handed_over(&hosted.custody, shard).await else { continue };
             let mut leaving = hosted.changing.lock().await;
             if !(hosted.is_elsewhere(shard) && leaving.swept.insert(shard)) {
                 continue;
@@ -125,7 +126,7 @@ impl HostedGroups {
         let left = self.stamp.identity().map(|identity| identity.left).unwrap_or_default();
         for group in left.into_keys().filter(|group| self.member.group(*group).is_err()) {
             match Index::open(self.engine.clone(), group).and_then(|index| index.clear().map(|()| index)) {
-                Ok(index) => self.sweep(DeletionProof::left_earlier(group), index, &mut leaving),
+                Ok(index) => self.sweep(proof::left_earlier(group), index, &mut leaving),
                 Err(error) => return self.health.fail(format!("group {group}: failed to clear its index: {error}")),
             }
         }

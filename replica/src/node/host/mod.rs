@@ -31,6 +31,7 @@ use super::{Bootstrap, NodeConfig, NodeIdentity};
 use crate::blob::BlobStore;
 use crate::coordinator::Coordinator;
 use crate::custody::Custody;
+use crate::erasure::Erasure;
 use crate::feed::Feeds;
 use crate::file::{Files, Lane};
 use crate::format::Format;
@@ -91,6 +92,7 @@ impl Host {
         }));
         let (lane, workers) = (files.lane("scrub"), Workers::new(tasks.clone(), stop.clone()));
         let custody = Arc::new(Custody::new(member.clone(), blobs, lane.clone()));
+        let erasure = Arc::new(Erasure::new(custody.clone()));
         let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone(), config.secret.clone()));
         let reporter = Arc::new(Reporter {
             member: member.clone(),
@@ -98,7 +100,8 @@ impl Host {
             divergence: Arc::default(),
             periodic: Default::default(),
             repair: custody.repair.clone(),
-            coding: custody.coding.clone(),
+            unreduced: custody.unreduced.clone(),
+            coding: erasure.coding.clone(),
             format: format.clone(),
             log: log.clone(),
             engine: engine.clone(),
@@ -121,10 +124,11 @@ impl Host {
         let splitting = Arc::new(Splitting::new(coordinator.clone(), holds.clone(), lane.clone()));
         let stamp = inner.stamp.clone();
         let hosted =
-            Arc::new(HostedGroups::new(custody.clone(), health.clone(), log.clone(), engine, stamp, tasks, stop));
+            Arc::new(HostedGroups::new(erasure.clone(), health.clone(), log.clone(), engine, stamp, tasks, stop));
         let handler = Arc::new(Handler {
             divergence: reporter.divergence.clone(),
             marks: Arc::default(),
+            uploads: Default::default(),
             feeds: Arc::new(Feeds::new(member.clone(), config.changes_max, files.clone(), config.data.clone())),
             lifecycle: Arc::default(),
             scrub: Arc::new(Scrub::new(seams.clock.clone())),
@@ -135,6 +139,7 @@ impl Host {
             health,
             log,
             custody,
+            erasure,
             coordinator,
             reporter,
             holds,

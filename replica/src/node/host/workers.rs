@@ -3,11 +3,11 @@
 use super::Host;
 use super::leaving::{DirectoryCleaner, GroupLeaver};
 use super::rollback_check::RollbackCheck;
+use crate::erasure::encode::EncodingWorker;
+use crate::erasure::switch::ErasureSwitchReader;
 use crate::task::disk_full::DiskFullMonitor;
 use crate::task::divergence::DivergenceCheck;
-use crate::task::encode::EncodingWorker;
 use crate::task::engine::EngineMonitor;
-use crate::task::erasure_switch::ErasureSwitchReader;
 use crate::task::feed::{FeedDispatcher, FeedTrimmer, HistoryUpgrader};
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
@@ -34,6 +34,7 @@ impl Host {
         let groups = || handler.member.running().clone();
         let health = || handler.health.clone();
         let custody = || handler.custody.clone();
+        let erasure = || handler.erasure.clone();
         let blobs = || handler.custody.blobs.clone();
 
         workers.spawn(LayoutSync::new(member()));
@@ -44,9 +45,9 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), GroupLeaver(hosted.clone())));
         workers.spawn(DirectoryCleaner(hosted.clone()));
         workers.spawn(EngineMonitor::new(member(), health(), hosted.engine.clone()));
-        workers.spawn(PerGroup::new(groups(), MembershipWorker::new(custody(), config.erasure_delay)));
-        workers.spawn(ErasureSwitchReader(custody()));
-        workers.spawn(EncodingWorker::new(custody()));
+        workers.spawn(PerGroup::new(groups(), MembershipWorker::new(erasure(), config.erasure_delay)));
+        workers.spawn(ErasureSwitchReader(erasure()));
+        workers.spawn(EncodingWorker::new(erasure()));
         workers.spawn(Planner {
             member: member(),
             balancing: handler.balancing.clone(),

@@ -11,7 +11,8 @@ use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::object::NewBody;
 
 use super::{PAGE, READ, Salvage, SalvageError, SalvageMode};
-use crate::blob::{BlobError, BlobForm, BlobReader, StoredBlob, assemble, format, fragment};
+use crate::blob::{BlobError, BlobForm, BlobReader, StoredBlob, format, fragment};
+use crate::erasure::assemble;
 use crate::index::command::{Command, Envelope};
 use crate::index::{BlobRow, Index};
 

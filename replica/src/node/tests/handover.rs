@@ -3,7 +3,7 @@
 
 use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
-use crate::custody::DeletionProof;
+use crate::custody::proof;
 
 /// Node 3 is drained and node 0 replaces it in the shard, without node 3 learning of that.
 async fn replaced_unawares() -> Stand {
@@ -84,8 +84,7 @@ async fn a_parents_file_goes_only_when_the_child_has_its_link() {
     sleep(A_WHILE).await;
     let host = stand.cluster.host(2);
     host.blobs().remove(CHILD, stand.blob).await.unwrap();
-    let proof =
-        DeletionProof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
+    let proof = proof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
     host.blobs().delete(proof).await.unwrap();
     assert_eq!((stand.has(2, SHARD), stand.has(2, CHILD)), (false, true));
 }
@@ -117,9 +116,8 @@ async fn a_blob_is_either_counted_as_a_copy_or_deleted() {
     let mut stand = Stand::start(4, NodeConfig::default()).await;
     stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
     let host = stand.cluster.host(2);
-    let prove = async || {
-        DeletionProof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap()
-    };
+    let prove =
+        async || proof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
     assert_eq!(prove().await.blobs(), Some(&[][..]), "its entry may be on its way");
     host.blobs().unpin(SHARD, stand.blob);
     let proof = prove().await;

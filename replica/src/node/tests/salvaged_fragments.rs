@@ -6,7 +6,8 @@ use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat, ShardCoding};
 use holdfast_wire::id::{ClusterId, NodeId};
 
 use super::*;
-use crate::blob::{BlobContent, BlobForm, BlobStore, assemble};
+use crate::blob::{BlobContent, BlobForm, BlobStore};
+use crate::erasure::assemble;
 use crate::file;
 use crate::index::command::{Command, CommandOutcome, Envelope};
 use crate::index::{CommittedEntry, Index};

@@ -8,7 +8,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use super::{ACTIVE_INTERVAL, IDLE_INTERVAL, Splitting};
-use crate::custody::{Custody, DeletionProof};
+use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
 use crate::worker::{Activity, GroupWorker, Throttle};
 
@@ -75,7 +75,7 @@ impl SplitPreparer {
         if group.index().lineage().child == Some(split.child) {
             return self.custody.blobs.share(split.child, blobs).await.map_err(|error| error.to_string());
         }
-        if let Some(proof) = DeletionProof::split_abandoned(&self.custody, group, split) {
+        if let Some(proof) = proof::split_abandoned(&self.custody, group, split) {
             tracing::info!(group = %group.id(), "the split was cancelled; deleting its links");
             self.custody.blobs.delete(proof).await.map_err(|error| error.to_string())?;
         }

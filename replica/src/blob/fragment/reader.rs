@@ -1,0 +1,113 @@
+//! Reads a fragment stripe by stripe, verifying each block before it is returned.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use holdfast_wire::erasure::FragmentKind;
+
+use super::{FragmentFooter, block_len};
+use crate::blob::error::{BlobError, Damage};
+use crate::blob::format::BLOCK;
+use crate::blob::reader::{BlockFile, READ};
+
+/// An open fragment with a valid footer. Cheap to clone, and still readable after the file is removed or replaced.
+#[derive(Clone)]
+pub struct FragmentReader(pub(in crate::blob) Arc<BlockFile<FragmentFooter>>);
+
+impl FragmentReader {
+    pub fn kind(&self) -> FragmentKind {
+        self.footer().kind()
+    }
+
+    /// The length of the whole blob in bytes.
+    pub fn len(&self) -> u64 {
+        self.footer().trailer().len
+    }
+
+    /// Whether the blob has no bytes.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// When the blob was first written, Unix milliseconds.
+    pub fn created_ms(&self) -> u64 {
+        self.footer().trailer().created_ms
+    }
+
+    /// The checksums of the blob's blocks: the table of a copy.
+    pub fn original(&self) -> &[u8] {
+        self.footer().original()
+    }
+
+    pub fn footer(&self) -> &FragmentFooter {
+        &self.0.footer
+    }
+
+    /// Streams the seat's block of each of `stripes`, clamped to the last stripe: exactly one item per stripe, which is
+    /// empty if the seat has no bytes in it. An error ends the stream, and concerns only the stripe in whose place it is.
+    pub fn read(&self, stripes: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
+        let left = stripes.start..stripes.end.min(self.footer().stripes());
+        let chunks = self.chunks(left.clone());
+        let cursor = StripeCursor { reader: self.clone(), left, chunks, chunk: Bytes::new(), singly: 0 };
+        futures::stream::try_unfold(cursor, |mut cursor| async move {
+            let block = cursor.block().await;
+            block.map(|block| block.map(|block| (block, cursor)))
+        })
+        .boxed()
+    }
+
+    /// Reads and checks every block, and a data seat's blocks also against the checksums of the upload.
+    pub async fn verify(&self) -> Result<(), BlobError> {
+        let (mut blocks, mut stripe) = (self.read(0..u64::MAX), 0);
+        while let Some(block) = blocks.try_next().await? {
+            self.footer().check_original(stripe, &block).map_err(|damage| self.0.corrupt(damage))?;
+            stripe += 1;
+        }
+        Ok(())
+    }
+
+    /// Reports damage that the fragment's own checksums do not show.
+    pub(crate) fn mark_damaged(&self, damage: Damage) {
+        drop(self.0.corrupt(damage));
+    }
+
+    fn chunks(&self, stripes: Range<u64>) -> BoxStream<'static, Result<Bytes, BlobError>> {
+        let offset = |stripe: u64| stripe.saturating_mul(BLOCK as u64);
+        self.0.stream(offset(stripes.start)..offset(stripes.end))
+    }
+}
+
+/// Cuts chunks of several blocks into single ones.
+struct StripeCursor {
+    reader: FragmentReader,
+    left: Range<u64>,
+    chunks: BoxStream<'static, Result<Bytes, BlobError>>,
+    /// The verified blocks from `left.start` on that have been read already.
+    chunk: Bytes,
+    /// How many blocks are read one by one, because their chunk has failed and some of them may be intact.
+    singly: usize,
+}
+
+impl StripeCursor {
+    async fn block(&mut self) -> Result<Option<Bytes>, BlobError> {
+        let Some(stripe) = self.left.next() else { return Ok(None) };
+        let len = block_len(self.reader.len(), self.reader.kind(), stripe);
+        if self.chunk.is_empty() && self.singly == 0 {
+            match self.chunks.try_next().await {
+                Ok(chunk) => self.chunk = chunk.unwrap_or_default(),
+                Err(_) => self.singly = READ / BLOCK,
+            }
+        }
+        if self.singly > 0 {
+            self.chunk = self.reader.chunks(stripe..stripe + 1).try_next().await?.unwrap_or_default();
+            self.singly -= 1;
+            if self.singly == 0 {
+                self.chunks = self.reader.chunks(self.left.clone());
+            }
+        }
+        Ok(Some(self.chunk.split_to(len)))
+    }
+}

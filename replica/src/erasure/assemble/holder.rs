@@ -1,0 +1,205 @@
+//! What a read knows about one source, and how far that source is with the current stripe.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures::StreamExt;
+use holdfast_wire::erasure::{CodeWidth, Seat};
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::GroupId;
+use holdfast_wire::transport::{Client, PeerTarget};
+
+use super::choice::{HolderCandidate, HolderOffer};
+use super::source::{HolderRequest, ShareEvent, ShareSource, ShareStream};
+use super::stripe::{BlobOutline, StripeShares};
+use crate::blob::{BlobForm, Damage, StoredBlob};
+
+/// After this many ticks without progress, another holder is asked in addition.
+pub(super) const SILENT_TICKS: u32 = 4;
+/// After this many ticks without progress, another node is given up for the stripe. A local file never is.
+const TIMEOUT_TICKS: u32 = 200;
+
+/// A file or a node that may have a copy or a fragment of a blob.
+pub struct BlobHolder {
+    pub(super) source: ShareSource,
+    /// What it had when it last responded.
+    pub(super) form: Option<BlobForm>,
+    /// The seat to expect while `form` is unknown.
+    seat: Option<Seat>,
+    /// Whether it is believed to be down, or failed when it was last asked.
+    pub(super) doubtful: bool,
+    /// An open stream, and the stripe before which it ends.
+    pub(super) stream: Option<(ShareStream, u64)>,
+    attempt: StripeAttempt,
+}
+
+/// A holder's part in the current stripe.
+#[derive(Clone, Copy, Default)]
+struct StripeAttempt {
+    /// While it is being waited for: the ticks since its last progress.
+    waited: Option<u32>,
+    /// Whether a request has failed. A stream can break because of a later block, so the stripe is then requested alone.
+    retrying: bool,
+    delivered: bool,
+    finished: bool,
+}
+
+impl BlobHolder {
+    pub fn file(file: StoredBlob) -> Self {
+        let form = Some(file.held().form);
+        Self { form, ..Self::new(ShareSource::File(file), None) }
+    }
+
+    /// Another node. `seat` is only a hint for whom to ask.
+    pub fn peer(client: &Client, target: PeerTarget, group: GroupId, seat: Option<Seat>) -> Self {
+        Self::new(ShareSource::Peer(client.clone(), target, group), seat)
+    }
+
+    fn new(source: ShareSource, seat: Option<Seat>) -> Self {
+        Self { source, form: None, seat, doubtful: false, stream: None, attempt: StripeAttempt::default() }
+    }
+
+    /// Makes this holder a last resort, because it is believed to be down.
+    pub fn presumed_down(self) -> Self {
+        Self { doubtful: true, ..self }
+    }
+
+    /// The code of the fragment that it is known to have.
+    pub(super) fn code(&self) -> Option<CodeWidth> {
+        match self.form? {
+            BlobForm::Copy => None,
+            BlobForm::Fragment(kind) => Some(kind.k),
+        }
+    }
+
+    /// `None` if it cannot be counted on for the current stripe.
+    pub(super) fn candidate(&self, index: usize, k: CodeWidth) -> Option<HolderCandidate> {
+        let other_code = self.code().is_some_and(|code| code != k);
+        (!self.attempt.finished && !self.is_silent()).then(|| HolderCandidate {
+            index,
+            offer: self.offer(k),
+            local: self.is_local(),
+            doubtful: self.doubtful || other_code,
+            streaming: self.stream.is_some(),
+        })
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        self.attempt.waited.is_some()
+    }
+
+    /// Starts to wait for the stripe of the first of `blocks`. A new request covers the holder's part of all of them.
+    pub(super) fn ask(&mut self, outline: &Arc<BlobOutline>, k: CodeWidth, blocks: &Range<u64>) {
+        self.attempt.waited.get_or_insert(0);
+        if self.stream.is_some() {
+            return;
+        }
+        let width = u64::from(k.0);
+        let stripe = blocks.start / width;
+        let request = if self.attempt.retrying {
+            HolderRequest { k, stripes: stripe..stripe + 1, blocks: stripe * width..(stripe + 1) * width, singly: true }
+        } else {
+            let column = match self.offer(k) {
+                HolderOffer::Seat(seat) if seat.0 < k.0 => u64::from(seat.0),
+                _ => 0,
+            };
+            let end = blocks.end.saturating_sub(column).div_ceil(width).max(stripe + 1);
+            HolderRequest { k, stripes: stripe..end, blocks: blocks.clone(), singly: false }
+        };
+        let end = request.stripes.end;
+        self.stream = Some((self.source.clone().shares(outline.clone(), request), end));
+    }
+
+    /// Takes the next event of an awaited holder, and adds its block to `shares`.
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, shares: &mut StripeShares<'_>) -> Poll<()> {
+        let (Some(_), Some((stream, end))) = (self.attempt.waited, &mut self.stream) else { return Poll::Pending };
+        let event = std::task::ready!(stream.poll_next_unpin(cx));
+        self.attempt.waited = Some(0);
+        match event {
+            Some(Ok(ShareEvent::Form(form))) => {
+                if form == BlobForm::Copy && !self.attempt.retrying {
+                    *end = u64::MAX;
+                }
+                self.form = Some(form);
+            }
+            // The rest of a stripe that was completed without it.
+            Some(Ok(ShareEvent::Share { stripe, .. })) if stripe != shares.number => {}
+            Some(Ok(ShareEvent::Share { stripe, seat, block })) => match shares.add(seat, block) {
+                true => self.delivered(),
+                false => self.sent_a_bad_block(stripe),
+            },
+            Some(Err(error)) => {
+                tracing::debug!(%error, stripe = shares.number, "failed to read from a holder of a blob");
+                self.failed(matches!(error, CallError::Unreachable { .. }));
+            }
+            None => self.close(),
+        }
+        Poll::Ready(())
+    }
+
+    pub(super) fn tick(&mut self) {
+        let Some(waited) = &mut self.attempt.waited else { return };
+        *waited += 1;
+        if *waited >= TIMEOUT_TICKS && !self.is_local() {
+            self.failed(true);
+        }
+    }
+
+    /// Prepares for stripe `next`. The stream stays open only if it has kept pace and has more to send.
+    pub(super) fn advance(&mut self, next: u64) {
+        self.doubtful |= self.is_silent();
+        let attempt = std::mem::take(&mut self.attempt);
+        self.stream.take_if(|(_, end)| !attempt.delivered || *end <= next);
+    }
+
+    /// Forgets the stripe and the stream, to start again with another code.
+    pub(super) fn reset(&mut self) {
+        (self.attempt, self.stream) = (StripeAttempt::default(), None);
+    }
+
+    fn delivered(&mut self) {
+        (self.attempt.delivered, self.doubtful) = (true, false);
+        if self.form != Some(BlobForm::Copy) {
+            (self.attempt.finished, self.attempt.waited) = (true, None);
+        }
+    }
+
+    fn sent_a_bad_block(&mut self, stripe: u64) {
+        // The block has passed the fragment's own checksum, so the store has not noticed.
+        if let ShareSource::File(StoredBlob::Fragment(file)) = &self.source {
+            file.mark_damaged(Damage::Block(stripe));
+        }
+        // In a retry, the other blocks of a copy may still be of use.
+        if !self.attempt.retrying {
+            self.failed(false);
+        }
+    }
+
+    fn failed(&mut self, unreachable: bool) {
+        let finished = unreachable || self.attempt.retrying;
+        self.attempt = StripeAttempt { finished, retrying: true, ..StripeAttempt::default() };
+        (self.doubtful, self.stream) = (true, None);
+    }
+
+    fn close(&mut self) {
+        (self.attempt.finished, self.attempt.waited, self.stream) = (true, None, None);
+    }
+
+    fn offer(&self, k: CodeWidth) -> HolderOffer {
+        match (self.form, self.seat) {
+            (Some(BlobForm::Copy), _) => HolderOffer::Copy,
+            (Some(BlobForm::Fragment(kind)), _) if kind.k == k => HolderOffer::Seat(kind.seat),
+            (None, Some(seat)) if k.is_coded() => HolderOffer::Seat(seat),
+            _ => HolderOffer::Unknown,
+        }
+    }
+
+    fn is_silent(&self) -> bool {
+        self.attempt.waited.is_some_and(|waited| waited >= SILENT_TICKS)
+    }
+
+    fn is_local(&self) -> bool {
+        matches!(self.source, ShareSource::File(_))
+    }
+}

@@ -1,0 +1,140 @@
+//! Reduces this node's copies of coded blobs to its fragments. No blob crosses the network for that, and nothing but
+//! disk space depends on when it happens.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::id::{BlobId, GroupId};
+use tokio::time::Instant;
+
+use super::Erasure;
+use super::replace::{self, ClaimedShare};
+use crate::blob::{BlobError, BlobForm};
+use crate::custody::Custody;
+use crate::custody::unreduced::UnreducedCopy;
+use crate::group::RaftGroup;
+use crate::worker::{Activity, Next, Throttle, Worker};
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// It does not apply while the disk is crowded.
+const THROTTLE: Throttle = Throttle::Proportional(2);
+
+/// Works through the queue of unreduced copies, one blob at a time.
+pub struct EncodingWorker {
+    erasure: Arc<Erasure>,
+    /// The groups in which no file could be replaced, and when they are tried again.
+    paused: BTreeMap<GroupId, Instant>,
+}
+
+impl Worker for EncodingWorker {
+    const NAME: &'static str = "encode";
+
+    fn interval(&self) -> Option<Duration> {
+        None
+    }
+
+    fn throttle(&self) -> Option<Throttle> {
+        Some(THROTTLE)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let (custody, queue) = (&*self.erasure.custody, &self.erasure.custody.unreduced);
+        self.paused.retain(|_, until| Instant::now() < *until);
+        // The first count of an upload's fragments would otherwise wait for this sync, and fall back to copies.
+        let seated = |group: &Arc<RaftGroup>| !group.index().coding().seats.is_empty();
+        let seated = custody.member.groups().into_iter().find(seated).map(|group| group.id());
+        if let Some(id) = seated
+            && let Err(error) = custody.blobs.sync_earlier_names().await
+        {
+            activity.failed_in(id, error);
+        }
+        let mut next = Next::Interval;
+        for id in queue.groups() {
+            let Ok(group) = custody.member.group(id) else {
+                queue.forget(id);
+                continue;
+            };
+            let batch = queue.batch(id, custody.blobs.check_space().is_err());
+            if batch.is_empty() || self.paused.contains_key(&id) {
+                next = if next == Next::Now { next } else { Next::After(RETRY_DELAY) };
+                continue;
+            }
+            next = Next::Now;
+            activity.progress(format!("group {id}: {} MiB left", queue.bytes(id) >> 20));
+            let began = Instant::now();
+            match encode_batch(custody, &group, &batch, activity).await {
+                Ok(()) if self.erasure.is_crowded(custody.member.id()) => {}
+                Ok(()) => THROTTLE.pause_after(began, 0).await,
+                Err(error) => {
+                    tracing::debug!(group = %id, error, "cannot replace a shard's files at present; will retry");
+                    activity.failed_in(id, error);
+                    self.paused.insert(id, Instant::now() + RETRY_DELAY);
+                }
+            }
+        }
+        next
+    }
+
+    async fn wait(&mut self) {
+        self.erasure.custody.unreduced.work.notified().await;
+    }
+}
+
+impl EncodingWorker {
+    pub fn new(erasure: Arc<Erasure>) -> Self {
+        Self { erasure, paused: BTreeMap::new() }
+    }
+}
+
+/// Fails if no file of the group may be replaced. The failures of single blobs are recorded in the queue.
+async fn encode_batch(
+    custody: &Custody,
+    group: &RaftGroup,
+    batch: &[UnreducedCopy],
+    activity: &Activity,
+) -> Result<(), String> {
+    let (id, mut claims) = (group.id(), Vec::new());
+    let mut failed: Vec<BlobId> = Vec::new();
+    for copy in batch {
+        match custody.blobs.claim(id, copy.blob) {
+            Ok(claim) => claims.push(claim),
+            // Repair is writing it.
+            Err(_) => failed.push(copy.blob),
+        }
+    }
+    let (shares, _) = replace::look_up(custody, group, claims).await.map_err(|error| error.to_string())?;
+    if !shares.is_empty() {
+        replace::keep_for_descendants(custody, group, &shares).await.map_err(|error| error.to_string())?;
+    }
+    for share in shares {
+        if let Err(error) = reduce(custody, &share).await {
+            let blob = share.claim.id();
+            tracing::debug!(group = %id, %blob, %error, "failed to encode a blob; will retry");
+            activity.failed_in(id, format_args!("failed to encode blob {blob}: {error}"));
+            failed.push(blob);
+        }
+    }
+    for copy in batch {
+        let retry_at = failed.contains(&copy.blob).then(|| Instant::now() + RETRY_DELAY);
+        custody.unreduced.tried(id, *copy, retry_at);
+    }
+    Ok(())
+}
+
+/// Replaces a copy by the fragment that is called for. A file that is missing or bad is left to repair.
+async fn reduce(custody: &Custody, ClaimedShare { claim, row, form }: &ClaimedShare) -> Result<(), BlobError> {
+    let (group, blob) = (claim.group(), claim.id());
+    let Some(BlobForm::Fragment(kind)) = *form else { return Ok(()) };
+    if custody.blobs.is_damaged(group, blob) {
+        return Ok(());
+    }
+    match custody.blobs.open_blob(group, blob).await? {
+        Some(copy) if copy.len() == row.len => {
+            let reduced = claim.reduce(kind, &copy).await;
+            copy.close().await;
+            reduced
+        }
+        Some(_) | None => Ok(()),
+    }
+}

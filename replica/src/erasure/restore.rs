@@ -1,0 +1,236 @@
+//! Turns the fragments of an upload back into copies, when it cannot be committed as coded.
+//!
+//! Any majority's fragments rebuild the blob. A copy is as good as any fragment, so a node needs no read index for
+//! this, and it does no harm if a coded write of the blob is committed after all.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::race::Race;
+use holdfast_wire::transport::{Client, PeerTarget};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Erasure, assemble};
+use crate::blob::peer::FetchError;
+use crate::blob::{BlobClaim, BlobError, BlobForm, BlobStore};
+use crate::custody::fetch::{self, BlobQuery};
+use crate::custody::unreduced::UnreducedCopies;
+use crate::custody::{Custody, holders, share};
+use crate::group::quorum::is_quorum;
+use crate::member::Member;
+
+/// The RPC path that takes a [`RestoreRequest`] and returns a `bool`, whether the node now has a synced copy. It
+/// fails with [`CallError::NoSpace`] if the copy does not fit on the node's disk.
+pub const RESTORE: &str = "/blob/restore";
+
+/// The number of blobs that a node assembles at a time.
+const PARALLEL: usize = 8;
+/// A node gives up on a blob after this long, including the wait for its turn.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a node waits for another writer of the blob, such as an upload that was dropped.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(3);
+const CLAIM_INTERVAL: Duration = Duration::from_millis(50);
+/// Well below the duration of a pin.
+const PIN_INTERVAL: Duration = Duration::from_secs(5);
+const PIN_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct RestoreRequest {
+    blob: BlobQuery,
+    len: u64,
+}
+
+/// The copies that this node is restoring. They outlive the requests, so that a retry finds them further along.
+pub(super) struct Restorations {
+    running: Mutex<BTreeMap<(GroupId, BlobId), RunningRestoration>>,
+    turns: Arc<Semaphore>,
+}
+
+impl Default for Restorations {
+    fn default() -> Self {
+        Self { running: Mutex::default(), turns: Arc::new(Semaphore::new(PARALLEL)) }
+    }
+}
+
+struct RunningRestoration {
+    /// Cancelled when the task ends, with or without success.
+    ended: CancellationToken,
+    /// Set before `ended` if the task has failed because the disk is full.
+    is_full: Arc<AtomicBool>,
+    _task: AbortOnDropHandle<()>,
+}
+
+/// Makes `nodes` restore copies of a blob of `len` bytes, and returns those that have a synced and pinned one. It
+/// returns as soon as these are a majority of the voters. The others go on, also after `deadline`.
+///
+/// # Errors
+/// [`CallError::NoSpace`] if no majority has restored a copy and a disk is full, as in an upload of copies.
+pub async fn copies(
+    erasure: &Erasure,
+    blob: BlobQuery,
+    len: u64,
+    nodes: &[NodeId],
+    deadline: Instant,
+) -> Result<Vec<NodeId>, CallError> {
+    let custody = &*erasure.custody;
+    let (request, began) = (RestoreRequest { blob, len }, Instant::now());
+    let within = deadline.saturating_duration_since(began);
+    let ask = |node: NodeId| async move {
+        let restored: Result<bool, CallError> = match node == custody.member.id() {
+            true => timeout_at(deadline, respond(erasure, request)).await.unwrap_or(Ok(false)),
+            false => custody.member.ask_peer(node, RESTORE, &request, within).await,
+        };
+        (node, restored)
+    };
+    let sets = custody.member.group(blob.group).map(|group| group.voter_sets()).unwrap_or_default();
+    let mut asked: Race<'_, _> = nodes.iter().copied().map(ask).collect();
+    let (mut restored, mut is_full) = (Vec::new(), false);
+    while !is_quorum(&sets, &restored)
+        && let Some((node, response)) = asked.next().await
+    {
+        is_full |= response == Err(CallError::NoSpace);
+        restored.extend((response == Ok(true)).then_some(node));
+    }
+    drop(asked);
+    if is_full && !is_quorum(&sets, &restored) {
+        return Err(CallError::NoSpace);
+    }
+    if began.elapsed() < PIN_INTERVAL {
+        return Ok(restored);
+    }
+    // The pin of the first to finish may be about to expire.
+    let pinned = join_all(restored.iter().map(|node| holders::held_by(custody, *node, blob, PIN_TIMEOUT))).await;
+    Ok(restored.into_iter().zip(pinned).filter(|(_, held)| *held == Some(len)).map(|(node, _)| node).collect())
+}
+
+/// Handles [`RESTORE`].
+pub async fn respond(erasure: &Erasure, request: RestoreRequest) -> Result<bool, CallError> {
+    if has_copy(&erasure.custody, request).await {
+        return Ok(true);
+    }
+    let (ended, is_full) = start(erasure, request);
+    ended.cancelled().await;
+    if is_full.load(Ordering::Acquire) {
+        return Err(CallError::NoSpace);
+    }
+    Ok(has_copy(&erasure.custody, request).await)
+}
+
+async fn has_copy(custody: &Custody, RestoreRequest { blob, len }: RestoreRequest) -> bool {
+    holders::holds(custody, blob).await == Ok(Some(len))
+}
+
+/// Starts restoring a copy, unless that is under way. Returns [`RunningRestoration::ended`] and
+/// [`RunningRestoration::is_full`].
+fn start(
+    Erasure { custody, restorations, .. }: &Erasure,
+    RestoreRequest { blob: BlobQuery { group, blob }, len }: RestoreRequest,
+) -> (CancellationToken, Arc<AtomicBool>) {
+    let restoration = Restoration {
+        store: custody.blobs.clone(),
+        client: custody.member.client().clone(),
+        sources: fetch::sources(custody, group),
+        member: Arc::downgrade(&custody.member),
+        unreduced: custody.unreduced.clone(),
+        turns: restorations.turns.clone(),
+        is_full: Arc::default(),
+        group,
+        blob,
+        len,
+    };
+    let mut running = restorations.running.lock();
+    running.retain(|_, running| !running.ended.is_cancelled());
+    let spawn = || {
+        let (ended, is_full) = (CancellationToken::new(), restoration.is_full.clone());
+        let guard = ended.clone().drop_guard();
+        let task = tokio::spawn(async move {
+            restoration.run().await;
+            drop(guard);
+        });
+        RunningRestoration { ended, is_full, _task: AbortOnDropHandle::new(task) }
+    };
+    let RunningRestoration { ended, is_full, .. } = running.entry((group, blob)).or_insert_with(spawn);
+    (ended.clone(), is_full.clone())
+}
+
+struct Restoration {
+    store: BlobStore,
+    client: Client,
+    sources: Vec<PeerTarget>,
+    /// The reference is weak, because the task must not keep a stopped node's groups open.
+    member: Weak<Member>,
+    unreduced: Arc<UnreducedCopies>,
+    turns: Arc<Semaphore>,
+    is_full: Arc<AtomicBool>,
+    group: GroupId,
+    blob: BlobId,
+    len: u64,
+}
+
+impl Restoration {
+    async fn run(&self) {
+        let (group, blob) = (self.group, self.blob);
+        let pinned = async {
+            while self.store.pin(group, blob) {
+                sleep(PIN_INTERVAL).await;
+            }
+        };
+        let written = tokio::select! {
+            biased;
+            () = pinned => Err("the blob is being deleted".to_owned()),
+            written = timeout(TIMEOUT, self.write()) => match written {
+                Ok(written) => {
+                    let is_full = matches!(written, Err(FetchError::Store(BlobError::NoSpace)));
+                    self.is_full.store(is_full, Ordering::Release);
+                    written.map_err(|error| error.to_string())
+                }
+                Err(_) => Err("timed out".to_owned()),
+            },
+        };
+        match written {
+            // An earlier attempt of the write was committed as coded, and repair may have looked at the file already.
+            Ok(()) if self.is_coded() => self.unreduced.add(group, blob, self.len),
+            Ok(()) => tracing::debug!(%group, %blob, "restored a copy of an uploaded blob"),
+            Err(error) => tracing::debug!(%group, %blob, error, "failed to restore a copy of an uploaded blob"),
+        }
+    }
+
+    async fn write(&self) -> Result<(), FetchError> {
+        let _turn = self.turns.acquire().await;
+        let claim = self.claim().await?;
+        if matches!(self.store.open_blob(self.group, self.blob).await, Ok(Some(_))) {
+            return Ok(());
+        }
+        let content = assemble::content(&self.store, &self.client, &self.sources, self.group, self.blob).await?;
+        if content.len != self.len {
+            return Err(CallError::Malformed { reason: "the blob has an unexpected length".to_owned() }.into());
+        }
+        claim.write(BlobForm::Copy, content).await.map_err(FetchError::of_write)
+    }
+
+    async fn claim(&self) -> Result<BlobClaim, BlobError> {
+        let deadline = Instant::now() + CLAIM_TIMEOUT;
+        loop {
+            let claim = self.store.claim(self.group, self.blob);
+            if claim.is_ok() || Instant::now() >= deadline {
+                return claim;
+            }
+            sleep(CLAIM_INTERVAL).await;
+        }
+    }
+
+    fn is_coded(&self) -> bool {
+        let group = self.member.upgrade().and_then(|member| member.group(self.group).ok());
+        group.is_some_and(|group| share::is_coded(&group, self.blob))
+    }
+}

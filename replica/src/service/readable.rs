@@ -1,0 +1,92 @@
+//! Opens a blob for a GET or a backup: the local copy, or else the local fragment together with those of other members.
+
+use std::ops::Range;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, GroupId};
+
+use crate::blob::{BlobContent, BlobError, BlobReader, FragmentReader, StoredBlob};
+use crate::custody::Custody;
+use crate::erasure::assemble;
+use crate::erasure::read::holders;
+use crate::member::Member;
+
+/// A blob whose local file is open. Other nodes are not contacted until it is read.
+pub struct ReadableBlob {
+    group: GroupId,
+    blob: BlobId,
+    access: BlobAccess,
+}
+
+enum BlobAccess {
+    Copy(BlobReader),
+    /// The reference is weak, because a response body must not keep a stopped node's groups open.
+    Assembled(Option<FragmentReader>, Weak<Member>),
+}
+
+/// Opens a blob that `group` references. A missing or damaged local file is queued for repair.
+///
+/// # Errors
+/// [`CallError::NotHeld`] if this node has no usable file and the shard keeps only copies, which other replicas serve.
+pub async fn open(custody: &Custody, group: GroupId, blob: BlobId) -> Result<ReadableBlob, CallError> {
+    let fragment = match custody.blobs.open_stored(group, blob).await {
+        Ok(Some(StoredBlob::Copy(copy))) => return Ok(ReadableBlob { group, blob, access: BlobAccess::Copy(copy) }),
+        Ok(Some(StoredBlob::Fragment(fragment))) => Some(fragment),
+        Ok(None) => {
+            // A backup may ask for a blob that this replica does not know yet, or no longer.
+            if custody.member.group(group).is_ok_and(|shard| shard.index().references(blob).is_ok_and(|n| n > 0)) {
+                custody.repair.want(group, blob);
+            }
+            None
+        }
+        // The blob store records the damage, and the repair worker replaces the blob.
+        Err(error) => {
+            tracing::warn!(%group, %blob, %error, "failed to open a blob");
+            None
+        }
+    };
+    if fragment.is_none() && !custody.member.group(group).is_ok_and(|shard| !shard.index().coding().seats.is_empty()) {
+        return Err(CallError::NotHeld);
+    }
+    Ok(ReadableBlob { group, blob, access: BlobAccess::Assembled(fragment, Arc::downgrade(&custody.member)) })
+}
+
+impl ReadableBlob {
+    /// Whether reading it may depend on other nodes.
+    pub fn is_assembled(&self) -> bool {
+        matches!(self.access, BlobAccess::Assembled(..))
+    }
+
+    /// Streams the verified bytes of `range`. The only error is [`CallError::NotHeld`].
+    pub fn read(self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
+        let Self { group, blob, access } = self;
+        match access {
+            BlobAccess::Copy(copy) => {
+                let failed = move |error: BlobError| {
+                    tracing::warn!(%group, %blob, %error, "failed to read a blob");
+                    CallError::NotHeld
+                };
+                copy.read(range).map_err(failed).boxed()
+            }
+            BlobAccess::Assembled(fragment, member) => assemble::read(holders(fragment, &member, group), blob, range),
+        }
+    }
+
+    /// The whole blob. Fails with [`CallError::NotHeld`] if its first stripe cannot be assembled.
+    pub async fn content(self) -> Result<BlobContent, CallError> {
+        let Self { group, blob, access } = self;
+        match access {
+            BlobAccess::Copy(copy) => Ok(BlobContent::of(&copy)),
+            BlobAccess::Assembled(fragment, member) => {
+                Box::pin(assemble::whole(holders(fragment, &member, group), blob)).await.map_err(|error| {
+                    tracing::warn!(%group, %blob, %error, "failed to assemble a blob");
+                    CallError::NotHeld
+                })
+            }
+        }
+    }
+}
