@@ -56,8 +56,8 @@ pub fn check(files: &dyn Files, data: &Path, written: u32) -> Result<(), FormatE
     }
 }
 
-fn stamp(files: &dyn Files, data: &Path, form: u32) -> io::Result<()> {
-    file::replace(files, &data.join("format"), format!("{form}\n").as_bytes())
+fn stamp(files: &dyn Files, data: &Path, version: u32) -> io::Result<()> {
+    file::replace(files, &data.join("format"), format!("{version}\n").as_bytes())
 }
 
 fn read_stored_version(files: &dyn Files, data: &Path) -> Result<Option<u32>, FormatError> {
@@ -72,7 +72,7 @@ pub struct Format {
     files: Arc<dyn Files>,
     data: PathBuf,
     /// Heartbeats read it, so reading never waits for the disk.
-    form: AtomicU32,
+    version: AtomicU32,
     raising: Mutex<()>,
     secret: ClusterSecret,
 }
@@ -80,30 +80,30 @@ pub struct Format {
 impl Format {
     /// Reads the format version of `data`. If older releases cannot read it, `secret` refuses their protocol versions.
     pub fn open(files: Arc<dyn Files>, data: PathBuf, secret: ClusterSecret) -> Result<Self, FormatError> {
-        let form = read_stored_version(&*files, &data)?.unwrap_or(FORMAT);
-        let format = Self { files, data, form: AtomicU32::new(form), raising: Mutex::default(), secret };
-        format.speak(form);
+        let version = read_stored_version(&*files, &data)?.unwrap_or(FORMAT);
+        let format = Self { files, data, version: AtomicU32::new(version), raising: Mutex::default(), secret };
+        format.speak(version);
         Ok(format)
     }
 
     /// The current format version.
-    pub fn form(&self) -> u32 {
-        self.form.load(Ordering::Acquire)
+    pub fn version(&self) -> u32 {
+        self.version.load(Ordering::Acquire)
     }
 
-    /// Raises the format version to at least `form`. The change is durable on return.
-    pub fn need(&self, form: u32) -> io::Result<()> {
+    /// Raises the directory to at least `version`. The change is durable on return.
+    pub fn need(&self, version: u32) -> io::Result<()> {
         let _raising = self.raising.lock();
-        if self.form() < form {
-            stamp(&*self.files, &self.data, form)?;
-            self.speak(form);
-            self.form.store(form, Ordering::Release);
+        if self.version() < version {
+            stamp(&*self.files, &self.data, version)?;
+            self.speak(version);
+            self.version.store(version, Ordering::Release);
         }
         Ok(())
     }
 
-    fn speak(&self, form: u32) {
-        self.secret.versions().none_before(u8::try_from(form.min(NEWEST)).unwrap_or(u8::MAX));
+    fn speak(&self, version: u32) {
+        self.secret.versions().none_before(u8::try_from(version.min(NEWEST)).unwrap_or(u8::MAX));
     }
 }
 
@@ -138,16 +138,16 @@ mod tests {
     #[test]
     fn a_directory_is_stamped_anew_only_when_something_needs_it() {
         let dir = tempfile::tempdir().unwrap();
-        let form = || std::fs::read_to_string(dir.path().join("format")).unwrap();
+        let version = || std::fs::read_to_string(dir.path().join("format")).unwrap();
         check(&RealFiles, dir.path(), FORMAT).unwrap();
         let open = |secret| Format::open(Arc::new(RealFiles), dir.path().to_owned(), secret).unwrap();
         let format = open(ClusterSecret::new("s"));
         format.need(1).unwrap();
-        assert_eq!(form(), "1\n");
+        assert_eq!(version(), "1\n");
         format.need(2).unwrap();
-        assert_eq!((form(), format.form()), ("2\n".to_owned(), 2));
+        assert_eq!((version(), format.version()), ("2\n".to_owned(), 2));
         check(&RealFiles, dir.path(), FORMAT).unwrap();
-        assert_eq!(form(), "2\n", "it stays what it is");
+        assert_eq!(version(), "2\n", "it stays what it is");
         open(ClusterSecret::new("s")).need(2).unwrap();
     }
 }

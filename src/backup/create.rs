@@ -65,14 +65,15 @@ async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Res
     let (mut held_ranges, mut given) = (BTreeMap::new(), Vec::new());
     let bar = progress::counter("rows");
     for id in ids {
-        let GroupSnapshot { group, blobs, form, ranges } = anew(|| cut(client, store, &name, id, &bar)).await?;
+        let GroupSnapshot { group, blobs, format: needed, ranges } =
+            anew(|| cut(client, store, &name, id, &bar)).await?;
         match ranges {
             Some(Ranges::Held(range)) => drop(held_ranges.insert(GroupId(id), range)),
             Some(Ranges::Given(map)) => given = map,
             None => {}
         }
         groups.push(group);
-        format = form.max(format);
+        format = needed.max(format);
         wanted.extend(blobs.into_iter().map(|(blob, len)| (blob, (id, len))));
     }
     bar.finish_and_clear();
@@ -130,7 +131,7 @@ struct GroupSnapshot {
     /// The referenced blobs and their sizes.
     blobs: Vec<(BlobId, u64)>,
     /// The format version that the rows require.
-    form: u8,
+    format: u8,
     /// The hash ranges that the rows record.
     ranges: Option<Ranges>,
 }
@@ -148,7 +149,7 @@ async fn cut(
     let index = index.ok_or_else(|| client.unexpected_response())?;
     let mut writer = store.create(&manifest::group_path(name, id)).await?;
     let (mut trailer, mut blobs, mut chunks) = (TrailerHasher::default(), Vec::new(), ChunkDecoder::default());
-    let (mut form, mut ranges) = (1, None);
+    let (mut format, mut ranges) = (1, None);
     let rows = |source| BackupError::Rows { group: id, source };
     while let Some(bytes) = stream.next().await.transpose()? {
         bar.inc(bytes.len() as u64);
@@ -156,7 +157,7 @@ async fn cut(
         chunks.push(&bytes);
         while let Some(chunk) = chunks.next().map_err(rows)? {
             blobs.extend(transplant::blobs(&chunk).map_err(rows)?);
-            form = transplant::form(&chunk).map_err(rows)?.unwrap_or(form);
+            format = transplant::format(&chunk).map_err(rows)?.unwrap_or(format);
             ranges = transplant::ranges(&chunk).map_err(rows)?.or(ranges);
         }
         writer.write(bytes).await?;
@@ -167,7 +168,7 @@ async fn cut(
     writer.finish().await?;
     let blob_bytes = blobs.iter().map(|(_, len)| len).sum();
     let group = ManifestGroup { id, index, rows_bytes, blobs: blobs.len() as u64, blob_bytes };
-    Ok(GroupSnapshot { group, blobs, form, ranges })
+    Ok(GroupSnapshot { group, blobs, format, ranges })
 }
 
 async fn copy(

@@ -48,7 +48,7 @@ async fn propose_checked(
     deadline: Instant,
 ) -> Result<Response, CallError> {
     // Once the format is raised, only the log decides, so that a repeated request gets its first outcome.
-    if coordinator.format.form() < u32::from(ERASURE_FORMAT) {
+    if coordinator.format.version() < u32::from(ERASURE_FORMAT) {
         let root = coordinator.member.group(GroupId::ROOT)?.index().root().unwrap_or_default();
         let too_early =
             upgrade_needed(coordinator, ERASURE_FORMAT)?.map(|older| ErasureRefusal::TooEarly(older.to_string()));

@@ -28,18 +28,18 @@ pub enum FormatUpgradeBlocked {
     Anonymous,
 }
 
-/// Checks that every node and gateway reads format version `form`, and that the current client may raise the cluster
+/// Checks that every node and gateway reads `format`, and that the current client may raise the cluster
 /// to it. Call it on the root leader: every process subscribes to its heartbeats and reports its protocol version in
 /// the handshake.
-pub fn read_by_all(coordinator: &Coordinator, form: u8) -> Result<(), FormatUpgradeBlocked> {
-    if coordinator.format.form() >= u32::from(form) {
+pub fn read_by_all(coordinator: &Coordinator, format: u8) -> Result<(), FormatUpgradeBlocked> {
+    if coordinator.format.version() >= u32::from(format) {
         // No older release has been admitted since the version was raised.
         return Ok(());
     }
     if Actor::is_current_anonymous() {
         return Err(FormatUpgradeBlocked::Anonymous);
     }
-    if !coordinator.secret.versions().all_support(form) {
+    if !coordinator.secret.versions().all_support(format) {
         return Err(FormatUpgradeBlocked::Connected);
     }
     let silent = |node: &&NodeInfo| node.id != coordinator.member.id() && coordinator.member.peer(node.id).is_none();
@@ -55,24 +55,24 @@ pub async fn raise_for_kms(coordinator: &Coordinator, deadline: Instant) -> Resu
     raise(coordinator, KMS_FORMAT, RootRequest::RaiseKmsFormat, deadline).await
 }
 
-/// Raises the format version of the cluster, and then that of a shard which this node leads, to `form`, which is at
+/// Raises the format version of the cluster, and then that of a shard which this node leads, to `format`, which is at
 /// least 4. Returns the reason if that is not possible yet.
 pub async fn raise_shard(
     coordinator: &Coordinator,
     shard: &RaftGroup,
-    form: u8,
+    format: u8,
     deadline: Instant,
 ) -> Result<Option<String>, CallError> {
-    match raise(coordinator, form, RootRequest::RaiseFormat { form }, deadline).await? {
-        None => propose_raise(shard, form, deadline).await.map(|()| None),
+    match raise(coordinator, format, RootRequest::RaiseFormat { form: format }, deadline).await? {
+        None => propose_raise(shard, format, deadline).await.map(|()| None),
         blocked => Ok(blocked),
     }
 }
 
 /// Raises the format version of one group. Every process must be known to read it.
-pub(super) async fn propose_raise(group: &RaftGroup, form: u8, deadline: Instant) -> Result<(), CallError> {
-    if group.index().reader().form().map_err(CallError::unavailable)? < form {
-        match group.propose(None, Command::RaiseFormat { form }, AckMode::Majority, deadline).await {
+pub(super) async fn propose_raise(group: &RaftGroup, format: u8, deadline: Instant) -> Result<(), CallError> {
+    if group.index().reader().format().map_err(CallError::unavailable)? < format {
+        match group.propose(None, Command::RaiseFormat { format }, AckMode::Majority, deadline).await {
             Ok(_) => {}
             Err(error @ CallError::NotLeader { .. }) => return Err(error),
             // An unknown outcome is not that of the write which needs the format.
@@ -84,11 +84,11 @@ pub(super) async fn propose_raise(group: &RaftGroup, form: u8, deadline: Instant
 
 async fn raise(
     coordinator: &Coordinator,
-    form: u8,
+    format: u8,
     request: RootRequest,
     deadline: Instant,
 ) -> Result<Option<String>, CallError> {
-    if coordinator.format.form() >= u32::from(form) {
+    if coordinator.format.version() >= u32::from(format) {
         return Ok(None);
     }
     match coordinator.member.router().ask_leader(GroupId::ROOT, &Request::root_for_client(request), deadline).await {

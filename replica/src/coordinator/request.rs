@@ -166,13 +166,13 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
                 .group(GroupId::ROOT)?
                 .index()
                 .reader()
-                .moves(bucket)
+                .migrations(bucket)
                 .map(Response::Moves)
                 .map_err(CallError::unavailable)
         }
         RootRequest::ChangeMove(change) => {
             let concerns_shards = matches!(change, MigrationChange::Save(_));
-            let outcome = propose(&coordinator.member, None, RootCommand::ChangeMove(change), deadline).await?;
+            let outcome = propose(&coordinator.member, None, RootCommand::ChangeMigration(change), deadline).await?;
             if let (CommandOutcome::Bucket(bucket), true) = (&outcome, concerns_shards) {
                 install_everywhere(coordinator, bucket, deadline).await?;
             }
@@ -197,11 +197,11 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         RootRequest::RaiseKmsFormat => {
             respond(coordinator, propose(&coordinator.member, None, RootCommand::RaiseKmsFormat, deadline).await?)
         }
-        RootRequest::RaiseFormat { form } => match upgrade_needed(coordinator, form)? {
+        RootRequest::RaiseFormat { form: format } => match upgrade_needed(coordinator, format)? {
             Some(blocked) => Ok(Response::RootRefused(RootRefusal::KmsTooEarly(blocked.to_string()))),
             None => {
                 let root = coordinator.member.group(GroupId::ROOT)?;
-                format::propose_raise(&root, form, deadline).await.map(|()| Response::Done)
+                format::propose_raise(&root, format, deadline).await.map(|()| Response::Done)
             }
         },
         RootRequest::RemoveNode { request, node } => {
@@ -231,8 +231,8 @@ async fn change_replication(
     let root = coordinator.member.group(GroupId::ROOT)?;
     if let ReplicationChange::Start { standby, .. } = &change {
         let has_lifecycle = root.index().bucket(bucket).is_some_and(|bucket| bucket.configuration.lifecycle.is_some());
-        let form = if standby.is_some() { Some(HISTORY_FORMAT) } else { has_lifecycle.then_some(LIFECYCLE_FORMAT) };
-        if let Some(refused) = form.map(|form| refuse_later_raise(coordinator, form)).transpose()?.flatten() {
+        let format = if standby.is_some() { Some(HISTORY_FORMAT) } else { has_lifecycle.then_some(LIFECYCLE_FORMAT) };
+        if let Some(refused) = format.map(|format| refuse_later_raise(coordinator, format)).transpose()?.flatten() {
             return Ok(refused);
         }
     }
@@ -272,9 +272,9 @@ async fn change_replication(
     respond(coordinator, outcome)
 }
 
-/// Refuses an anonymous change of replication or lifecycle after which a worker would raise the format version to `form`.
-fn refuse_later_raise(coordinator: &Coordinator, form: u8) -> Result<Option<Response>, CallError> {
-    let blocked = upgrade_needed(coordinator, form)?.filter(|blocked| *blocked == FormatUpgradeBlocked::Anonymous);
+/// Refuses an anonymous change of replication or lifecycle after which a worker would raise the cluster to `format`.
+fn refuse_later_raise(coordinator: &Coordinator, format: u8) -> Result<Option<Response>, CallError> {
+    let blocked = upgrade_needed(coordinator, format)?.filter(|blocked| *blocked == FormatUpgradeBlocked::Anonymous);
     Ok(blocked.map(|blocked| replication_refused(ReplicationRefusal::TooEarly(blocked.to_string()))))
 }
 
@@ -287,16 +287,16 @@ fn replication_refused(refusal: ReplicationRefusal) -> Response {
     Response::RootRefused(RootRefusal::Replication(refusal))
 }
 
-/// Refuses a change of remotes in format `form` that a connected process could not read.
-fn refuse_before_upgrade(coordinator: &Coordinator, form: u8) -> Result<Option<Response>, CallError> {
-    let older = upgrade_needed(coordinator, form)?;
+/// Refuses a change of remotes in a `format` that a connected process could not read.
+fn refuse_before_upgrade(coordinator: &Coordinator, format: u8) -> Result<Option<Response>, CallError> {
+    let older = upgrade_needed(coordinator, format)?;
     Ok(older.map(|older| Response::RootRefused(RootRefusal::Remote(RemoteRefusal::TooEarly(older.to_string())))))
 }
 
-/// Why format `form` cannot be used yet. Only the root leader can determine that; other nodes refuse the change anyway.
-pub(super) fn upgrade_needed(coordinator: &Coordinator, form: u8) -> Result<Option<FormatUpgradeBlocked>, CallError> {
+/// Why `format` cannot be used yet. Only the root leader can determine that; other nodes refuse the change anyway.
+pub(super) fn upgrade_needed(coordinator: &Coordinator, format: u8) -> Result<Option<FormatUpgradeBlocked>, CallError> {
     let leads = coordinator.member.group(GroupId::ROOT)?.leads();
-    Ok(format::read_by_all(coordinator, form).err().filter(|_| leads))
+    Ok(format::read_by_all(coordinator, format).err().filter(|_| leads))
 }
 
 fn known(coordinator: &Coordinator, name: &BucketName) -> Result<Response, CallError> {

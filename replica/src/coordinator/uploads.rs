@@ -35,7 +35,7 @@ pub(super) async fn abort_most(
     deadline: Instant,
 ) -> Result<(), CallError> {
     let member = &*coordinator.member;
-    while format::read_by_all(coordinator, Command::AbortUploads { bucket }.form()).is_ok() {
+    while format::read_by_all(coordinator, Command::AbortUploads { bucket }.format()).is_ok() {
         let _all = coordinator.all_shards_mapped(deadline).await?;
         let shards: Vec<GroupId> = member.layout().map.shards().map(|place| place.group).collect();
         let batches = shards.into_iter().map(|group| ask_leader(member, AbortBatch { group, bucket }, deadline));

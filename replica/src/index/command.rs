@@ -1,7 +1,7 @@
 //! The contents of the log: commands in their envelopes, and the outcomes that `apply` returns.
 //!
 //! ```text
-//! envelope   form | postcard(Envelope)
+//! envelope   format | postcard(Envelope)
 //! ```
 //!
 //! The first byte is the oldest [format version](crate::format) that has this command. `0x00` and `0xff` are
@@ -56,7 +56,7 @@ pub struct EnvelopeDecodeError;
 impl Envelope {
     pub fn encode(&self) -> Bytes {
         let mut bytes = Vec::with_capacity(256 + self.command.body_len());
-        bytes.push(self.command.form());
+        bytes.push(self.command.format());
         postcard::to_extend(self, bytes).expect("an envelope is always encodable").into()
     }
 
@@ -87,14 +87,14 @@ impl Envelope {
 
     /// The request ID and the variant index of the command.
     fn head(bytes: &[u8]) -> Option<(Option<RequestId>, u32)> {
-        let (_, rest) = bytes.split_first().filter(|(form, _)| FORMAT_VERSIONS.contains(form))?;
+        let (_, rest) = bytes.split_first().filter(|(format, _)| FORMAT_VERSIONS.contains(format))?;
         let ((request, _now_ms, command), _) = postcard::take_from_bytes::<(_, u64, u32)>(rest).ok()?;
         Some((request, command))
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, EnvelopeDecodeError> {
         match bytes.split_first() {
-            Some((form, rest)) if FORMAT_VERSIONS.contains(form) => match postcard::take_from_bytes(rest) {
+            Some((format, rest)) if FORMAT_VERSIONS.contains(format) => match postcard::take_from_bytes(rest) {
                 Ok((envelope, [])) => Ok(envelope),
                 Ok(_) | Err(_) => Err(EnvelopeDecodeError),
             },
@@ -160,7 +160,7 @@ pub enum Command {
     },
     /// Removes the state that an ended migration has left in the shard. Each command does a limited amount of work, so
     /// repeat it until done.
-    ClearMove { bucket: BucketId },
+    ClearMigration { bucket: BucketId },
     /// A client's write to a bucket that has a feed (shards).
     AttributedWrite(Write, Arc<Actor>),
     /// A change to a bucket's feed (shards). Returns [`CommandOutcome::None`] if the feed or the reader does not exist.
@@ -181,7 +181,7 @@ pub enum Command {
     /// remembered.
     CodedWrite(Box<CodedWrite>),
     /// Changes nothing but the group's format version, which is at least 4. Later entries follow that version's rules.
-    RaiseFormat { form: u8 },
+    RaiseFormat { format: u8 },
     /// Precedes a leader's first command, and records where and when the changes of primary buckets continue (shards).
     Resume,
     /// A client's write that is refused if the object whose tags authorized it has changed (shards).
@@ -353,7 +353,7 @@ pub enum RootCommand {
     /// Completes the split by entering both shards in the shard map.
     EndSplit { child: GroupId },
     /// Changes the migration record of a bucket.
-    ChangeMove(MigrationChange),
+    ChangeMigration(MigrationChange),
     /// Changes the link or the progress of a bucket's replication.
     ChangeReplication { bucket: BucketId, change: ReplicationChange },
     /// Turns erasure coding on or off. While it is on, no shard in the map can get fewer voters.

@@ -18,7 +18,7 @@ use crate::format::NEWEST;
 
 impl Command {
     /// The oldest format version that has this command.
-    pub fn form(&self) -> u8 {
+    pub fn format(&self) -> u8 {
         match self {
             Self::Write(write) => of_write(write),
             Self::AttributedWrite(write, _) => of_write(write).max(3),
@@ -33,7 +33,7 @@ impl Command {
             | Self::Collect { .. }
             | Self::Quota { .. }
             | Self::Forget { .. } => 1,
-            Self::PlanSplit(_) | Self::DropSplit { .. } | Self::Split { .. } | Self::ClearMove { .. } => 2,
+            Self::PlanSplit(_) | Self::DropSplit { .. } | Self::Split { .. } | Self::ClearMigration { .. } => 2,
             Self::Feed(
                 _,
                 FeedCommand::Advance { .. }
@@ -47,7 +47,7 @@ impl Command {
             | Self::Seat(_)
             | Self::Code { .. } => 3,
             Self::Resume => HISTORY_FORMAT,
-            Self::RaiseFormat { form } => (*form).clamp(4, NEWEST as u8),
+            Self::RaiseFormat { format } => (*format).clamp(4, NEWEST as u8),
         }
     }
 }
@@ -80,7 +80,7 @@ fn of_root(command: &RootCommand) -> u8 {
         }
         RootCommand::ChangeBucket { change, .. } => of_bucket_change(change),
         RootCommand::ChangeRemote { remote, .. } => remote.as_ref().map_or(2, Remote::form),
-        RootCommand::ChangeMove(change) => of_kms(change.needs_kms_format()).max(2),
+        RootCommand::ChangeMigration(change) => of_kms(change.needs_kms_format()).max(2),
         RootCommand::ChangeReplication { change, .. } => of_replication_change(change),
         RootCommand::Genesis { .. }
         | RootCommand::ActivateBucket { .. }

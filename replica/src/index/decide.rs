@@ -46,11 +46,11 @@ pub fn decide(
     };
     let envelope = Envelope::decode(bytes).map_err(|_| IndexError::Undecodable { index: position.index })?;
     let Envelope { request, now_ms, command } = envelope;
-    let form = command.form();
+    let format = command.format();
     let mut draft = Draft::new(EntryContext { group, position, now_ms }, rows, resident);
     let Some(request) = request else {
         let outcome = apply::apply(&mut draft, command)?;
-        draft.need(form);
+        draft.need(format);
         return Ok(Decided { outcome, changes: draft.finish(), entering: None, leaving: 0 });
     };
     if let Some(first) = requests.find(request) {
@@ -65,7 +65,7 @@ pub fn decide(
         // The same request follows as an ordinary write.
         return Ok(Decided { outcome, changes: EntryChanges::default(), entering: None, leaving: 0 });
     }
-    draft.need(form);
+    draft.need(format);
     let mut leaving = 0;
     for index in requests.leaving(now_ms) {
         draft.remove(key::request(index));

@@ -20,7 +20,7 @@
 //! 0c  Split        –                                               the shard's planned split
 //! 0d  Lineage      –                                               the shard's parent and its latest child
 //! 0e  Splits       –                                               next shard ID, split in progress (root)
-//! 0f  Form         –                                               the required format version, if not 1
+//! 0f  Format       –                                               the required format version, if not 1
 //! 10  Objects      bucket u64 | key                                summary, detail
 //! 11  Versions     bucket u64 | key escaped | ~group u32 | ~index u64   summary, detail (newest first)
 //! 12  Uploads      bucket u64 | key escaped | time u64 | upload    upload
@@ -39,8 +39,8 @@
 //! 31  Reindex      bucket u64                                      progress of reindexing for new rules
 //! 40  Bodies       number u64   (the other key space)              raw bytes; the table ID is their version
 //! 50  Remotes      –                                               remotes (root)
-//! 51  Moves        bucket u64                                      the bucket's latest migration (root)
-//! 52  KeyStates    bucket u64 | key                                ingest progress and client writes of the key
+//! 51  Migrations   bucket u64                                      the bucket's latest migration (root)
+//! 52  KeyStates    bucket u64 | key                                migration progress and client writes of the key
 //! 53  Erasure      –                                               the switch of erasure coding (root)
 //! 60  Changes      bucket u64 | index u64 | number u16             ordinal, change
 //! 61  Feeds        bucket u64                                      extent and size of the bucket's changes

@@ -21,7 +21,7 @@ mod evicted;
 pub mod feed;
 mod key;
 mod leftover;
-mod moving;
+mod migration;
 mod names;
 mod open_uploads;
 mod page;

@@ -75,8 +75,8 @@ impl IndexReader {
     }
 
     /// The group's format version.
-    pub fn form(&self) -> Result<u8, IndexError> {
-        Ok(self.rows().record(&key::table(Table::Form))?.unwrap_or(1))
+    pub fn format(&self) -> Result<u8, IndexError> {
+        Ok(self.rows().record(&key::table(Table::Format))?.unwrap_or(1))
     }
 
     /// The inline body of that number ([`PieceSource::Inline`](holdfast_wire::object::PieceSource)). Numbers are never

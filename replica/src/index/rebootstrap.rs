@@ -59,12 +59,12 @@ impl Index {
             let suffix = key::bucket(Table::Replications, progress.bucket);
             batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&progress)));
         }
-        for mut moving in self.reader().moves(None)? {
-            moving.start_over();
+        for mut migration in self.reader().migrations(None)? {
+            migration.start_over();
             batch.push(Mutation::Put(
                 KeySpace::Records,
-                whole(&key::bucket(Table::Moves, moving.bucket)),
-                record::encode(&moving),
+                whole(&key::bucket(Table::Migrations, migration.bucket)),
+                record::encode(&migration),
             ));
         }
         Ok(self.0.engine.write(batch, Durability::Synced)?)

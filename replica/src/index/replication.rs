@@ -106,7 +106,7 @@ impl IndexReader {
     /// too old for that.
     pub fn needs_lifecycle_format(&self, write: &ReplicaWrite) -> Result<bool, IndexError> {
         let ReplicaStep::Older(ReplicaVersion { object, .. }) = &write.step else { return Ok(false) };
-        if self.form()? >= LIFECYCLE_FORMAT {
+        if self.format()? >= LIFECYCLE_FORMAT {
             return Ok(false);
         }
         let known = versions::by_seq(self.rows(), write.bucket, write.key.as_str().as_bytes(), object.summary.seq)?;

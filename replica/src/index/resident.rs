@@ -31,7 +31,7 @@ pub struct Resident {
     /// Empty in shards.
     pub identities: Arc<Identities>,
     /// The format version that the rows require.
-    pub form: u8,
+    pub format: u8,
     /// The shard's planned split.
     pub split: Option<Split>,
     /// The shard's parent and its latest child.
@@ -59,7 +59,7 @@ pub struct ResidentChanges {
     pub shard: Option<ShardRecord>,
     pub root: Option<Arc<RootRecord>>,
     pub identities: Option<Arc<Identities>>,
-    pub form: Option<u8>,
+    pub format: Option<u8>,
     /// `Some(None)` clears the planned split.
     pub split: Option<Option<Split>>,
     pub lineage: Option<Lineage>,
@@ -78,7 +78,7 @@ impl Resident {
             shard: rows.record(&key::table(Table::Shard))?,
             root: rows.record(&key::table(Table::Root))?.map(Arc::new),
             identities: rows.record(&key::table(Table::Identities))?.map(Arc::new),
-            form: rows.record(&key::table(Table::Form))?,
+            format: rows.record(&key::table(Table::Format))?,
             split: rows.record(&key::table(Table::Split))?.map(Some),
             lineage: rows.record(&key::table(Table::Lineage))?,
             splits: rows.record(&key::table(Table::Splits))?,
@@ -131,7 +131,7 @@ impl Resident {
         }
         self.kept = changes.kept.unwrap_or(self.kept);
         self.shard = changes.shard.or(self.shard);
-        self.form = changes.form.unwrap_or(self.form);
+        self.format = changes.format.unwrap_or(self.format);
         self.split = changes.split.unwrap_or(self.split);
         self.lineage = changes.lineage.unwrap_or(self.lineage);
         self.splits = changes.splits.unwrap_or(self.splits);

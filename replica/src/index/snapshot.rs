@@ -100,13 +100,13 @@ pub struct Installer {
     batch: Vec<Mutation>,
     batch_bytes: usize,
     applied: Option<Bytes>,
-    form: u8,
+    format: u8,
 }
 
 impl Installer {
     pub(super) fn new(index: Index, generation: u32) -> Self {
         let prefix = key::generation(index.0.group, generation);
-        Self { index, generation, prefix, batch: Vec::new(), batch_bytes: 0, applied: None, form: 1 }
+        Self { index, generation, prefix, batch: Vec::new(), batch_bytes: 0, applied: None, format: 1 }
     }
 
     /// Adds a chunk. After an error, the installation must be abandoned.
@@ -122,8 +122,8 @@ impl Installer {
                 self.applied = Some(value);
                 continue;
             }
-            if space == KeySpace::Records && suffix[..] == key::table(Table::Form)[..] {
-                self.form = read(&suffix, record::decode(&value))?;
+            if space == KeySpace::Records && suffix[..] == key::table(Table::Format)[..] {
+                self.format = read(&suffix, record::decode(&value))?;
             }
             self.batch_bytes += bytes;
             self.batch.push(Mutation::Put(space, self.whole(&suffix), value));
@@ -136,8 +136,8 @@ impl Installer {
     }
 
     /// The format version that the rows received so far require.
-    pub fn form(&self) -> u8 {
-        self.form
+    pub fn format(&self) -> u8 {
+        self.format
     }
 
     /// Durably activates the snapshot and returns the group's new applied state.

@@ -42,10 +42,10 @@ pub fn blobs(chunk: &Bytes) -> Result<Vec<(BlobId, u64)>, IndexError> {
 }
 
 /// The required format version, if the chunk contains that row.
-pub fn form(chunk: &Bytes) -> Result<Option<u8>, IndexError> {
+pub fn format(chunk: &Bytes) -> Result<Option<u8>, IndexError> {
     for row in chunk::rows(chunk.clone())? {
         let (space, suffix, value) = row?;
-        if space == KeySpace::Records && suffix[..] == key::table(Table::Form)[..] {
+        if space == KeySpace::Records && suffix[..] == key::table(Table::Format)[..] {
             return read(&suffix, record::decode(&value)).map(Some);
         }
     }
@@ -114,10 +114,10 @@ impl Transplant {
             } else if is(Table::Remotes) {
                 let remotes = without_secrets(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&remotes));
-            } else if space == KeySpace::Records && suffix[0] == Table::Moves as u8 {
-                let mut moving: Migration = read(&suffix, record::decode(&value))?;
-                moving.start_over();
-                chunk::put_row(&mut kept, space, &suffix, &record::encode(&moving));
+            } else if space == KeySpace::Records && suffix[0] == Table::Migrations as u8 {
+                let mut migration: Migration = read(&suffix, record::decode(&value))?;
+                migration.start_over();
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&migration));
             } else if space == KeySpace::Records && suffix[0] == Table::Buckets as u8 {
                 let mut bucket = read(&suffix, record::decode(&value))?;
                 let value = if replication::suspend(&mut bucket) { record::encode(&bucket) } else { value };
@@ -142,8 +142,8 @@ impl Transplant {
     }
 
     /// The format version that the rows received so far require.
-    pub fn form(&self) -> u8 {
-        self.installer.form()
+    pub fn format(&self) -> u8 {
+        self.installer.format()
     }
 
     /// Durably activates the rows and returns the new position. `start` maps the backup's log index to the new one, and

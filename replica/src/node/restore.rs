@@ -155,7 +155,7 @@ impl Restore {
             MemberSets { position: Some(position), voters: vec![only.clone()], nodes: only }.encode()
         };
         let data_error = |source| RestoreError::Data { path: self.config.data.clone(), source };
-        self.format.need(transplant.form().into()).map_err(data_error)?;
+        self.format.need(transplant.format().into()).map_err(data_error)?;
         let start = |cut| log_start::after(cut, &self.seams);
         let position = transplant.finish(start, members).map_err(|source| RestoreError::Rows { group, source })?;
         let log = self.log.group(group);

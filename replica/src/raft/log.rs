@@ -129,7 +129,7 @@ impl RaftLogStorage<Types> for LogStore {
             if types::is_membership(entry) {
                 self.commits.membership_appended(entry.position);
             }
-            self.format.need(types::form(entry))?;
+            self.format.need(types::format(entry))?;
         }
         self.log.append(entries, |result| callback.io_completed(result));
         Ok(())

@@ -126,7 +126,7 @@ impl RaftStateMachine<Types> for Machine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, snapshot: SnapshotData) -> io::Result<()> {
         if let SnapshotData::Received(installer) = snapshot {
-            self.format.need(installer.form().into())?;
+            self.format.need(installer.format().into())?;
             let applied = installer.finish().map_err(io_error)?;
             if applied.position.map(types::log_id) != meta.last_log_id {
                 return Err(io::Error::other("the snapshot's last log id does not match its metadata"));

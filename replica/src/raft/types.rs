@@ -153,8 +153,8 @@ pub fn is_membership(entry: &LogEntry) -> bool {
 }
 
 /// The [format version](crate::format) that a log entry requires.
-pub fn form(entry: &LogEntry) -> u32 {
-    entry.payload.first().filter(|first| **first != MEMBERSHIP).map_or(1, |form| (*form).into())
+pub fn format(entry: &LogEntry) -> u32 {
+    entry.payload.first().filter(|first| **first != MEMBERSHIP).map_or(1, |format| (*format).into())
 }
 
 /// Converts a log entry to the state machine's input.

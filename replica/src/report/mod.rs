@@ -125,7 +125,7 @@ impl Reporter {
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
             unreadable: unreadable.into_iter().flatten().collect(),
-            build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.form() }),
+            build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),
             layout,
         }
     }

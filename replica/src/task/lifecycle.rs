@@ -80,7 +80,7 @@ impl LifecycleWorker {
         for _ in 0..CLEANUP_COMMANDS_MAX {
             let Some(bucket) = group.index().reader().uncleared().map_err(CallError::unavailable)? else { break };
             report("cleaning up after a migration");
-            propose(group, Command::ClearMove { bucket }).await?;
+            propose(group, Command::ClearMigration { bucket }).await?;
             THROTTLE.pause().await;
         }
         for _ in 0..CLEANUP_COMMANDS_MAX {
@@ -116,7 +116,7 @@ impl LifecycleWorker {
     /// once it has the format version for that. Until it can be raised, expiry stops at the first such version.
     async fn spare_undelivered(&self, group: &RaftGroup, limit: u32) -> Result<u32, CallError> {
         let index = group.index();
-        if index.reader().form().map_err(CallError::unavailable)? >= LIFECYCLE_FORMAT
+        if index.reader().format().map_err(CallError::unavailable)? >= LIFECYCLE_FORMAT
             || !index.buckets().iter().any(|bucket| awaits_delivery(bucket))
         {
             return Ok(limit);

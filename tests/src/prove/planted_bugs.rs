@@ -99,7 +99,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         }
         PlantedBug::StaleBlock => Finder::Test("s3::tests::cached::a_replaced_object_is_never_served_old"),
         PlantedBug::DropForgotten | PlantedBug::BroughtNewest => {
-            Finder::Test("index::tests::moving::clients_and_the_copy_meet_on_the_same_keys")
+            Finder::Test("index::tests::migration::clients_and_the_copy_meet_on_the_same_keys")
         }
         PlantedBug::ChangeApart
         | PlantedBug::AdvanceEarly

@@ -56,8 +56,8 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, Ind
     let gone = key::bucket(Table::Gone, id);
     match draft.bucket(id) {
         // A shard split needs the placement to assign the deleted objects that are still retained.
-        Some(bucket) if draft.form() >= SPLIT_FORMAT => draft.put(gone, &bucket.placement),
-        None if draft.form() >= SPLIT_FORMAT && draft.has(&gone)? => {}
+        Some(bucket) if draft.format() >= SPLIT_FORMAT => draft.put(gone, &bucket.placement),
+        None if draft.format() >= SPLIT_FORMAT && draft.has(&gone)? => {}
         _ => draft.mark(gone),
     }
     if draft.bucket(id).is_some() {

@@ -30,7 +30,7 @@ pub fn write(draft: &mut Draft<'_>, coded: CodedWrite) -> Result<CommandOutcome,
         draft.start_over();
         return Ok(CommandOutcome::None);
     }
-    let blob = super::brought(&write);
+    let blob = super::new_blob(&write);
     draft.actor = actor;
     let outcome = super::apply(draft, Command::Write(write))?;
     if let Some((blob, _)) = blob {

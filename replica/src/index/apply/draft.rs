@@ -279,8 +279,8 @@ impl<'a> Draft<'a> {
     }
 
     /// The format version that the rows required before the entry.
-    pub fn form(&self) -> u8 {
-        self.resident.form.max(1)
+    pub fn format(&self) -> u8 {
+        self.resident.format.max(1)
     }
 
     /// The state of the root group.
@@ -309,11 +309,11 @@ impl<'a> Draft<'a> {
         self.changes.resident.identities = Some(Arc::new(identities));
     }
 
-    /// Raises the format version that the rows require to at least `form`.
-    pub fn need(&mut self, form: u8) {
-        if form > self.resident.form.max(1) {
-            self.put(key::table(Table::Form), &form);
-            self.changes.resident.form = Some(form);
+    /// Raises the format version that the rows require to at least `format`.
+    pub fn need(&mut self, format: u8) {
+        if format > self.resident.format.max(1) {
+            self.put(key::table(Table::Format), &format);
+            self.changes.resident.format = Some(format);
         }
     }
 

@@ -39,7 +39,7 @@ fn rules(draft: &Draft<'_>, bucket: BucketId) -> Option<std::sync::Arc<Bucket>> 
 }
 
 /// The rules that apply to a bucket. They are suspended during a migration, because a delete marker that has no local
-/// versions may have versions that are not yet ingested. In a pair, only the primary applies them.
+/// versions may have versions that are not yet migrated. In a pair, only the primary applies them.
 pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
     bucket.configuration.lifecycle.as_ref().filter(|_| {
         ShardBucketState::of(bucket) == ShardBucketState::Here
@@ -165,7 +165,7 @@ pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, Index
             draft.mark(key::expiry(draft.place.now_ms + LATER_MS, bucket, &what));
             continue;
         }
-        if draft.form() >= LIFECYCLE_FORMAT && holds.holds(bucket, &what)? {
+        if draft.format() >= LIFECYCLE_FORMAT && holds.holds(bucket, &what)? {
             draft.mark(key::expiry(draft.place.now_ms + undelivered_ms(&home), bucket, &what));
             continue;
         }

@@ -10,7 +10,6 @@ mod draft;
 mod erasure;
 mod feed;
 mod gc;
-mod ingest;
 mod layout;
 mod lifecycle;
 mod lock;
@@ -53,14 +52,14 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
     name_blobs(draft, &command)?;
     match command {
         Command::Write(write) => {
-            let (brought, is_replica) = (brought(&write), matches!(write, Write::Replicate(_)));
+            let (blob, is_replica) = (new_blob(&write), matches!(write, Write::Replicate(_)));
             match self::write(draft, write) {
                 Ok(outcome) => Ok(CommandOutcome::Written(outcome)),
                 Err(ApplyError::Refused(refusal)) => {
                     if is_replica || matches!(refusal, Refusal::ShareUsedUp { .. }) {
                         // These are detected only after changes have been drafted.
                         draft.start_over();
-                        brought.map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))?;
+                        blob.map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))?;
                     }
                     Ok(CommandOutcome::Written(WriteOutcome::Refused(refusal)))
                 }
@@ -77,7 +76,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::AbortUploads { bucket } => bucket::abort_uploads(draft, bucket),
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),
         Command::Root(command) => root::apply(draft, command),
-        Command::ClearMove { bucket } => ingest::clear(draft, bucket),
+        Command::ClearMigration { bucket } => migration::clear(draft, bucket),
         Command::ClearMarks => replication::marks::clear(draft),
         Command::Expire { limit } => lifecycle::expire(draft, limit),
         Command::Reindex { bucket, limit } => lifecycle::reindex(draft, bucket, limit),
@@ -98,11 +97,11 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
 
 /// Registers the blobs that a command carries. Those that end up without a reference go to the trash.
 pub fn name_blobs(draft: &mut Draft<'_>, command: &Command) -> Result<(), IndexError> {
-    command.write().and_then(brought).map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))
+    command.write().and_then(new_blob).map_or(Ok(()), |(blob, len)| draft.name_blob(blob, len))
 }
 
 /// The blob that a write carries, and its length in bytes.
-fn brought(write: &Write) -> Option<(BlobId, u64)> {
+fn new_blob(write: &Write) -> Option<(BlobId, u64)> {
     match write.new_body()? {
         NewBody::Blob { id, len } => Some((*id, *len)),
         NewBody::Inline(_) => None,
@@ -137,7 +136,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         return Err(Refusal::BacklogFull.into());
     }
     let before = draft.usage(bucket.id).weight();
-    let touched = ingest::touched(&bucket, &write);
+    let touched = migration::touched(&bucket, &write);
     // Quotas never block a delete, even if it creates a delete marker, nor what a primary has accepted.
     let is_unlimited = matches!(write, Write::Delete { .. }) || SiteRole::of(&bucket) == Some(SiteRole::Standby);
     let outcome = match write {
@@ -157,7 +156,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::CompleteUpload(complete) => multipart::complete(draft, &bucket, complete),
         Write::AbortUpload { key, upload, .. } => multipart::abort(draft, &bucket, &key, upload),
         Write::Undelete(wish) => undelete::undelete(draft, &bucket, wish),
-        Write::Bring(version) => ingest::ingest_version(draft, &bucket, *version),
+        Write::Bring(version) => migration::store_version(draft, &bucket, *version),
         Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
         Write::Differs(differences) => replication::differs(draft, &bucket, differences),
         Write::Rewrap(_) => unreachable!("a rewrap is applied before the checks for client writes"),
@@ -165,7 +164,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
     if !is_unlimited {
         quota::check_quota(draft, &bucket, before)??;
     }
-    ingest::note(draft, &bucket, touched, &outcome)?;
+    migration::note(draft, &bucket, touched, &outcome)?;
     Ok(outcome)
 }
 

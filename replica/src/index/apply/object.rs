@@ -11,7 +11,7 @@ use holdfast_wire::request::{Amend, Amendment, DeleteKey, Deleted, PutObject, Re
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
-use super::{ApplyError, feed, held, ingest, lock};
+use super::{ApplyError, feed, held, lock, migration};
 use crate::index::IndexError;
 
 pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<WriteOutcome, ApplyError> {
@@ -87,7 +87,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
         if let Some(object) = current {
             version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted);
             feed::record(draft, bucket, ChangeKind::Removed, key, &object.summary);
-        } else if ingest::may_be_in_source(draft, bucket, key)? {
+        } else if migration::may_be_in_source(draft, bucket, key)? {
             feed::record(draft, bucket, ChangeKind::Removed, key, &Summary::default());
         }
         return Ok(Deleted::default());

@@ -42,7 +42,7 @@ fn swap_one(draft: &mut Draft<'_>, bucket: &Bucket, swap: &SealSwap) -> Result<(
             draft.put_object_at(version::row(bucket.id, key, seq, current), &object);
             if swap.changes_key_id() && SiteRole::of(bucket).is_some_and(SiteRole::sends) {
                 let (version, modified_ms) = (object.summary.version(), draft.place.now_ms);
-                let etag = if draft.form() >= HISTORY_FORMAT { object.summary.etag } else { String::new() };
+                let etag = if draft.format() >= HISTORY_FORMAT { object.summary.etag } else { String::new() };
                 feed::record_difference(draft, bucket, key, Difference { version, modified_ms, damaged: false }, etag);
             }
         }

@@ -70,7 +70,7 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         RootCommand::CutSplit { child } => Ok(split::cut(draft, child)),
         RootCommand::DropSplit { child } => Ok(split::give_up(draft, child)),
         RootCommand::EndSplit { child } => Ok(split::end(draft, child)),
-        RootCommand::ChangeMove(change) => Ok(migration::change(draft, change)?),
+        RootCommand::ChangeMigration(change) => Ok(migration::root::change(draft, change)?),
         RootCommand::ChangeReplication { bucket, change } => Ok(replication::link::change(draft, bucket, change)?),
         RootCommand::SetErasure { enabled } => erasure::switch(draft, enabled),
         RootCommand::SetReplicas { replicas } => erasure::set_replicas(draft, replicas),
@@ -195,8 +195,8 @@ fn change_bucket(
 }
 
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
-    let elsewhere = bucket.is_remote();
-    let moving = MigrationStage::of(bucket).is_some_and(MigrationStage::is_moving);
+    let is_remote = bucket.is_remote();
+    let is_migrating = MigrationStage::of(bucket).is_some_and(MigrationStage::is_moving);
     let follows = SiteRole::of(bucket).is_some_and(|role| !role.takes_writes());
     let configuration = &mut bucket.configuration;
     match change {
@@ -206,7 +206,7 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
             configuration.documents.extend(acl.map(|acl| (Document::Acl, acl)));
         }
         BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Lifecycle(_) | BucketChange::Quota(_)
-            if elsewhere =>
+            if is_remote =>
         {
             return Err(StateConflict::Remote);
         }
@@ -219,7 +219,7 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
             return Err(StateConflict::NotPrimary);
         }
         // A new quota could reject objects that are still to be migrated.
-        BucketChange::Quota(Some(_)) if moving => return Err(StateConflict::Migrating),
+        BucketChange::Quota(Some(_)) if is_migrating => return Err(StateConflict::Migrating),
         // Only a migration may change where a bucket is stored.
         BucketChange::Document(Document::Remote | Document::Origin, _) => return Err(StateConflict::Remote),
         // These are derived or checked elsewhere, and never stored as they are given.
@@ -249,10 +249,10 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, 
         None => {}
         Some(BucketState::Deleting | BucketState::Creating) => {
             // Members that run a release without migrations must compute the same changes.
-            if draft.form() >= REMOTES_FORMAT {
-                draft.remove(key::bucket(Table::Moves, id));
+            if draft.format() >= REMOTES_FORMAT {
+                draft.remove(key::bucket(Table::Migrations, id));
             }
-            if draft.form() >= REPLICATION_FORMAT {
+            if draft.format() >= REPLICATION_FORMAT {
                 draft.remove(key::bucket(Table::Replications, id));
             }
             draft.remove_bucket(id);
@@ -275,7 +275,7 @@ fn join(draft: &mut Draft<'_>, node: NodeInfo) -> CommandOutcome {
         return CommandOutcome::Joined { node: id };
     }
     // The replication factor can be raised from this format on. Earlier entries must give what older releases computed.
-    let id = add_node(&mut root, node, draft.form() >= ERASURE_FORMAT);
+    let id = add_node(&mut root, node, draft.format() >= ERASURE_FORMAT);
     change_layout(draft, root, |_| false);
     CommandOutcome::Joined { node: id }
 }

@@ -144,7 +144,7 @@ fn expired_etag(
     let is_needed = why == DeletionCause::Expired
         && bucket.versioning() == Versioning::Suspended
         && SiteRole::of(bucket).is_some_and(SiteRole::sends_to_standby);
-    if !is_needed || draft.form() < HISTORY_FORMAT {
+    if !is_needed || draft.format() < HISTORY_FORMAT {
         return Ok(String::new());
     }
     let null = find(draft, bucket.id, key, VersionId::Null)?.map(|found| found.object);

@@ -27,7 +27,7 @@ impl Index {
 
     /// Whether the shard's format version lets its leaders record where they resume.
     pub fn records_resumptions(&self) -> bool {
-        self.0.state.read().resident.form >= HISTORY_FORMAT
+        self.0.state.read().resident.format >= HISTORY_FORMAT
     }
 
     pub fn has_feeds(&self) -> bool {

@@ -32,7 +32,7 @@ pub enum Table {
     /// The root group's record of shard splits.
     Splits = 0x0e,
     /// The format version that the group's rows require.
-    Form = 0x0f,
+    Format = 0x0f,
     /// The current version of each object.
     Objects = 0x10,
     /// Noncurrent versions and delete markers.
@@ -68,7 +68,7 @@ pub enum Table {
     /// Remotes, which are other S3 stores.
     Remotes = 0x50,
     /// The latest migration of each bucket.
-    Moves = 0x51,
+    Migrations = 0x51,
     /// The migration state of each key in a bucket that is being migrated.
     KeyStates = 0x52,
     /// The switch of erasure coding.
@@ -107,7 +107,7 @@ impl Table {
         Self::Split,
         Self::Lineage,
         Self::Splits,
-        Self::Form,
+        Self::Format,
         Self::Objects,
         Self::Versions,
         Self::Uploads,
@@ -125,7 +125,7 @@ impl Table {
         Self::Reindex,
         Self::Bodies,
         Self::Remotes,
-        Self::Moves,
+        Self::Migrations,
         Self::KeyStates,
         Self::Erasure,
         Self::Changes,

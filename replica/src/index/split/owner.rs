@@ -55,7 +55,7 @@ impl Placements {
             Table::Buckets
             | Table::Gone
             | Table::Requests
-            | Table::Form
+            | Table::Format
             | Table::Reindex
             | Table::Resumptions
             | Table::FinishedAt
@@ -65,7 +65,7 @@ impl Placements {
             | Table::Identities
             | Table::Remotes
             | Table::Splits
-            | Table::Moves
+            | Table::Migrations
             | Table::Erasure
             | Table::Replications => Ok(RowOwner::Parent),
             Table::Objects | Table::Nulls | Table::KeyStates | Table::Marks => {

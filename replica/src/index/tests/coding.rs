@@ -52,7 +52,7 @@ fn k_of(index: &Index, blob: u128) -> u8 {
 fn coding_and_decoding_leave_the_rows_as_they_were() {
     let (index, mut log) = filled();
     let stored = |index: &Index| {
-        let is_compared = |suffix: &Bytes| ![Table::Applied as u8, Table::Form as u8].contains(&suffix[0]);
+        let is_compared = |suffix: &Bytes| ![Table::Applied as u8, Table::Format as u8].contains(&suffix[0]);
         Vec::from_iter(rows(index).into_iter().filter(|(_, suffix, _)| is_compared(suffix)))
     };
     let before = stored(&index);

@@ -87,7 +87,7 @@ async fn rows_and_entries_of_released_directories_keep_their_bytes() {
                 let what = format!("format {format}, group {group}, table {table:#04x}, key {key:?}");
                 // Table 0 holds the active generation.
                 let found = if table == 0 { again::<u32>(&value) } else { rewritten(table, &value) };
-                assert_eq!(found.as_ref(), Some(&value), "{what}: another form than when it was written");
+                assert_eq!(found.as_ref(), Some(&value), "{what}: another format than when it was written");
                 tables.insert(table);
             }
             let log = log.group(group);

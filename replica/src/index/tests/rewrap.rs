@@ -72,13 +72,13 @@ fn every_kind_of_record_is_rewrapped_and_nothing_else_changes() {
     assert_eq!((page.plain, page.customer, &page.next), (1, 1, &None));
 
     let state = || rows(&index).into_iter().filter(|row| row.1[0] != Table::Applied as u8);
-    let without_form = || state().filter(|row| row.1[0] != Table::Form as u8).collect::<Vec<_>>();
-    let before = without_form();
+    let without_format = || state().filter(|row| row.1[0] != Table::Format as u8).collect::<Vec<_>>();
+    let before = without_format();
     assert_eq!(refusals(log.apply(&index, 100, rewrap(page.records, "new"))), [None, None, None, None]);
     let all = HolderCounts { versions: 2, deleted: 1, uploads: 1 };
     assert_eq!(counted(CensusScan::new(index.reader(), None).unwrap()), [("new".to_owned(), all)]);
     log.apply(&index, 101, rewrap(listed(&index), "old"));
-    assert_eq!(without_form(), before);
+    assert_eq!(without_format(), before);
 }
 
 #[test]
@@ -149,13 +149,13 @@ fn seals_and_their_commands_keep_their_bytes() {
 
 #[test]
 fn only_what_older_releases_would_misread_needs_format_3() {
-    assert_eq!(sealed("k", ring("r", 1)).form(), 1);
-    assert_eq!(kms_seals().map(|seal| sealed("k", seal).form()), [3; 3]);
-    for (algorithm, form) in [("AES256", 1), ("aws:kms", 3)] {
+    assert_eq!(sealed("k", ring("r", 1)).format(), 1);
+    assert_eq!(kms_seals().map(|seal| sealed("k", seal).format()), [3; 3]);
+    for (algorithm, format) in [("AES256", 1), ("aws:kms", 3)] {
         let (mut home, text) = (bucket(1), format!("<Rule><SSEAlgorithm>{algorithm}</SSEAlgorithm></Rule>"));
         home.configuration.documents.insert(Document::Encryption, text.clone());
         let (name, change) = (home.name.clone(), BucketChange::Document(Document::Encryption, Some(text)));
         let commands = [Command::InstallBucket(home), Command::Root(RootCommand::ChangeBucket { name, change })];
-        assert_eq!(commands.map(|command| command.form()), [form; 2]);
+        assert_eq!(commands.map(|command| command.format()), [format; 2]);
     }
 }

@@ -9,7 +9,7 @@ mod collecting;
 mod custody;
 mod documents;
 mod erasure;
-mod forms;
+mod formats;
 mod handing_over;
 mod handover;
 mod hazards;

@@ -153,7 +153,7 @@ impl StandbyKey<'_, '_> {
             (lock.legal_hold != before.lock.legal_hold, ChangeKind::LegalHoldChanged),
         ];
         // Whether the version is noncurrent at all follows from the other versions that the key has here.
-        let takes_time = self.draft.form() >= LIFECYCLE_FORMAT && !PlantedBug::NoncurrentTimeDerived.is_planted();
+        let takes_time = self.draft.format() >= LIFECYCLE_FORMAT && !PlantedBug::NoncurrentTimeDerived.is_planted();
         let noncurrent_ms = before.noncurrent_ms.map(|own_ms| noncurrent_ms.filter(|_| takes_time).unwrap_or(own_ms));
         let detail = Detail { tags, acl, lock, seal, noncurrent_ms, ..before.clone() };
         let object = Object { summary: known.object.summary.clone(), detail };

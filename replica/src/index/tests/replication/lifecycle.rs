@@ -12,7 +12,7 @@ use super::{BUCKET, Side};
 use crate::index::command::{Command, CommandOutcome, FeedCommand};
 use crate::index::tests::support::{delete, key};
 
-const RAISE: Command = Command::RaiseFormat { form: LIFECYCLE_FORMAT };
+const RAISE: Command = Command::RaiseFormat { format: LIFECYCLE_FORMAT };
 
 impl Side {
     /// A source whose first pass has ended, and whose rule expires every version after a day.

@@ -283,7 +283,7 @@ fn a_locked_version_is_moved_only_out_of_a_fenced_bucket_and_only_under_an_equal
     west.receive(changed(steps.clone(), |version| version.object.detail.lock = own)).unwrap();
     let seq = west.records()[0].summary.seq;
     let moved = |lock| ReplicaWrite { step: ReplicaStep::Moved { seq, lock }, ..steps[0].clone() };
-    assert_eq!(Command::Write(Write::Replicate(Box::new(moved(own)))).form(), 4);
+    assert_eq!(Command::Write(Write::Replicate(Box::new(moved(own)))).format(), 4);
 
     for (role, copy) in [
         (SiteRole::Standby, own),

@@ -1,11 +1,13 @@
 //! A shard's part in a migration. Three rules ensure that client writes win and that nothing deleted reappears:
 //!
-//! 1. The versions of a key are ingested in order, newest first, and each only once.
+//! 1. The versions of a key are migrated in order, newest first, and each only once.
 //! 2. Each is stored behind all local versions. It becomes the current object only if the key has no local version.
-//! 3. The `null` version is not ingested after a client has replaced or deleted it.
+//! 3. The `null` version is not migrated after a client has replaced or deleted it.
 //!
-//! Before a write that depends on a version, the gateway ingests that version. Before a version is deleted, it ingests
-//! all versions of the key.
+//! Before a write that depends on a version, the gateway migrates that version. Before a version is deleted, it migrates
+//! all versions of the key. The record of the migration is in the [`root`] group.
+
+pub mod root;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -21,7 +23,7 @@ use super::draft::Draft;
 use super::object::{modified_ms, stored, take_body};
 use super::{ApplyError, feed, held, multipart, undelete, version};
 use crate::index::command::CommandOutcome;
-use crate::index::moving::key_state;
+use crate::index::migration::key_state;
 use crate::index::record::{self, UploadPosition};
 use crate::index::rows::read;
 use crate::index::{IndexError, key};
@@ -42,12 +44,12 @@ pub enum Touch {
     Current,
 }
 
-pub fn ingest_version(
+pub fn store_version(
     draft: &mut Draft<'_>,
     bucket: &Bucket,
-    bring: IngestVersion,
+    migrated: IngestVersion,
 ) -> Result<WriteOutcome, ApplyError> {
-    let IngestVersion { key, id, history, rank, version, .. } = bring;
+    let IngestVersion { key, id, history, rank, version, .. } = migrated;
     held(draft, bucket, &key)?;
     if ShardBucketState::of(bucket) != ShardBucketState::Migrating(id) {
         return Err(Refusal::NotAwaited.into());
@@ -123,7 +125,7 @@ pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
         Write::Put(put) => vec![current(&put.key)],
         Write::Copy(copy) => vec![current(&copy.key)],
         Write::CompleteUpload(complete) => vec![current(&complete.key)],
-        Write::Undelete(wish) => vec![current(&wish.key)],
+        Write::Undelete(undelete) => vec![current(&undelete.key)],
         Write::Rename(rename) => vec![current(&rename.key), current(&rename.from_key)],
         Write::Delete { .. } if PlantedBug::DropForgotten.is_planted() => Vec::new(),
         Write::Delete { keys, .. } => {

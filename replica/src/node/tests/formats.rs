@@ -1,4 +1,4 @@
-//! A new form of stored data, while some processes do not read it yet.
+//! A new format of stored data, while some processes do not read it yet.
 
 use futures::StreamExt;
 use futures::future::join_all;
@@ -33,10 +33,10 @@ impl Cluster {
         gateway
     }
 
-    async fn until_all_have_format(&self, form: u8) {
+    async fn until_all_have_format(&self, format: u8) {
         let stored = |disk: &SimulatedFiles| file::read(&disk.process(), "/data/format".as_ref()).unwrap();
-        let all = || self.disks.iter().all(|disk| stored(disk).as_deref() == Some(format!("{form}\n").as_bytes()));
-        self.until(&format!("every directory has format {form}"), all).await;
+        let all = || self.disks.iter().all(|disk| stored(disk).as_deref() == Some(format!("{format}\n").as_bytes()));
+        self.until(&format!("every directory has format {format}"), all).await;
     }
 
     /// Creates a bucket with one open upload of so many parts, and deletes it.
@@ -79,7 +79,7 @@ impl Cluster {
 async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
     let secret = ClusterSecret::new("secret").speaking(2);
     let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let form = |at: usize| file::read(&cluster.disks[at].process(), "/data/format".as_ref()).unwrap();
+    let format = |at: usize| file::read(&cluster.disks[at].process(), "/data/format".as_ref()).unwrap();
     let older = Client::new(
         Seams { net: cluster.net.host("gateway"), ..Seams::real() },
         ClusterSecret::new("secret").speaking(1),
@@ -94,13 +94,13 @@ async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
     assert_eq!(cluster.create_bucket("before").await.placement, Placement::RootDirectory);
     let refused = cluster.order_split(GroupId(1)).await.unwrap_err();
     assert!(refused.ends_with("upgrade all of them first"), "{refused}");
-    assert_eq!([0, 1, 2].map(form), [None, None, None]);
+    assert_eq!([0, 1, 2].map(format), [None, None, None]);
 
     drop(listening);
     cluster.until("the gateway has left", || secret.versions().all_support(2)).await;
     let bucket = cluster.create_bucket("behind").await;
     assert_eq!(bucket.placement, Placement::Nested { arc: 0 });
-    let all = || [0, 1, 2].map(form).iter().all(|form| form.as_deref() == Some(b"2\n"));
+    let all = || [0, 1, 2].map(format).iter().all(|format| format.as_deref() == Some(b"2\n"));
     cluster.until("every directory says what it needs", all).await;
     let refused = older.identify("n1:1").await.unwrap_err().to_string();
     assert!(refused.contains("upgrade by one version at a time"), "{refused}");

@@ -15,17 +15,17 @@ const CORRUPT: IndexError = IndexError::Corrupt { table: Table::KeyStates as u8 
 
 impl IndexReader {
     /// Root: the latest migration of `bucket`, or all unfinished migrations if it is `None`.
-    pub fn moves(&self, bucket: Option<BucketId>) -> Result<Vec<Migration>, IndexError> {
-        let prefix = bucket.map_or(key::table(Table::Moves), |bucket| key::bucket(Table::Moves, bucket));
-        let mut moves = Vec::new();
+    pub fn migrations(&self, bucket: Option<BucketId>) -> Result<Vec<Migration>, IndexError> {
+        let prefix = bucket.map_or(key::table(Table::Migrations), |bucket| key::bucket(Table::Migrations, bucket));
+        let mut migrations = Vec::new();
         for row in self.rows().under(&prefix) {
             let (suffix, value) = row?;
             let found: Migration = read(&suffix, record::decode(&value))?;
             if bucket.is_some() || !(found.rests() && found.origin.stage.has_ended()) {
-                moves.push(found);
+                migrations.push(found);
             }
         }
-        Ok(moves)
+        Ok(migrations)
     }
 
     /// Reads key states together with the bucket's migration state, since they are removed when the migration ends.

@@ -5,8 +5,8 @@ use holdfast_wire::configuration::{Configuration, Document};
 use holdfast_wire::migration::{Migration, MigrationChange, MigrationStage, SourceSettings};
 use holdfast_wire::request::RootRefusal;
 
-use super::draft::Draft;
 use crate::index::IndexError;
+use crate::index::apply::draft::Draft;
 use crate::index::command::CommandOutcome;
 use crate::index::key::{self, Table};
 
@@ -21,7 +21,7 @@ pub fn change(draft: &mut Draft<'_>, change: MigrationChange) -> Result<CommandO
     let Some(before) = draft.bucket(id).filter(|bucket| bucket.state == BucketState::Active) else {
         return Ok(CommandOutcome::RootRefused(RootRefusal::NoSuchBucket));
     };
-    let row = key::bucket(Table::Moves, id);
+    let row = key::bucket(Table::Migrations, id);
     let next = match (change, draft.record::<Migration>(&row)?) {
         (MigrationChange::Save(mut next) | MigrationChange::Progress(mut next), stored) => {
             let same = stored.as_ref().filter(|stored| stored.origin.id == next.origin.id);

@@ -78,42 +78,42 @@ impl Side {
                 self.bucket.configuration.versioning = versioning;
                 self.install();
             }
-            Step::Bring(_) => {}
+            Step::Migrate(_) => {}
         }
     }
 
-    fn bring(&mut self, name: &str, history: &[Summary], place: usize) -> CommandOutcome {
+    fn migrate(&mut self, name: &str, history: &[Summary], place: usize) -> CommandOutcome {
         let version = history.get(place).map(|summary| {
             let summary = Summary { seq: seq_of(place as u32, "id"), ..summary.clone() };
             let body = inline(&"x".repeat(summary.size as usize));
             (Object { summary, ..Object::default() }, IngestContent::Body(body))
         });
         let rank = VersionRank::Behind { place: place as u32, of: history.len() as u32 };
-        let bring = IngestVersion { bucket: BucketId(1), key: key(name), id: 1, history: 7, rank, version };
-        self.apply(Command::Write(Write::Bring(Box::new(bring))))
+        let migrated = IngestVersion { bucket: BucketId(1), key: key(name), id: 1, history: 7, rank, version };
+        self.apply(Command::Write(Write::Bring(Box::new(migrated))))
     }
 
-    fn bring_all(&mut self, name: &str, history: &[Summary]) {
-        (0..=history.len()).for_each(|place| drop(self.bring(name, history, place)));
+    fn migrate_all(&mut self, name: &str, history: &[Summary]) {
+        (0..=history.len()).for_each(|place| drop(self.migrate(name, history, place)));
     }
 
     fn clear(&mut self) {
         while let Some(bucket) = self.index.reader().uncleared().unwrap() {
-            self.apply(Command::ClearMove { bucket });
+            self.apply(Command::ClearMigration { bucket });
         }
         assert_eq!(self.index.reader().unsound().unwrap(), Vec::<String>::new());
     }
 }
 
 #[test]
-fn a_feed_has_the_deletion_of_an_object_that_is_only_in_the_source_and_no_ingested_version() {
+fn a_feed_has_the_deletion_of_an_object_that_is_only_in_the_source_and_no_migrated_version() {
     let mut side = Side::new();
     side.enter(MigrationStage::Copying, 1);
     FeedSettings { keep_ms: Some(1), ..FeedSettings::default() }.store_in(&mut side.bucket);
     side.install();
     let enabled = side.log.index;
-    side.bring_all("copied", &[Summary { size: 1, ..Summary::default() }]);
-    side.bring_all("absent", &[]);
+    side.migrate_all("copied", &[Summary { size: 1, ..Summary::default() }]);
+    side.migrate_all("absent", &[]);
     for name in ["uncopied", "uncopied", "absent"] {
         side.apply(delete(&[name]));
     }
@@ -138,8 +138,8 @@ enum Step {
     Delete,
     DeleteVersion(usize),
     Set(Versioning),
-    /// Ingests a version, possibly too late, too early or a second time.
-    Bring(usize),
+    /// Migrates a version, possibly too late, too early or a second time.
+    Migrate(usize),
 }
 
 fn steps() -> impl Strategy<Value = Vec<(Step, usize)>> {
@@ -149,7 +149,7 @@ fn steps() -> impl Strategy<Value = Vec<(Step, usize)>> {
         1 => (0..3usize).prop_map(Step::DeleteVersion),
         1 => Just(Step::Set(Versioning::Enabled)),
         1 => Just(Step::Set(Versioning::Suspended)),
-        4 => (0..3usize).prop_map(Step::Bring),
+        4 => (0..3usize).prop_map(Step::Migrate),
     ];
     proptest::collection::vec((step, 0..NAMES.len()), 0..20)
 }
@@ -166,8 +166,8 @@ proptest! {
         for (step, size) in during.into_iter().zip(100..) {
             let (name, history) = (NAMES[step.1], &histories[step.1]);
             match step.0 {
-                Step::Bring(place) => drop(moving.bring(name, history, place)),
-                Step::DeleteVersion(_) => moving.bring_all(name, history),
+                Step::Migrate(place) => drop(moving.migrate(name, history, place)),
+                Step::DeleteVersion(_) => moving.migrate_all(name, history),
                 Step::Put | Step::Delete | Step::Set(_) => {}
             }
             model.take(step, size);
@@ -179,15 +179,15 @@ proptest! {
             prop_assert_eq!(read, model.current(name));
         }
         for (name, history) in NAMES.into_iter().zip(&histories) {
-            moving.bring_all(name, history);
+            moving.migrate_all(name, history);
             let facts = |summary: Summary| (summary.size, summary.marker, summary.versioned);
             let all = |side: &Side| (side.current(name), Vec::from_iter(side.versions(name).into_iter().map(facts)));
             prop_assert_eq!(all(&moving), all(&model));
         }
         moving.enter(if aborted { MigrationStage::Closing } else { MigrationStage::Finished }, 1);
         moving.clear();
-        // Any ingest is too late now.
-        moving.bring_all(NAMES[0], &histories[0]);
+        // Any migrated version is too late now.
+        moving.migrate_all(NAMES[0], &histories[0]);
         let left = if aborted { Usage::default() } else { model.index.usage(BucketId(1)) };
         prop_assert_eq!(moving.index.usage(BucketId(1)), left);
         prop_assert!(!(aborted && moving.index.reader().forget_batch(u64::MAX).unwrap().is_some()));
@@ -195,7 +195,7 @@ proptest! {
 }
 
 #[test]
-fn an_abort_stops_writes_and_a_later_move_takes_nothing_of_this_one() {
+fn an_abort_stops_writes_and_a_later_migration_takes_nothing_of_this_one() {
     let (mut side, refused) = (Side::new(), |refusal| CommandOutcome::Written(WriteOutcome::Refused(refusal)));
     side.enter(MigrationStage::Copying, 1);
     side.apply(create_upload("a", 1));
@@ -207,7 +207,7 @@ fn an_abort_stops_writes_and_a_later_move_takes_nothing_of_this_one() {
     side.clear();
     assert_eq!(side.index.usage(BucketId(1)), Usage::default());
     side.enter(MigrationStage::Copying, 2);
-    assert_eq!(side.bring("a", &[Summary::default()], 0), refused(Refusal::NotAwaited));
+    assert_eq!(side.migrate("a", &[Summary::default()], 0), refused(Refusal::NotAwaited));
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a_state_goes_with_its_key_when_the_shard_splits() {
 }
 
 #[test]
-fn lifecycle_rules_rest_until_the_move_is_finished() {
+fn lifecycle_rules_rest_until_the_migration_is_finished() {
     let mut side = Side::new();
     side.bucket.configuration.lifecycle = Some(Lifecycle { rules: Vec::new(), day_ms: 1, size_varies: false });
     for (stage, looks) in [(MigrationStage::Copying, false), (MigrationStage::Finished, true)] {
@@ -245,26 +245,26 @@ fn of_two_workers_one_saves_and_a_salvage_forgets_how_far_it_was() {
     for (change, refused) in
         [(save(1), false), (save(2), true), (save(1), false), (MigrationChange::BeginWrite(BucketId(1), 9), true)]
     {
-        let outcome = side.apply(Command::Root(RootCommand::ChangeMove(change)));
+        let outcome = side.apply(Command::Root(RootCommand::ChangeMigration(change)));
         assert_eq!(outcome == CommandOutcome::RootRefused(RootRefusal::Changed), refused);
     }
     side.index.take_over(side.index.applied().position.unwrap(), &[], |_| ()).unwrap();
-    let after = side.index.reader().moves(None).unwrap().remove(0);
+    let after = side.index.reader().migrations(None).unwrap().remove(0);
     assert_eq!((after.origin.stage, after.copied), (MigrationStage::Copying, MigrationCursor::Start));
 }
 
 #[test]
 fn an_upload_that_was_completed_there_covers_no_later_write() {
-    for (meanwhile, left) in [(Step::Bring(0), Some(1)), (Step::Put, Some(5)), (Step::Delete, None)] {
+    for (meanwhile, left) in [(Step::Migrate(0), Some(1)), (Step::Put, Some(5)), (Step::Delete, None)] {
         let mut side = Side::new();
         side.enter(MigrationStage::Copying, 1);
-        side.bring_all("a", &[]);
+        side.migrate_all("a", &[]);
         side.take((meanwhile, 0), 5);
         let object = Object { summary: Summary { size: 1, ..Summary::default() }, ..Object::default() };
         let version = Some((object, IngestContent::Body(inline("x"))));
         let rank = VersionRank::Newest { condition: Default::default(), writes: 0 };
-        let bring = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
-        side.apply(Command::Write(Write::Bring(Box::new(bring))));
+        let migrated = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
+        side.apply(Command::Write(Write::Bring(Box::new(migrated))));
         assert_eq!(side.current("a"), left, "{meanwhile:?}");
     }
 }
@@ -276,12 +276,12 @@ fn an_upload_that_was_completed_there_is_recorded_as_completed() {
     FeedSettings { keep_ms: Some(1), ..FeedSettings::default() }.store_in(&mut side.bucket);
     side.install();
     let before = side.log.index;
-    side.bring_all("a", &[Summary { size: 1, ..Summary::default() }]);
+    side.migrate_all("a", &[Summary { size: 1, ..Summary::default() }]);
     let object = Object { summary: Summary { size: 1, ..Summary::default() }, ..Object::default() };
     let version = Some((object, IngestContent::Body(inline("x"))));
     let rank = VersionRank::Newest { condition: Default::default(), writes: 0 };
-    let bring = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
-    side.apply(Command::Write(Write::Bring(Box::new(bring))));
+    let migrated = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
+    side.apply(Command::Write(Write::Bring(Box::new(migrated))));
     let changes = pull_all(&side.index, BucketId(1), before);
     assert_eq!(changes.iter().map(|change| change.kind).collect::<Vec<_>>(), [ChangeKind::Completed]);
 }
@@ -290,7 +290,7 @@ fn an_upload_that_was_completed_there_is_recorded_as_completed() {
 fn what_a_salvage_loses_is_not_taken_for_a_clients_delete() {
     let mut side = Side::new();
     side.enter(MigrationStage::Copying, 1);
-    side.bring_all("a", &[Summary { size: 1, ..Summary::default() }]);
+    side.migrate_all("a", &[Summary { size: 1, ..Summary::default() }]);
     // Shards refuse every write in this stage.
     side.enter(MigrationStage::Frozen, 1);
     side.index.remove_where(0, |_, _| true, drop).unwrap();
