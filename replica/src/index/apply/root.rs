@@ -283,7 +283,7 @@ fn join(draft: &mut Draft<'_>, node: NodeInfo) -> CommandOutcome {
 /// Gives a new node its ID, the votes of the node that had its name, and a vote in groups that have too few voters.
 /// If the `planner_grows` groups, those are only the groups that were short of nodes.
 ///
-/// The votes are provisional: the root leader reviews them before the node learns its ID (`task/join.rs`).
+/// The votes are provisional: the root leader reviews them before the node learns its ID (`service/join.rs`).
 pub fn add_node(root: &mut RootRecord, mut node: NodeInfo, planner_grows: bool) -> NodeId {
     let id = root.next_node;
     root.next_node = NodeId(id.0 + 1);
@@ -345,7 +345,7 @@ fn drain_node(draft: &mut Draft<'_>, node: NodeId, drain: bool) -> Result<Comman
 
 /// Replaces a node as a voter in each of its groups with the node that votes in the fewest groups.
 ///
-/// The root leader moves the votes beforehand (`task/place.rs`), so this only finds groups that no live node can join,
+/// The root leader moves the votes beforehand (`service/place.rs`), so this only finds groups that no live node can join,
 /// and those in entries of older releases. It must compute what those releases compute.
 fn unseat(layout: &mut Layout, node: NodeId) -> Result<(), RootRefusal> {
     let open = layout.nodes.iter().filter(|known| known.id != node && !layout.draining.contains(&known.id));
