@@ -12,9 +12,11 @@ pub mod cluster;
 mod command;
 mod config;
 mod console;
+mod data_dir;
 mod host;
 mod http;
 mod import;
+mod master_keys;
 mod mc;
 mod minio;
 mod process;
@@ -44,7 +46,7 @@ pub use crate::resource::{migration, node, remote};
 pub fn main(release: Release) -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     if minio::is_selected(arguments.first()) {
-        return minio::main(release, &arguments[1..]);
+        return process::minio::main(release, &arguments[1..]);
     }
     let command = match Cli::parse(release, arguments) {
         Ok(command) => command,

@@ -6,6 +6,7 @@ use holdfast_wire::identity::{EntityKind, IdentityRefusal};
 use http::StatusCode;
 
 use crate::cluster::OperationError;
+use crate::text::timestamp::InvalidTime;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
@@ -28,8 +29,8 @@ pub enum AdminError {
     Name(String),
     #[error("{0:?} is not a valid bucket name: {reason}", reason = BucketNameError)]
     BucketName(String),
-    #[error("{0:?} is not a valid time: use RFC 3339 (2027-01-31T00:00:00Z) or a duration (90d, 12h, 30m)")]
-    Time(String),
+    #[error(transparent)]
+    Time(#[from] InvalidTime),
     #[error("policy {name:?}: {error}")]
     Policy { name: String, error: MalformedPolicy },
     #[error(transparent)]

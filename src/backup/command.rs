@@ -16,10 +16,9 @@ use crate::command::output::OutputArgs;
 use crate::command::{
     CommandError, CommandResult, Program, Run, api, examples, failed, flags, on_two_threads, usage_error,
 };
-use crate::config::Config;
 use crate::config::key::CommandRole;
+use crate::config::{Config, node_config};
 use crate::host;
-use crate::process::compose;
 
 /// Back up the whole cluster, or restore a backup as a new cluster
 #[derive(Debug, Args)]
@@ -146,7 +145,7 @@ async fn restore(location: BackupLocation, name: Option<String>, flags: Flags, o
 /// The configuration of the restored node, which is the same as for `holdfast replica`.
 fn node(flags: Flags) -> Result<NodeConfig, CommandError> {
     let settings = flags.load().map_err(usage_error)?;
-    Ok(compose::node_config(&Config::new(CommandRole::Replica, &settings, &host::read).map_err(usage_error)?))
+    Ok(node_config(&Config::new(CommandRole::Replica, &settings, &host::read).map_err(usage_error)?))
 }
 
 fn line(manifest: &Manifest) -> String {

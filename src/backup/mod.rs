@@ -33,7 +33,7 @@ use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::node::RestoreError;
 
 use crate::admin::client::ClientError;
-use crate::process::lock::LockError;
+use crate::data_dir::lock::LockError;
 
 pub use create::create;
 pub use manifest::{Manifest, list};

@@ -19,8 +19,8 @@ use super::store::BackupStore;
 use super::trailer::CheckedFile;
 use super::{BackupError, order};
 use crate::command::progress;
-use crate::process::lock::DataLock;
-use crate::resource::data_dir::factor::FactorChange;
+use crate::data_dir::factor::FactorChange;
+use crate::data_dir::lock::DataLock;
 
 /// The number of blobs that are restored concurrently.
 const PARALLEL: usize = 4;

@@ -18,7 +18,7 @@ use super::peers::ParsePeersError;
 use super::{
     CacheTier, ConfigError, ConfiguredPeer, RootCredentials, SECRET_MIN, Secret, cache, peers, required, text,
 };
-use crate::resource::timestamp::parse_duration;
+use crate::text::timestamp::parse_duration;
 use crate::text::{self as texts, ReadFile, secret, size};
 
 pub(super) struct ConfigReader<'a> {

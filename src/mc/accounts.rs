@@ -12,7 +12,7 @@ use super::error::McError;
 use super::{managed, users};
 use crate::admin::{Admin, AdminError};
 use crate::resource::key::{self, KeyUpdate};
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// The expiry of a key that never expires.
 const NEVER: &str = "1970-01-01T00:00:00Z";
@@ -60,7 +60,8 @@ pub async fn add(call: &mut Call<'_>) -> Reply {
         Ok(changes)
     })
     .await?;
-    let expires_ms = timestamp::parse(expires.as_deref().unwrap_or("never"), admin.seams.clock.unix_millis())?;
+    let expires = expires.as_deref().unwrap_or("never");
+    let expires_ms = timestamp::parse(expires, admin.seams.clock.unix_millis()).map_err(AdminError::from)?;
     let credentials = json!({ "accessKey": id, "secretKey": secret, "expiration": expiration(expires_ms) });
     call.encrypted(json!({ "credentials": credentials })).await
 }

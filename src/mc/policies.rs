@@ -16,8 +16,8 @@ use super::{managed, users};
 use crate::admin::AdminError;
 use crate::resource::group::{self, GroupSpec};
 use crate::resource::policy::{self, PolicySpec};
-use crate::resource::timestamp;
 use crate::resource::user::{self, UserSpec};
+use crate::text::timestamp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attachment {

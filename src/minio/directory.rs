@@ -15,12 +15,11 @@ use holdfast_replica::file::{self, Files};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::seam::Random;
 
-use super::MinioConfig;
 use super::error::MinioError;
-use crate::config::Secret;
-use crate::process::dev::write_private;
-use crate::process::lock::{self, LockError};
-use crate::process::unusable;
+use crate::config::{MinioConfig, Secret};
+use crate::data_dir::lock::{self, LockError};
+use crate::data_dir::unusable;
+use crate::host;
 
 pub const DATA: &str = ".holdfast";
 const CLUSTER_SECRET: &str = "cluster-secret";
@@ -115,6 +114,6 @@ pub fn cluster_secret(files: &dyn Files, data: &Path, random: &dyn Random) -> Re
     let mut bytes = [0; 32];
     random.fill(&mut bytes);
     let secret = hex::encode(bytes);
-    write_private(files, &path, secret.as_bytes()).map_err(failed)?;
+    host::write_private(files, &path, secret.as_bytes()).map_err(failed)?;
     Ok(Secret::new(secret))
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use holdfast_wire::id::BucketNameError;
 
 use crate::config::ConfigError;
-use crate::process::lock::{LockError, MIGRATION_GUIDE};
+use crate::data_dir::lock::{LockError, MIGRATION_GUIDE};
 use crate::resource::remote::target::TargetSpecError;
 
 const INSTALLATION_GUIDE: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/install-kubernetes.md");

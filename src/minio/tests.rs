@@ -7,8 +7,8 @@ use holdfast_gateway_iam::policy::Policy;
 use super::arguments::{self, Invocation};
 use super::translation::{Machine, translate};
 use super::variables::Variables;
-use super::{MinioConfig, webhooks};
-use crate::config::{Config, LogConfig, LogFormat};
+use super::webhooks;
+use crate::config::{Config, LogConfig, LogFormat, MinioConfig};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 

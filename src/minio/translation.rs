@@ -9,18 +9,18 @@ use holdfast_gateway::guard::host::Domains;
 use super::arguments::{self, Arguments, Invocation};
 use super::error::MinioError;
 use super::variables::Variables;
-use super::{MinioConfig, buckets, credentials, directory, startup, webhooks};
+use super::{ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, buckets, credentials, directory, webhooks};
 use crate::config::console::is_local;
 use crate::config::key::CommandRole;
 use crate::config::layer::{self, is_default};
-use crate::config::{self, Config, ConsoleConfig, LogConfig, WebAddress, peers};
+use crate::config::{self, Config, ConsoleConfig, DefaultBucket, LogConfig, MinioConfig, WebAddress, peers};
 use crate::text::ReadFile;
 
 /// The settings whose default differs in this mode.
 const DEFAULTS: [(&str, &str); 7] = [
-    ("admin-listen", startup::ADMIN_LISTEN),
-    ("ops-listen", startup::OPS_LISTEN),
-    ("peer-listen", startup::FREE_PORT),
+    ("admin-listen", ADMIN_LISTEN),
+    ("ops-listen", OPS_LISTEN),
+    ("peer-listen", FREE_PORT),
     // There is no other node to wait for, and no load balancer.
     ("bootstrap-wait-seconds", "0"),
     ("linger-seconds", "0"),
@@ -72,7 +72,7 @@ pub fn translate(
     from.console(&mut config.console)?;
     let origins = list(variables.get("MINIO_API_CORS_ALLOW_ORIGIN").unwrap_or("*")).map(str::to_owned).collect();
     let mut buckets = buckets::parse(variables.get("MINIO_DEFAULT_BUCKETS").unwrap_or_default())?;
-    buckets.extend(config.default_buckets.drain(..).map(buckets::DefaultBucket::private));
+    buckets.extend(config.default_buckets.drain(..).map(DefaultBucket::private));
     let webhooks = webhooks::read(variables)?;
 
     let Translation { arguments, mut warnings, .. } = from;
@@ -212,7 +212,7 @@ impl<'a> Translation<'a> {
             _ if self.variables.is_off("MINIO_BROWSER") => console.listen.clear(),
             Some(listen) => (console.listen, console.chosen) = (listen, true),
             None if console.chosen => {}
-            None if self.arguments.has_command => console.listen = startup::FREE_PORT.to_owned(),
+            None if self.arguments.has_command => console.listen = FREE_PORT.to_owned(),
             None => console.listen = "[::]:9001".to_owned(),
         }
         if let Some(s3) = self.url("MINIO_SERVER_URL", "it is not a URL without a path", |url| url.path == "/") {

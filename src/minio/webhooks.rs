@@ -3,7 +3,7 @@
 
 use super::error::MinioError;
 use super::variables::Variables;
-use crate::config::Secret;
+use crate::config::{Secret, Webhook};
 use crate::resource::provision::Provision;
 use crate::resource::provision::remotes::RemoteEntry;
 use crate::resource::remote::target::{TargetSpec, TargetSpecError};
@@ -15,15 +15,6 @@ const AUTH_TOKEN: &str = "AUTH_TOKEN";
 /// These need no equivalent: events always wait on disk, up to `changes-max`.
 const WITHOUT_EFFECT: [&str; 3] = ["QUEUE_DIR", "QUEUE_LIMIT", "COMMENT"];
 const DEFAULT_ID: &str = "_";
-
-/// An enabled webhook.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Webhook {
-    pub id: String,
-    /// The URL, whose path may be a secret.
-    pub endpoint: Secret,
-    pub token: Option<Secret>,
-}
 
 /// Whether this is one of the variables that [`read`] understands.
 pub fn is_supported(variable: &str) -> bool {

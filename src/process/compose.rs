@@ -17,11 +17,8 @@ use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
 use holdfast_replica::file::Files;
-use holdfast_replica::group::Timings;
-use holdfast_replica::log::LogOptions;
 use holdfast_replica::node::format::{self};
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
-use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::metrics::MetricsRegistry;
 use holdfast_wire::seam::{OutsideNet, Seams};
 use holdfast_wire::transport::Client;
@@ -36,23 +33,23 @@ use crate::audit::log::AuditLog;
 use crate::cluster::Cluster;
 use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
-use crate::config::cgroup::MemoryLimit;
 use crate::config::key::CommandRole;
 use crate::console::{Console, ConsoleParts};
+use crate::data_dir::index;
 use crate::http::{self, HttpHandler};
+use crate::master_keys::{MasterKeys, distinguished};
 use crate::mc::McAdmin;
-use crate::minio::buckets::BucketCreator;
 use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::initial::{apply_provision, create_buckets, renew_keys};
-use crate::process::keys::{MasterKeys, distinguished};
 use crate::process::metrics::replication::ReplicationSampler;
+use crate::process::minio::buckets::BucketCreator;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
 use crate::process::startup::{StartingNode, Startup};
-use crate::process::{gateway, index, metrics};
+use crate::process::{gateway, metrics};
 use crate::resource::provision::Provision;
 use crate::tls::{self, Port, Tls};
 use crate::{cache, host, resource};
@@ -97,47 +94,6 @@ struct S3Components {
     /// Tasks that continue after their client disconnects.
     tasks: TaskTracker,
     router: Router,
-}
-
-/// The configuration of the one replica of a `server` or `replica`.
-pub fn node_config(config: &Config) -> NodeConfig {
-    NodeConfig {
-        name: config.name.clone(),
-        data: config.data.clone(),
-        peers: config.peers.iter().map(|peer| (peer.name.clone(), peer.address.clone())).collect(),
-        bootstrap: config.bootstrap,
-        bootstrap_wait: config.bootstrap_wait,
-        listen: config.peer_listen.clone(),
-        address: config.peer_address.clone(),
-        secret: config.shared_secret(),
-        shards: config.shards,
-        replicas: config.replicas,
-        timings: Timings {
-            heartbeat_ms: config.raft.heartbeat_ms,
-            election_min_ms: config.raft.election_min_ms,
-            election_max_ms: config.raft.election_max_ms,
-        },
-        version: config.release.version.to_owned(),
-        commit: config.release.commit.map(str::to_owned),
-        undelete: Duration::from_secs(config.undelete_minutes * 60),
-        scrub_every: Duration::from_secs(config.scrub_hours * 3600),
-        scrub_bytes_per_second: config.scrub_bytes,
-        erasure_delay: config.erasure_delay,
-        log: LogOptions { cache_bytes: config.memory.log, ..LogOptions::default() },
-        // A gateway gives up on its client within two timeouts.
-        upload_silence: 2 * config.limits.upload_timeout + Duration::from_secs(10),
-        zone: config.zone.clone(),
-        weight: config.weight,
-        cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
-        memory_limit: MemoryLimit::read(&host::read).lowest,
-        rests: Cooldowns::after(config.rebalance_rest),
-        replace_after: config.replace_after,
-        // A split temporarily stores both halves next to the shard, and Redis may not have the memory for that.
-        split_rows: if config.index.is_some() { 0 } else { config.split_rows },
-        changes_max: config.changes_max,
-        faults: config.enable_faults.then(Arc::default),
-        ..NodeConfig::default()
-    }
 }
 
 impl Process {

@@ -1,8 +1,8 @@
 //! `holdfast dev`: a whole cluster in one process. Keys and peer ports are saved for the next start in `dev.json` in
 //! the data directory, readable only by its owner. A configuration file for the AWS tools is written next to it.
 
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use holdfast_gateway_store::encryption::{KeyRing, KeyRingError};
@@ -11,9 +11,10 @@ use holdfast_replica::node::{Bootstrap, NodeConfig};
 use holdfast_wire::seam::Random;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Config, ConfiguredPeer, ProbeAddress, RootCredentials, Secret, peers};
-use crate::process::compose::{self, ProcessPlan};
-use crate::process::container::DataLocation;
+use crate::config::{Config, ConfiguredPeer, ProbeAddress, RootCredentials, Secret, node_config, peers};
+use crate::host;
+use crate::host::container::DataLocation;
+use crate::process::compose::ProcessPlan;
 use crate::process::sockets::{BindError, Sockets};
 use crate::tls::{Port, Tls};
 
@@ -115,7 +116,7 @@ pub async fn plan(
     }
     kept.peer_ports = addresses.iter().filter_map(|address| peers::port(address)).collect();
     let bytes = serde_json::to_vec_pretty(&kept).expect("what is kept is always serializable");
-    write_private(files, &path, &bytes).map_err(|error| DevError::Kept { path, error })?;
+    host::write_private(files, &path, &bytes).map_err(|error| DevError::Kept { path, error })?;
     let path = config.data.join(AWS_CONFIG);
     let settings = format!("[default]\nregion = {}\ns3 =\n    {SIGNATURE}\n", config.region);
     file::replace(files, &path, settings.as_bytes()).map_err(|error| DevError::Kept { path, error })?;
@@ -124,7 +125,7 @@ pub async fn plan(
         .zip(&addresses)
         .map(|(at, address)| ConfiguredPeer { name: format!("n{at}"), address: address.clone() })
         .collect();
-    let common = compose::node_config(&config);
+    let common = node_config(&config);
     let nodes = config
         .peers
         .iter()
@@ -168,22 +169,6 @@ async fn bind_beside(
         Ok(bound) => Ok(bound),
         Err(_) => sockets.bind("127.0.0.1:0", purpose).await,
     }
-}
-
-/// Replaces a file that only its owner may read.
-#[expect(clippy::disallowed_types, reason = "the file seam knows no modes, and a key must never be readable by others")]
-pub fn write_private(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    use std::os::unix::fs::OpenOptionsExt;
-    let beside = path.with_extension("new");
-    match files.remove_file(&beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&beside)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    files.rename(&beside, path)?;
-    files.sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
 /// The banner printed when the cluster is ready. In a container, it shows the addresses and commands to use from the
@@ -258,6 +243,7 @@ pub fn greeting(config: &Config, nodes: usize, took: std::time::Duration, home: 
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::PermissionsExt;
+    use std::path::Path;
 
     use holdfast_replica::file::RealFiles;
     use holdfast_wire::seam::{OsRandom, SystemClock, TcpNet};

@@ -6,8 +6,8 @@ use holdfast_replica::index::engine::EngineError;
 use holdfast_replica::node::NodeError;
 use holdfast_replica::node::format::FormatError;
 
-use super::keys::KmsTrustError;
 use super::sockets::BindError;
+use crate::master_keys::KmsTrustError;
 use crate::text::TextFileError;
 use crate::tls::TlsError;
 

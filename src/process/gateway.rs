@@ -23,10 +23,10 @@ use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Listener, Net, Seams};
 
 use super::error::StartError;
-use super::keys::MasterKeys;
 use super::ops;
 use crate::audit::log::AuditLog;
 use crate::config::{Config, Secret, oidc};
+use crate::master_keys::MasterKeys;
 use crate::tls::{self, Port, TlsError};
 
 /// The networks for connecting to identity providers, which do not use the peer TLS settings.

@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal};
 
 use holdfast_wire::context::{self, SPANS};
 use tracing::{Event, Subscriber};
+use tracing_subscriber::Layer;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::{DefaultFields, Format, Json, Writer};
@@ -13,27 +14,14 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer};
 
-use crate::config::{LogConfig, LogFormat};
+use crate::config::{LogConfig, LogFilterError, LogFormat};
 use crate::process::traces::Spans;
 use crate::text::{printable, printable_json};
 
-/// Libraries whose logs are noisy or sensitive. s3s logs whole requests, including keys. openraft logs every late
-/// response and every shutdown as an error; its fatal errors are logged by the node anyway. rskafka logs every retry.
-const SILENCED_LIBRARIES: [&str; 7] =
-    ["s3s=off", "holdfast::span=off", "openraft=off", "rskafka=off", "lsm_tree=warn", "hyper=warn", "hyper_util=warn"];
-
-/// An invalid log filter.
-#[derive(Debug, thiserror::Error)]
-#[error("log: {filter:?} is not a level (error, warn, info, debug, trace) or a filter like info,holdfast=debug")]
-pub struct LogFilterError {
-    filter: String,
-}
-
 /// Starts logging, and collecting spans if they are wanted. Call once, before anything logs.
 pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterError> {
-    let filter = filter(&config.filter)?;
+    let filter = config.env_filter()?;
     let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
     let on_terminal = io::stderr().is_terminal();
     let lines = match config.format {
@@ -119,33 +107,6 @@ where
     }
 }
 
-/// Validates the logging settings without starting to log.
-pub fn check(config: &LogConfig) -> Result<(), LogFilterError> {
-    filter(&config.filter).map(drop)
-}
-
-/// Builds the filter from the user's directives, plus those for noisy libraries that the user did not name. s3s is
-/// always off.
-fn filter(text: &str) -> Result<EnvFilter, LogFilterError> {
-    let bad = || LogFilterError { filter: text.to_owned() };
-    // A bare word that is not a level would be parsed as a target name.
-    let sound = |directive: &str| {
-        let level = directive.rsplit('=').next().unwrap_or(directive).to_ascii_lowercase();
-        ["off", "error", "warn", "info", "debug", "trace"].contains(&level.as_str())
-    };
-    let directives: Vec<_> = text.split(',').map(str::trim).filter(|directive| !directive.is_empty()).collect();
-    if directives.is_empty() || !directives.iter().all(|directive| sound(directive)) {
-        return Err(bad());
-    }
-    let named = |library: &str| directives.iter().any(|directive| directive.split('=').next() == Some(library));
-    let library = |quiet: &str| quiet.split('=').next().unwrap_or_default().to_owned();
-    let quiet =
-        SILENCED_LIBRARIES.into_iter().filter(|quiet| *quiet == SILENCED_LIBRARIES[0] || !named(&library(quiet)));
-    let said = directives.iter().copied().filter(|directive| directive.split(['=', ':']).next() != Some("s3s"));
-    let all: Vec<_> = said.chain(quiet).collect();
-    EnvFilter::try_new(all.join(",")).map_err(|_| bad())
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -221,17 +182,5 @@ mod tests {
         assert!(second.get("request").is_none(), "{second}");
         assert!(all[2].ends_with("gone blob=7 request=00000000000000AB"), "{}", all[2]);
         assert!(all[3].ends_with("nobody's"), "{}", all[3]);
-    }
-
-    #[test]
-    fn levels_and_filters_are_taken_and_typing_errors_refused() {
-        let of = |text| filter(text).map(|filter| filter.to_string());
-        assert!(of("info").unwrap().contains("openraft=off"));
-        assert!(of("info,openraft=debug").unwrap().contains("openraft=debug"));
-        assert!(!of("info,openraft=debug").unwrap().contains("openraft=off"));
-        assert!(!of("trace,s3s=trace").unwrap().contains("s3s=trace"), "s3s would log secrets");
-        for bad in ["inof", "", "info,holdfast", "holdfast=loud"] {
-            assert!(of(bad).is_err(), "{bad}");
-        }
     }
 }

@@ -11,21 +11,21 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{clock, dev, logging, profile};
+use super::{dev, logging, minio, profile};
 use crate::command::flags::Flags;
 use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
 use crate::config::key::CommandRole;
 use crate::config::layer::is_default;
-use crate::config::{Config, LogConfig, peers};
-use crate::process::compose::{self, Process, ProcessPlan};
-use crate::process::container::{self, DataLocation};
-use crate::process::lock::DataLock;
+use crate::config::{Config, LogConfig, node_config, peers};
+use crate::data_dir::lock::DataLock;
+use crate::host::container::{self, DataLocation};
+use crate::host::{self, clock};
+use crate::process::compose::{Process, ProcessPlan};
 use crate::process::sockets::Sockets;
 use crate::process::traces::{self, Exporter};
 use crate::release::Release;
 use crate::tls::{self, Port, Tls, TlsNet};
-use crate::{host, minio};
 
 /// Threads for the few calls that block outside of lanes.
 const BLOCKING_MAX: usize = 16;
@@ -192,7 +192,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
             Stdout.lines(&dev::greeting(&config, nodes, began.elapsed(), home));
         }
         if config.minio.is_some() {
-            minio::startup::announce(&config);
+            minio::announce(&config);
         }
         std::future::pending::<()>().await;
     };
@@ -259,7 +259,7 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
             };
         }
         if config.minio.is_some() {
-            let plan = minio::startup::plan(config, sockets, certificates, &RealFiles, &*seams.random).await?;
+            let plan = minio::plan(config, sockets, certificates, &RealFiles, &*seams.random).await?;
             protect(&plan);
             return Ok(plan);
         }
@@ -268,7 +268,7 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
         let mut nodes = Vec::new();
         if config.role.has_replica() {
             config.peer_listen = sockets.bind(&config.peer_listen, "peers").await?;
-            nodes.push(compose::node_config(&config));
+            nodes.push(node_config(&config));
         }
         ProcessPlan { config, nodes, sockets, tls: certificates }
     };

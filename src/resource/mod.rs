@@ -27,7 +27,6 @@ pub mod replication;
 pub mod role;
 pub mod scrub;
 pub mod settings;
-pub mod timestamp;
 pub mod trace;
 pub mod undelete;
 pub mod user;

@@ -11,7 +11,6 @@ use crate::command::{AnyError, CommandResult, Program, Run, examples, usage_erro
 use crate::config::key::{CommandRole, KEYS};
 use crate::config::layer::Value;
 use crate::config::{Config, LogConfig};
-use crate::process::logging;
 use crate::tls::Tls;
 use crate::{config, host};
 
@@ -62,7 +61,7 @@ impl Run for ConfigCommand {
 fn check(role: CommandRole, flags: Flags) -> CommandResult {
     let check = || -> Result<(), AnyError> {
         let settings = flags.load()?;
-        logging::check(&LogConfig::new(&settings)?)?;
+        LogConfig::new(&settings)?.env_filter()?;
         Tls::load(&Config::new(role, &settings, &host::read)?.tls, host::sources())?;
         Ok(())
     };

@@ -13,6 +13,7 @@ pub mod pem;
 mod printable;
 pub mod secret;
 pub mod size;
+pub mod timestamp;
 
 use std::io;
 use std::path::{Path, PathBuf};

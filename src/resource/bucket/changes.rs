@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::BucketError;
 use crate::admin::{Admin, AdminError, InvalidInput};
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// The retention that keeps no changes.
 pub const OFF: &str = "off";

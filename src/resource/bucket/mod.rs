@@ -26,8 +26,9 @@ use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::resource::cluster::load::{self, least_busy};
 use crate::resource::policy::document;
+use crate::resource::remote;
 use crate::resource::remote::LEAST_BUSY;
-use crate::resource::{remote, timestamp};
+use crate::text::timestamp;
 
 #[derive(Debug, thiserror::Error)]
 enum BucketError {

@@ -1,5 +1,4 @@
 //! Offline commands for the data directory of a stopped node.
 
-pub mod factor;
 pub mod salvage;
 pub mod verify;

@@ -13,17 +13,17 @@ use holdfast_wire::seam::Seams;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use super::factor::FactorChange;
 use crate::command::confirm::confirm;
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
 use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, CommandError, CommandResult, Program, Run, failed, flags, usage_error};
-use crate::config::Config;
 use crate::config::key::CommandRole;
+use crate::config::{Config, node_config};
+use crate::data_dir::factor::FactorChange;
+use crate::data_dir::index;
+use crate::data_dir::lock::DataLock;
 use crate::host;
-use crate::process::lock::DataLock;
-use crate::process::{compose, index};
 use crate::text::printable;
 use crate::tls::{Tls, date};
 
@@ -243,7 +243,7 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
     let certificates = Tls::load(&config.tls, host::sources())?;
     let plain = Seams::real();
     let seams = Seams { net: certificates.peer_net(plain.net.clone()), ..plain };
-    let node = compose::node_config(&config);
+    let node = node_config(&config);
     let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {

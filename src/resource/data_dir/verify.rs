@@ -15,8 +15,8 @@ use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, CommandResult, FAILED, Program, Run, flags, usage_error};
 use crate::config::Config;
 use crate::config::key::CommandRole;
-use crate::process::index;
-use crate::process::lock::DataLock;
+use crate::data_dir::index;
+use crate::data_dir::lock::DataLock;
 use crate::{config, host};
 
 /// Check a stopped node's data directory without repairing it; exits with 1 if it is damaged

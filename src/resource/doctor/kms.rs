@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{Check, CheckStatus, check};
 use crate::config::Config;
 use crate::host;
-use crate::process::keys::MasterKeys;
+use crate::master_keys::MasterKeys;
 use crate::tls::Sources;
 
 const TIMEOUT: Duration = Duration::from_secs(20);

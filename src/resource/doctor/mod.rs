@@ -173,7 +173,7 @@ fn syncs(files: &dyn Files, data: &Path) -> std::io::Result<(Duration, Duration)
 
 /// Checks the clock. A signed request is valid only within 15 minutes of it.
 fn time(clock: &dyn Clock) -> Check {
-    if let Err(wrong) = crate::process::clock::check(clock) {
+    if let Err(wrong) = crate::host::clock::check(clock) {
         return check("clock", CheckStatus::Fail, wrong.to_string());
     }
     match is_synchronized() {

@@ -6,7 +6,7 @@ use holdfast_wire::request::NotRead;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// A request to inject, clear or list faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

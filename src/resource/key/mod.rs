@@ -13,8 +13,8 @@ use serde_json::Value;
 pub use self::model::{CreateKeyRequest, CreatedKey, KeySpec};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::policy::document;
-use crate::resource::timestamp;
 use crate::text::is_invisible;
+use crate::text::timestamp;
 
 #[derive(Debug, thiserror::Error)]
 enum AccessKeyError {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::resource::policy::document;
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// A request to create an access key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -16,7 +16,7 @@ use serde::Serialize;
 use self::rules::RuleEntry;
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// The maximum number of entries in a preview.
 pub const DUE_MAX: u32 = 10_000;

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{AdminError, InvalidInput};
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 #[derive(Debug, thiserror::Error)]
 #[error("lifecycle rule {id:?} is invalid: {reason}")]

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// The default length of a list.
 pub const LIST_DEFAULT: u32 = 100;

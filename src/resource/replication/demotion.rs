@@ -19,7 +19,7 @@ use super::comparison::SiteWarnings;
 use super::{bucket_name, failure, replicator};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::http::{HttpBody, streamed};
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 pub const LINES: &str = "application/x-ndjson";
 /// The longest time without a line. A failure before the first one is the response's status, and so is audited.

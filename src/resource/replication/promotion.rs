@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::comparison::SiteWarnings;
 use super::{bucket_name, failure, replicator};
 use crate::admin::{Admin, AdminError};
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// A request to make a bucket the primary.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -12,7 +12,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Cluster, OperationError, READ_TIMEOUT};
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// The scrubs of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
-use crate::resource::timestamp;
+use crate::text::timestamp;
 
 /// The maximum number of objects that one request lists or restores.
 pub const LIST_MAX: u32 = 10_000;

@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ObservedReplication;
-use crate::resource::timestamp;
 use crate::text::printable;
+use crate::text::timestamp;
 
 /// The replication of one bucket.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

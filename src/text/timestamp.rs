@@ -1,13 +1,16 @@
-//! Times as the admin API reads and writes them.
+//! Times and durations as settings, commands and the admin API write them.
 
 use holdfast_gateway_iam::policy::value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::admin::AdminError;
-
 /// The units of durations with their lengths in milliseconds, longest first.
 const UNITS: [(char, u64); 4] = [('d', 86_400_000), ('h', 3_600_000), ('m', 60_000), ('s', 1000)];
+
+/// A text that is neither a time nor a duration.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:?} is not a valid time: use RFC 3339 (2027-01-31T00:00:00Z) or a duration (90d, 12h, 30m)")]
+pub struct InvalidTime(String);
 
 /// Formats Unix milliseconds in RFC 3339.
 pub fn format(ms: u64) -> String {
@@ -16,8 +19,8 @@ pub fn format(ms: u64) -> String {
 }
 
 /// Parses RFC 3339, a date, or a duration from now into Unix milliseconds. Returns `None` for `never`.
-pub fn parse(text: &str, now_ms: u64) -> Result<Option<u64>, AdminError> {
-    let bad = || AdminError::Time(text.to_owned());
+pub fn parse(text: &str, now_ms: u64) -> Result<Option<u64>, InvalidTime> {
+    let bad = || InvalidTime(text.to_owned());
     if text == "never" {
         return Ok(None);
     }

@@ -1,6 +1,9 @@
 //! Access to the real machine's files and clock, for code that runs outside of the simulation.
 
-use std::io;
+pub mod clock;
+pub mod container;
+
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -32,6 +35,22 @@ pub fn kernel_file(files: &dyn Files, path: &str) -> Option<String> {
             count => text.extend_from_slice(&buffer[..count]),
         }
     }
+}
+
+/// Replaces a file that only its owner may read.
+#[expect(clippy::disallowed_types, reason = "the file seam knows no modes, and a key must never be readable by others")]
+pub fn write_private(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    use std::os::unix::fs::OpenOptionsExt;
+    let beside = path.with_extension("new");
+    match files.remove_file(&beside) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let mut file = std::fs::File::options().write(true).create_new(true).mode(0o600).open(&beside)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    files.rename(&beside, path)?;
+    files.sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
 /// The value of an environment variable, unless it is empty.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{getegid, geteuid, getgroups};
 
-use crate::process::container;
+use crate::host::container;
 
 /// What is known when a file or directory could not be used.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,11 +25,11 @@ struct PathDiagnostics {
 
 /// Describes an error on `path` in the data directory `data` and how to fix it, in one line.
 pub fn explain(data: &Path, path: &Path, error: &io::Error) -> String {
-    let mut said = error.to_string();
+    let mut line = error.to_string();
     if let Some(remedy) = PathDiagnostics::look(path).and_then(|facts| facts.remedy(data, path, error.kind())) {
-        write!(said, ": {remedy}").expect("writing to a string");
+        write!(line, ": {remedy}").expect("writing to a string");
     }
-    said
+    line
 }
 
 impl PathDiagnostics {
@@ -109,12 +109,12 @@ mod tests {
 
     #[test]
     fn whoever_may_not_write_is_told_the_command_that_mends_it() {
-        let said = remedy((0, 0, 0o755), false, PermissionDenied).unwrap();
+        let line = remedy((0, 0, 0o755), false, PermissionDenied).unwrap();
         for told in ["user 0 and group 0 (mode 755)", "user 1001 of group 0", "`sudo chown -R 1001:0 /`"] {
-            assert!(said.contains(told), "{told}: {said}");
+            assert!(line.contains(told), "{told}: {line}");
         }
-        let said = remedy((0, 0, 0o755), true, PermissionDenied).unwrap();
-        assert!(said.contains("`sudo chown -R 1001:0 FOLDER`") && said.contains("-v holdfast:/"), "{said}");
+        let line = remedy((0, 0, 0o755), true, PermissionDenied).unwrap();
+        assert!(line.contains("`sudo chown -R 1001:0 FOLDER`") && line.contains("-v holdfast:/"), "{line}");
     }
 
     #[test]

@@ -1,5 +1,9 @@
-//! The steps of a process's startup that differ in this mode.
+//! The steps of a process's startup that differ when it runs [under the name `minio`](crate::minio).
 
+pub mod buckets;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
 use std::sync::Arc;
 
 use holdfast_replica::file::Files;
@@ -7,18 +11,24 @@ use holdfast_replica::group::Guards;
 use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::Random;
 
-use super::{credentials, directory};
-use crate::command::AnyError;
 use crate::command::print::Stream::{Stderr, Stdout};
-use crate::config::{Config, ConfiguredPeer, ProbeAddress, peers};
-use crate::process::compose::{self, ProcessPlan};
+use crate::command::{AnyError, USAGE_ERROR, print_error};
+use crate::config::{Config, ConfiguredPeer, ProbeAddress, node_config, peers};
+use crate::minio::{self, ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, credentials, directory};
+use crate::process::compose::ProcessPlan;
+use crate::process::run;
 use crate::process::sockets::{BindError, Sockets};
+use crate::release::Release;
 use crate::tls::{Port, Tls};
 
-/// Holdfast's usual ports, 9001 and 9002, are common choices for MinIO's console.
-pub const ADMIN_LISTEN: &str = "127.0.0.1:9701";
-pub const OPS_LISTEN: &str = "127.0.0.1:9702";
-pub const FREE_PORT: &str = "127.0.0.1:0";
+/// Runs MinIO's command line, without the program's name.
+pub fn main(release: Release, arguments: &[OsString]) -> ExitCode {
+    match minio::configure(release, arguments) {
+        Ok(Some((config, log))) => run::serve(config, &log, 0),
+        Ok(None) => ExitCode::SUCCESS,
+        Err(error) => print_error(USAGE_ERROR, &error),
+    }
+}
 
 /// Binds the internal listeners and configures the node. The S3 and console listeners are bound already, and the data
 /// directory is locked.
@@ -49,7 +59,7 @@ pub async fn plan(
     } else {
         directory::require_credentials(files, &config.data)?;
     }
-    let mut node = compose::node_config(&config);
+    let mut node = node_config(&config);
     if config.cluster_secret.reveal().is_empty() {
         config.cluster_secret = directory::cluster_secret(files, &config.data, random)?;
         // No other node knows this secret, so there is no leader to which this node could have granted a lease.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_replica::file::Files;
 
-use crate::process::unusable;
+use crate::data_dir::unusable;
 
 pub const MIGRATION_GUIDE: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/moving-in.md");
 

@@ -1,0 +1,6 @@
+//! A node's data directory, as both a server process and the offline commands open it.
+
+pub mod factor;
+pub mod index;
+pub mod lock;
+pub mod unusable;
