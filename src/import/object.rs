@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_gateway_store::outbound::backoff;
 use holdfast_gateway_store::transfer::Transfer;
 use holdfast_gateway_store::{ObjectHead, ObjectStore, StoreError};
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::object::Summary;
 use tokio_util::sync::CancellationToken;
 
@@ -14,7 +14,7 @@ use crate::sdk::{SdkBucket, SdkSink, status};
 
 const RETRIES: usize = 4;
 
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
+const BACKOFF: Backoff = Backoff::unlimited(Duration::from_millis(250));
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum ImportOutcome {
@@ -53,7 +53,7 @@ impl BucketImport<'_> {
     /// # Errors
     /// Returns a one-line reason if the object cannot be copied, or all attempts have failed.
     pub async fn object(&self, key: &str, listed: &Summary) -> Result<ImportOutcome, String> {
-        let (mut delays, mut is_retry) = (backoff(FIRST_RETRY_DELAY, RETRIES), false);
+        let (mut delays, mut is_retry) = (BACKOFF.delays(RETRIES), false);
         loop {
             let error = match self.attempt(key, listed, is_retry).await {
                 Ok(outcome) => return Ok(outcome),

@@ -12,6 +12,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::id::BucketName;
 use serde_json::Value;
 use tokio::signal::unix::{SignalKind, signal};
@@ -24,8 +25,7 @@ use crate::command::{CommandError, CommandResult, Program, Run, examples, failed
 use crate::config::ImportConfig;
 use crate::host;
 
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 
 /// Print a bucket's changes as JSON lines, and resume from a saved cursor
 #[derive(Debug, Args)]
@@ -93,7 +93,7 @@ async fn next_page(
     cursor: &str,
     file: Option<&CursorFile>,
 ) -> Result<ChangesPage, CommandError> {
-    let (mut delay, mut reported) = (FIRST_RETRY_DELAY, None);
+    let (mut backoff, mut reported) = (BACKOFF, None);
     loop {
         match client.pull(cursor).await {
             Ok(page) => return Ok(page),
@@ -102,8 +102,7 @@ async fn next_page(
                     Stderr.line(format!("holdfast: {cause}; retrying"));
                     reported = Some(cause);
                 }
-                tokio::time::sleep(delay).await;
-                delay = RETRY_DELAY_MAX.min(2 * delay);
+                tokio::time::sleep(backoff.next_delay()).await;
             }
             Err(ChangesError::Expired(cause)) => {
                 let remove = file.map(|file| format!("remove {file}, ")).unwrap_or_default();

@@ -9,6 +9,7 @@
 
 pub mod acl;
 pub mod audit;
+pub mod backoff;
 pub mod backup;
 pub mod balance;
 pub mod bucket;

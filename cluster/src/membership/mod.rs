@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use futures::StreamExt;
+use holdfast_wire::backoff::{Backoff, jitter};
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::seam::Seams;
@@ -31,10 +32,8 @@ pub use view::{
     ForeignHeartbeat, HeartbeatSource, KnownNode, LastHeartbeat, Leader, MembershipView, REPORT_AFTER, SUSPECT_AFTER,
 };
 
-/// The initial retry delay for an address. It doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-/// The maximum retry delay for an address.
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The retry delays for an address, before jitter.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
 /// The retry delay for an address that turned out to be this process.
 const OWN_ADDRESS: Duration = Duration::from_secs(30);
 
@@ -173,22 +172,22 @@ impl MembershipShared {
     /// Listens to one source until `stop`.
     async fn listen(self: Arc<Self>, source: HeartbeatSource, stop: CancellationToken) {
         stop.run_until_cancelled(async {
-            let mut pause = PAUSE_MIN;
+            let mut backoff = BACKOFF;
             loop {
-                let mut again = match self.hear(&source).await {
+                let again = match self.hear(&source).await {
                     Some(again) => {
-                        pause = PAUSE_MIN;
+                        backoff = BACKOFF;
                         again
                     }
                     None => {
-                        pause = (pause * 2).min(PAUSE_MAX);
-                        pause
+                        backoff = backoff.after(1);
+                        backoff.delay()
                     }
                 };
                 // Add jitter, so that gateways that lost the same node do not all reconnect at once.
-                again = again.mul_f64(0.5 + 0.5 * (self.seams.random.next_u64() >> 11) as f64 / (1u64 << 53) as f64);
+                let again = jitter(again, self.seams.random.next_u64());
                 if tokio::time::timeout(again, self.wake.notified()).await.is_ok() {
-                    pause = PAUSE_MIN;
+                    backoff = BACKOFF;
                 }
             }
         })
@@ -216,9 +215,9 @@ impl MembershipShared {
             }
             let node = heartbeat.node.id;
             match self.apply_heartbeat(heartbeat, source.clone(), Instant::now()) {
-                Ok(()) => heard = Some(PAUSE_MIN),
+                Ok(()) => heard = Some(BACKOFF.delay()),
                 // A replica that has just started sends its identity later on the same stream.
-                Err(ForeignHeartbeat::Nobody) => heard = Some(PAUSE_MIN),
+                Err(ForeignHeartbeat::Nobody) => heard = Some(BACKOFF.delay()),
                 Err(error @ ForeignHeartbeat::OtherCluster(_)) => {
                     tracing::warn!(?source, %error, "rejected heartbeats from another cluster");
                     return None;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::request::{Request, Response};
@@ -15,7 +16,6 @@ use tokio::time::Instant;
 
 use super::bucket_cache::BucketCache;
 use super::metrics::{RetryCause, RouterMetrics};
-use super::retry::Backoff;
 use super::{RouteError, RouterOptions};
 use crate::hedge::{HedgeBudget, P95};
 use crate::membership::{Leader, Membership, MembershipView, NodeLink, OpenCall};
@@ -107,7 +107,7 @@ impl RouterCore {
     ) {
         let known = |view: &MembershipView| group(view).is_some_and(|group| view.leader(group).is_some());
         if known(&self.view()) {
-            tokio::time::sleep_until(until.min(Instant::now() + backoff.pause(self.next_random()))).await;
+            tokio::time::sleep_until(until.min(Instant::now() + backoff.next_jittered(self.next_random()))).await;
         } else {
             self.pause(until, known).await;
         }

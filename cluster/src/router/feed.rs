@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Router;
 use super::leader::LeaderRequest;
-use super::retry::Backoff;
+use super::retry::BACKOFF;
 use crate::membership::{MembershipView, NodeLink};
 
 impl Router {
@@ -48,7 +48,7 @@ impl Router {
         let wait = request(GroupId::ROOT).wait();
         let (attempt, deadline) = (wait + self.core.options.attempt, self.core.deadline() + wait);
         let group = |view: &MembershipView| view.shard_of(pull.range.first);
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         loop {
             let call = |link: Arc<NodeLink>, group, within| async move {
                 // Returned as a response, because the retries of one call stay with one shard.
@@ -61,7 +61,7 @@ impl Router {
                 Ok(response) => return Ok(response),
                 Err(split) => self.core.membership.learn(split),
             }
-            tokio::time::sleep(backoff.pause(self.core.next_random())).await;
+            tokio::time::sleep(backoff.next_jittered(self.core.next_random())).await;
         }
     }
 

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::Router;
 use super::leader::LeaderRequest;
-use super::retry::{Backoff, RetryAction, after_leader};
+use super::retry::{BACKOFF, RetryAction, after_leader};
 use crate::membership::{MembershipView, NodeLink};
 
 impl Router {
@@ -62,13 +62,13 @@ impl Router {
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         loop {
             match call(self.core.view()).await {
                 Err(error) if after_leader(&error) != RetryAction::GiveUp && Instant::now() < deadline => {}
                 answer => return answer,
             }
-            tokio::time::sleep(backoff.pause(self.core.next_random())).await;
+            tokio::time::sleep(backoff.next_jittered(self.core.next_random())).await;
         }
     }
 
@@ -78,7 +78,7 @@ impl Router {
     /// The first shard that fails, and its error.
     pub async fn every_shard(&self, read: &Read, within: Duration) -> Result<Vec<Response>, (GroupId, CallError)> {
         let (deadline, deadline_ms) = (Instant::now() + within, within.as_millis() as u32);
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         loop {
             let shards: Vec<_> = self.core.view().map().shards().map(|place| (place.group, place.range)).collect();
             let asked = shards.into_iter().map(|(group, range)| async move {
@@ -88,7 +88,9 @@ impl Router {
                 self.ask_leader(group, &Request::Read(read), deadline).await.map_err(|error| (group, error))
             });
             match try_join_all(asked).await {
-                Err((_, CallError::Moved(_))) => tokio::time::sleep(backoff.pause(self.core.next_random())).await,
+                Err((_, CallError::Moved(_))) => {
+                    tokio::time::sleep(backoff.next_jittered(self.core.next_random())).await
+                }
                 answers => return answers,
             }
         }

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::RouteError;
 use super::core::RouterCore;
 use super::metrics::{self, RetryCause};
-use super::retry::{Backoff, RetryAction, after_leader};
+use super::retry::{BACKOFF, RetryAction, after_leader};
 use crate::membership::{Leader, MembershipView, NodeLink};
 
 /// No further attempt is made with less time than this left.
@@ -85,7 +85,7 @@ impl RouterCore {
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         let mut hint: Option<NodeId> = None;
         let mut last: Option<CallError> = None;
         // The group in which an attempt may have been applied.
@@ -137,7 +137,7 @@ impl RouterCore {
                 RetryAction::Again(_) => {}
             }
             last = Some(error);
-            let until = lead.deadline.min(Instant::now() + backoff.pause(self.next_random()));
+            let until = lead.deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
             self.pause(until, |view| {
                 view.leader(group).is_some_and(|leader| leader.term > asked.term && leader.node != asked.node)
             })

@@ -15,7 +15,7 @@ use super::RouteError;
 use super::core::{LatencyClass, RouterCore};
 use super::leader::ATTEMPT_MIN;
 use super::metrics::{self, RetryCause};
-use super::retry::Backoff;
+use super::retry::BACKOFF;
 use crate::balance;
 use crate::membership::{MembershipView, NodeLink, OpenCall};
 
@@ -57,7 +57,7 @@ impl RouterCore {
     pub async fn ask(self: &Arc<Self>, ask: ReplicaQuery<'_>) -> Result<ReplicaResponse, RouteError> {
         metrics::count(&self.metrics.reads);
         self.budget.lock().earn();
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         let mut tried = ask.avoid.to_vec();
         let mut candidates = Vec::new();
         let mut pending = Race::default();
@@ -89,7 +89,7 @@ impl RouterCore {
                         // Every replica was tried, or none is known. Back off, then try all of them again.
                         tried.clear();
                         let known = candidates_known(self, &ask);
-                        let until = ask.deadline.min(Instant::now() + backoff.pause(self.next_random()));
+                        let until = ask.deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
                         self.pause(until, |view| !known && (ask.group)(view).is_some()).await;
                         continue;
                     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::NodeId;
 
@@ -50,28 +51,8 @@ pub fn cause(error: &CallError) -> RetryCause {
     }
 }
 
-/// Exponential backoff from 10 ms to 320 ms. Jitter shortens each delay by up to half.
-#[derive(Clone, Copy, Debug)]
-pub struct Backoff {
-    next: Duration,
-}
-
-impl Backoff {
-    const FIRST: Duration = Duration::from_millis(10);
-    const LONGEST: Duration = Duration::from_millis(320);
-
-    /// Starts with the shortest delay.
-    pub fn new() -> Self {
-        Self { next: Self::FIRST }
-    }
-
-    /// Returns the next delay. `random` must be uniform.
-    pub fn pause(&mut self, random: u64) -> Duration {
-        let full = self.next;
-        self.next = (full * 2).min(Self::LONGEST);
-        full.mul_f64(0.5 + 0.5 * (random >> 11) as f64 / (1u64 << 53) as f64)
-    }
-}
+/// The delays between the attempts of a request, before jitter.
+pub const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(320));
 
 #[cfg(test)]
 mod tests {
@@ -79,10 +60,10 @@ mod tests {
 
     #[test]
     fn pauses_double_to_a_limit_and_are_cut_by_at_most_a_half() {
-        let (mut shortest, mut longest) = (Backoff::new(), Backoff::new());
+        let (mut shortest, mut longest) = (BACKOFF, BACKOFF);
         for expected in [10, 20, 40, 80, 160, 320, 320] {
-            assert_eq!(shortest.pause(0), Duration::from_millis(expected) / 2);
-            let pause = longest.pause(u64::MAX);
+            assert_eq!(shortest.next_jittered(0), Duration::from_millis(expected) / 2);
+            let pause = longest.next_jittered(u64::MAX);
             assert!(pause <= Duration::from_millis(expected) && pause > Duration::from_millis(expected - 1));
         }
     }

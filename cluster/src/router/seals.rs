@@ -14,7 +14,7 @@ use holdfast_wire::service::Body;
 use holdfast_wire::transport::decode;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::retry::Backoff;
+use super::retry::BACKOFF;
 use super::{RouteError, Router};
 use crate::membership::OpenCall;
 
@@ -60,7 +60,7 @@ impl Router {
     }
 
     async fn read_at(&self, point: u64, read: &Read) -> Result<ShardResponse<(Response, Body, OpenCall)>, RouteError> {
-        let (deadline, mut backoff) = (Instant::now() + READ_TIMEOUT, Backoff::new());
+        let (deadline, mut backoff) = (Instant::now() + READ_TIMEOUT, BACKOFF);
         loop {
             let place = self.core.view().map().shard_of(point).and_then(|place| Some((place.group, place.range?)));
             let (group, range) = place.ok_or_else(|| RouteError::SlowDown("no shard map is known yet".to_owned()))?;
@@ -74,7 +74,7 @@ impl Router {
             if !matches!(result, Err(CallError::Moved(_))) || Instant::now() >= deadline {
                 return Ok(ShardResponse { group, range, result });
             }
-            sleep(backoff.pause(self.core.next_random())).await;
+            sleep(backoff.next_jittered(self.core.next_random())).await;
         }
     }
 }

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use super::core::RouterCore;
 use super::metrics::{self, RetryCause};
-use super::retry::{Backoff, RetryAction, after_leader};
+use super::retry::{BACKOFF, RetryAction, after_leader};
 use super::write::point_of;
 use super::{RouteError, Router};
 
@@ -203,7 +203,7 @@ impl RouterCore {
         let kept = ReplayableBody::collect(body).await?;
         let point = point_of(bucket, key);
         let deadline = self.deadline();
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         let mut last: Option<CallError> = None;
         let mut hint = None;
         loop {
@@ -256,7 +256,7 @@ impl RouterCore {
             }
             let asked = link.node;
             last = Some(error);
-            let until = deadline.min(Instant::now() + backoff.pause(self.next_random()));
+            let until = deadline.min(Instant::now() + backoff.next_jittered(self.next_random()));
             self.pause(until, |view| view.leader(group).is_some_and(|leader| leader.node != asked)).await;
         }
     }

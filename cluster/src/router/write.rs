@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BucketId, GroupId, ObjectKey, RequestId};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use super::core::RouterCore;
 use super::leader::{ATTEMPT_MIN, LeaderRequest, LeaderResponse};
 use super::metrics::RetryCause;
-use super::retry::Backoff;
+use super::retry::BACKOFF;
 use super::{RequestModes, RouteError, Router, WriteResult};
 
 /// How often one write resolves its bucket again after a shard has rejected the bucket id.
@@ -94,7 +95,7 @@ impl RouterCore {
         mut write: Write,
         deadline: Instant,
     ) -> Result<WriteResult, RouteError> {
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         let mut newer: Option<Arc<Bucket>> = None;
         let mut resolved = 0;
         let mut request = self.request_in(bucket.id, once);
@@ -153,7 +154,7 @@ impl RouterCore {
     /// Waits briefly for a newer shard map.
     async fn wait_for_map(&self, backoff: &mut Backoff, deadline: Instant) -> Result<(), RouteError> {
         let version = self.view().layout().version;
-        let until = Instant::now() + backoff.pause(self.next_random());
+        let until = Instant::now() + backoff.next_jittered(self.next_random());
         if until + ATTEMPT_MIN > deadline {
             return Err(self.slow_down(RetryCause::Unavailable, "timed out waiting for a newer shard map"));
         }
@@ -170,7 +171,7 @@ impl RouterCore {
         bypass_governance: bool,
     ) -> Vec<Result<Deleted, RouteError>> {
         let deadline = self.deadline();
-        let mut backoff = Backoff::new();
+        let mut backoff = BACKOFF;
         let mut newer: Option<Arc<Bucket>> = None;
         let mut resolved = 0;
         let mut answers: Vec<Option<Result<Deleted, RouteError>>> = vec![None; keys.len()];

@@ -3,15 +3,13 @@
 
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The number of consecutive failures after which the breaker opens.
 const FAILURES: u32 = 5;
-/// The first cooldown. Each further one is twice as long.
-const FIRST: Duration = Duration::from_secs(1);
-/// The maximum cooldown.
-const LONGEST: Duration = Duration::from_secs(30);
+const COOLDOWN: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// The circuit breaker of one store.
 #[derive(Debug, Default)]
@@ -22,7 +20,7 @@ struct BreakerState {
     /// The number of consecutive failures.
     failures: u32,
     /// The breaker is open until this time; afterwards one request probes the store.
-    rests: Option<(Instant, Duration)>,
+    rests: Option<(Instant, Backoff)>,
     trying: bool,
 }
 
@@ -65,11 +63,11 @@ impl BreakerPermit<'_> {
         let mut state = self.breaker.0.lock();
         state.failures += 1;
         state.rests = match state.rests {
-            Some((_, rest)) if self.tries => {
-                let rest = (rest * 2).min(LONGEST);
-                Some((now + rest, rest))
+            Some((_, cooldown)) if self.tries => {
+                let cooldown = cooldown.after(1);
+                Some((now + cooldown.delay(), cooldown))
             }
-            None if state.failures >= FAILURES => Some((now + FIRST, FIRST)),
+            None if state.failures >= FAILURES => Some((now + COOLDOWN.delay(), COOLDOWN)),
             // Requests that were in flight when the breaker opened add no information.
             rests => rests,
         };

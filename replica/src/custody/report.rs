@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::UnreadableBlobs;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
@@ -17,9 +18,8 @@ use super::Custody;
 pub const REPORT: &str = "/custody/report";
 
 const TIMEOUT: Duration = Duration::from_millis(700);
-/// The initial delay between rounds of requests. It doubles up to [`PAUSE_MAX`].
-const PAUSE_MIN: Duration = Duration::from_millis(10);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+/// The delays between rounds of requests.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(100));
 
 /// What one member has of a group's blobs. After a split it covers only the half that the shard has kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,14 +102,13 @@ pub async fn gather(
     until: Instant,
     enough: impl Fn(&CustodyReports) -> bool,
 ) -> CustodyReports {
-    let mut pause = PAUSE_MIN;
+    let mut backoff = BACKOFF;
     loop {
         let asked = nodes.iter().map(|&node| async move { Some((node, of(custody, group, node).await?)) });
         let reports = CustodyReports(join_all(asked).await.into_iter().flatten().collect());
-        if enough(&reports) || Instant::now() + pause >= until {
+        if enough(&reports) || Instant::now() + backoff.delay() >= until {
             return reports;
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        sleep(backoff.next_delay()).await;
     }
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::id::{ObjectKey, UploadId};
 use holdfast_wire::migration::{IngestContent, VersionRank};
@@ -16,14 +17,13 @@ use tokio_util::sync::CancellationToken;
 use super::{MigratingBucket, MigrationError};
 use crate::RemoteError;
 use crate::local::LocalSink;
-use crate::outbound::backoff;
 use crate::remote::request::{OutgoingRequest, has_dot_segments};
 use crate::transfer::Transfer;
 
 /// The client cannot repeat its request once the source has completed the upload, so the copy is retried.
 const COPY_RETRIES: usize = 4;
 
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(1400);
+const BACKOFF: Backoff = Backoff::unlimited(Duration::from_millis(1400));
 
 impl MigratingBucket {
     /// Whether `id` names an upload that is open on the source. This can be the case even after the migration has
@@ -84,7 +84,7 @@ impl MigratingBucket {
         (condition, writes): (&WriteCondition, u64),
         customer: &HeaderMap,
     ) -> Result<WriteOutcome, MigrationError> {
-        let mut delays = backoff(FIRST_RETRY_DELAY, COPY_RETRIES);
+        let mut delays = BACKOFF.delays(COPY_RETRIES);
         let id = id.filter(|_| self.origin.versioned);
         let (history, version) = loop {
             let fetch = async {

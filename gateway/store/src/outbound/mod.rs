@@ -1,7 +1,6 @@
 //! The HTTP client for everything outside the cluster's own protocol: remotes, identity providers, trace collectors and
 //! the admin API. It connects through the [`Net`] seam, which supplies TLS and the [proxy](proxy).
 
-mod backoff;
 mod connector;
 pub mod fetch;
 pub mod proxy;
@@ -21,7 +20,6 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioTimer;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-pub use self::backoff::backoff;
 use self::connector::{ConnectionExecutor, Connector};
 
 /// The connect timeout of a pooled client.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_gateway_protocol::header::SEQ;
 use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use http::response::Parts;
 use http::{HeaderValue, Method, StatusCode, header};
@@ -22,12 +23,12 @@ use super::response::{self, RemoteErrorResponse};
 use super::shared::{RESPONSE_TIMEOUT, RemoteShared};
 use super::sign::{RemoteSecret, RemoteSigner};
 use crate::breaker::CircuitBreaker;
-use crate::outbound::{HttpClient, backoff};
+use crate::outbound::HttpClient;
 use crate::{RemoteError, RemoteRequestError};
 
 const READ_RETRIES: usize = 2;
 
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(50);
+const BACKOFF: Backoff = Backoff::unlimited(Duration::from_millis(50));
 
 /// A 404 without an error document is trusted if the bucket has responded this recently.
 const BUCKET_CONFIRMATION_TTL: Duration = Duration::from_secs(10);
@@ -204,7 +205,7 @@ impl RemoteStore {
     /// Sends an idempotent request, and retries it after transient failures.
     pub async fn read(&self, outgoing: &OutgoingRequest) -> Result<RemoteResponse, RemoteRequestError> {
         let deadline = Instant::now() + self.shared().read_timeout;
-        let mut delays = backoff(FIRST_RETRY_DELAY, READ_RETRIES);
+        let mut delays = BACKOFF.delays(READ_RETRIES);
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             match (self.send(outgoing, RequestPayload::Whole(Bytes::new()), left).await, delays.next()) {

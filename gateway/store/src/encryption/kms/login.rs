@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
 use http::StatusCode;
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -11,10 +12,8 @@ use tokio::time::Instant;
 use super::client::{VaultClient, VaultError};
 use super::config::{KmsAuth, KmsConfig, KmsFiles, KmsSecret};
 
-/// The minimum delay between two logins, unless the first one's token was verified.
-const FIRST_DELAY: Duration = Duration::from_secs(1);
-/// The maximum delay between logins that are rejected, or whose tokens are.
-const LONGEST_DELAY: Duration = Duration::from_secs(30);
+/// The delays between logins, until one of their tokens is verified.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// The `auth` field of a response.
 #[derive(Deserialize)]
@@ -28,14 +27,14 @@ struct IssuedToken {
 }
 
 /// Limits the rate of logins, each of which makes the server store a lease.
-struct Backoff {
+struct LoginThrottle {
     /// The error to return instead of logging in, and until when.
     blocked: Option<(VaultError, Instant)>,
-    delay: Duration,
+    backoff: Backoff,
 }
 
-impl Backoff {
-    const NONE: Self = Self { blocked: None, delay: FIRST_DELAY };
+impl LoginThrottle {
+    const NONE: Self = Self { blocked: None, backoff: BACKOFF };
 }
 
 /// The configured source of tokens.
@@ -43,12 +42,17 @@ pub struct Login {
     auth: KmsAuth,
     mount: Option<String>,
     files: KmsFiles,
-    backoff: Mutex<Backoff>,
+    throttle: Mutex<LoginThrottle>,
 }
 
 impl Login {
     pub fn new(config: &KmsConfig, files: KmsFiles) -> Self {
-        Self { auth: config.auth.clone(), mount: config.auth_mount.clone(), files, backoff: Mutex::new(Backoff::NONE) }
+        Self {
+            auth: config.auth.clone(),
+            mount: config.auth_mount.clone(),
+            files,
+            throttle: Mutex::new(LoginThrottle::NONE),
+        }
     }
 
     pub fn is_token_file(&self) -> bool {
@@ -71,7 +75,7 @@ impl Login {
 
     /// Records that the server accepted the latest token, so that the next login needs no delay.
     pub fn verified(&self) {
-        *self.backoff.lock() = Backoff::NONE;
+        *self.throttle.lock() = LoginThrottle::NONE;
     }
 
     fn read(&self, path: &Path) -> Result<KmsSecret, VaultError> {
@@ -89,7 +93,7 @@ impl Login {
         default_mount: &str,
         fields: [(&str, &str); 2],
     ) -> Result<KmsSecret, VaultError> {
-        let blocked = self.backoff.lock().blocked.clone();
+        let blocked = self.throttle.lock().blocked.clone();
         if let Some((error, _)) = blocked.filter(|(_, until)| Instant::now() < *until) {
             return Err(error);
         }
@@ -105,9 +109,11 @@ impl Login {
             None => error,
         });
         let error = result.as_ref().err().cloned().unwrap_or(VaultError::TokenRejected);
-        let mut backoff = self.backoff.lock();
-        let delay = if outage { FIRST_DELAY } else { backoff.delay };
-        *backoff = Backoff { blocked: Some((error, Instant::now() + delay)), delay: (delay * 2).min(LONGEST_DELAY) };
+        let mut throttle = self.throttle.lock();
+        if outage {
+            throttle.backoff = BACKOFF;
+        }
+        throttle.blocked = Some((error, Instant::now() + throttle.backoff.next_delay()));
         result
     }
 }

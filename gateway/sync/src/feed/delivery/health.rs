@@ -10,6 +10,8 @@
 
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
+
 use super::outcome::{SendError, SendFault};
 
 const DOWN_AFTER: u32 = 3;
@@ -18,8 +20,8 @@ const CLOSED_AFTER: u32 = 32;
 const UNANSWERED_WEIGHT: u32 = 4;
 /// The delay starts to grow after this many probes.
 const QUICK_PROBES: u32 = 2;
-const PROBE_DELAY_MIN: Duration = Duration::from_secs(1);
-const PROBE_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The delays between probes. Jitter makes each up to twice as long.
+const PROBE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(15));
 /// How long a gateway that gets no response keeps a reader before it lets another gateway try.
 const HAND_BACK_UNANSWERED: Duration = Duration::from_secs(60);
 /// The same if the target responds, which makes it unlikely that the gateway is at fault.
@@ -145,13 +147,8 @@ impl Health {
 
 /// The delay after `probes` failed probes: from 1 to 30 s, with jitter. `random` must be uniform.
 pub fn probe_delay(probes: u32, random: u64) -> Duration {
-    let shortest = doubled(PROBE_DELAY_MIN, probes).min(PROBE_DELAY_MAX / 2);
+    let shortest = PROBE_BACKOFF.after(probes).delay();
     shortest + shortest * (random % 1024) as u32 / 1024
-}
-
-/// `first`, doubled `times` times, or at least often enough to exceed every limit on a delay.
-pub fn doubled(first: Duration, times: u32) -> Duration {
-    first * (1 << times.min(16))
 }
 
 #[cfg(test)]

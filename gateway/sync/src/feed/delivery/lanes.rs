@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::feed::{Change, ChangeId};
 use holdfast_wire::id::ObjectKey;
 
-use super::health::{Attempt, Health, doubled};
+use super::health::{Attempt, Health};
 use super::outcome::SendFault;
 use super::policy::SendPolicy;
 
@@ -17,7 +18,7 @@ const FAILING_MAX: Duration = Duration::from_secs(30);
 /// A lane of this length is parked as soon as it is suspect, because it crowds out other keys.
 const CROWDING: usize = 1000;
 /// The delay before the first retry. Each further strike doubles it.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
+const BACKOFF: Backoff = Backoff::unlimited(Duration::from_millis(250));
 /// No further send is detached while this many are running. The backlog then waits, which bounds the memory.
 const DETACHED_MAX: usize = 256;
 
@@ -251,7 +252,7 @@ impl Lanes {
             return Verdict::Park(queue);
         }
         let waiting = if suspect { &mut self.suspects } else { &mut self.repeats };
-        waiting.insert((now + doubled(RETRY_DELAY, failures.strikes - 1), key.clone()));
+        waiting.insert((now + BACKOFF.after(failures.strikes - 1).delay(), key.clone()));
         Verdict::Retry(match (suspect, before) {
             (true, _) => Attempt::Suspect,
             (false, 0) => Attempt::First,

@@ -4,14 +4,12 @@
 
 use std::time::Duration;
 
+use holdfast_wire::backoff::Backoff;
 use holdfast_wire::feed::ParkedPage;
 use holdfast_wire::id::ObjectKey;
 
-use super::health::doubled;
-
 /// The delay after a round that delivered something. Each round that delivers nothing doubles it.
-const DELAY_MIN: Duration = Duration::from_secs(1);
-const DELAY_MAX: Duration = Duration::from_secs(600);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(600));
 /// The longest wait of a newly parked key for its first round.
 const NEWCOMER_DELAY: Duration = Duration::from_secs(30);
 /// A round leaves a key after this many pages, so that a busy key cannot keep the others waiting.
@@ -60,7 +58,7 @@ impl Rounds {
     /// Takes note of the counters in a page of the backlog.
     pub fn observe(&mut self, parked: u64, requested: u64, now: Duration) {
         if parked == 0 {
-            *self = Self { requested, due: now + DELAY_MIN, ..Self::default() };
+            *self = Self { requested, due: now + BACKOFF.delay(), ..Self::default() };
             return;
         }
         if requested != self.requested {
@@ -82,7 +80,7 @@ impl Rounds {
     /// Returns where the next page starts, if one is due. Call it only when the last page is dealt with.
     pub fn next_page(&mut self, now: Duration) -> Option<Option<ObjectKey>> {
         if self.current.take_if(|round| round.ended).is_some() {
-            self.due = self.due.min(now + doubled(DELAY_MIN, self.fruitless).min(DELAY_MAX));
+            self.due = self.due.min(now + BACKOFF.after(self.fruitless).delay());
             self.fruitless = self.fruitless.saturating_add(1);
         }
         if self.current.is_none() && self.any && now >= self.due {
