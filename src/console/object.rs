@@ -1,8 +1,8 @@
 //! Converts the page's requests into S3 requests, without the headers that browsers add.
 
 use holdfast_gateway::auth::sign::{parameters, path};
-use holdfast_gateway::guard::query;
 use holdfast_gateway::http::FrontendBody;
+use holdfast_gateway_protocol::query;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, header};
 

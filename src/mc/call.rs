@@ -1,7 +1,7 @@
 //! An authenticated request, and the forms of its response.
 
 use bytes::Bytes;
-use holdfast_gateway::guard::query;
+use holdfast_gateway_protocol::query;
 use holdfast_wire::identity::{Identities, IdentityChange};
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode, header};

@@ -1,5 +1,5 @@
-//! What S3 specifies, apart from any caller or store: operations, documents and their limits, bodies, checksums and
-//! errors. The lowest crate of the gateway.
+//! What S3 specifies, apart from any caller or store: operations, documents and their limits, bodies, checksums,
+//! signatures and errors. The lowest crate of the gateway.
 
 pub mod body;
 pub mod checksum;
@@ -12,7 +12,9 @@ pub mod fixtures;
 pub mod header;
 pub mod limits;
 pub mod operation;
+pub mod query;
 pub mod refusal;
 pub mod secret;
+pub mod sigv4;
 pub mod throughput;
 pub mod xml;

@@ -16,6 +16,7 @@ use holdfast_gateway_iam::policy::keys::ActionKey;
 use holdfast_gateway_iam::policy::{Decision, StatementSource};
 use holdfast_gateway_protocol::error::slow_down;
 use holdfast_gateway_protocol::operation::{Operation, OperationSupport, RequirementCondition, RequirementTarget};
+use holdfast_gateway_protocol::query;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, Uri};
@@ -31,7 +32,6 @@ use crate::call::{
     AccessPermit, Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params,
     SignedHead,
 };
-use crate::guard::query;
 
 /// The access check. Cheap to clone.
 #[derive(Clone)]

@@ -8,19 +8,18 @@ use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, Tok
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_gateway_iam::policy::{Caller, ConditionFacts, kms, value, version};
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::{query, sigv4};
 use holdfast_gateway_store::encryption::key_name;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::migration;
 use holdfast_wire::remote::RemoteBucket;
 use http::HeaderMap;
+use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
-use time::macros::format_description;
-use time::{OffsetDateTime, PrimitiveDateTime};
 
 use super::required::{RequiredAction, RequirementReason};
 use super::upload;
 use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, FormFields, Params, Provenance, Tags};
-use crate::guard::query;
 
 const DAY_MS: i128 = 86_400_000;
 const ANONYMOUS: &str = "anonymous";
@@ -152,7 +151,7 @@ impl SignatureLocation<'_> {
     }
 
     fn version(self) -> &'static str {
-        if self.is_version_2() { "AWS" } else { "AWS4-HMAC-SHA256" }
+        if self.is_version_2() { "AWS" } else { sigv4::ALGORITHM }
     }
 
     /// The age of the date that the signature covers. A date elsewhere in the request is not verified. Version 2 signs
@@ -165,8 +164,7 @@ impl SignatureLocation<'_> {
             Self::Query(call) => query::pairs(call.head.uri.query()?).find(|pair| pair.name == "X-Amz-Date")?.value,
             Self::Form(call) => call.form()?.get("x-amz-date")?.into(),
         };
-        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-        let signed_ms = PrimitiveDateTime::parse(&date, format).ok()?.assume_utc().unix_timestamp_nanos() / 1_000_000;
+        let signed_ms = i128::from(sigv4::unix_seconds(&date)?) * 1000;
         Some((i128::from(now_ms) - signed_ms).max(0))
     }
 }

@@ -2,13 +2,12 @@
 //!
 //! No S3 request is signed for that region, so neither kind of request can pass for the other.
 
+use holdfast_gateway_protocol::sigv4::{self, SigningScope};
 use http::request::Parts;
-use percent_encoding::percent_decode_str;
-use ring::hmac;
 use s3s_sigv4::{AmzContentSha256, AmzDate, AuthorizationV4, Payload};
 
 use super::keys::RootKey;
-use crate::guard::{credentials, head, query};
+use crate::guard::{credentials, head};
 
 /// The largest difference between the client's clock and ours, as in S3.
 const MAX_SKEW_MS: u64 = 15 * 60 * 1000;
@@ -51,7 +50,7 @@ pub fn verify(parts: &Parts, root: &RootKey, now_ms: u64) -> Result<[u8; 32], Ro
     let AuthorizationV4 { algorithm, credential, mut signed_headers, signature } = authorization;
     let scope = (algorithm, credential.aws_region, credential.aws_service);
     let repeats = credentials::repeats_too_often(signed_headers.iter().copied());
-    if scope != ("AWS4-HMAC-SHA256", "", "s3") || repeats || !signed_headers.contains(&"host") {
+    if scope != (sigv4::ALGORITHM, "", "s3") || repeats || !signed_headers.contains(&"host") {
         return Err(Malformed);
     }
     if !root.is(credential.access_key_id) {
@@ -68,17 +67,10 @@ pub fn verify(parts: &Parts, root: &RootKey, now_ms: u64) -> Result<[u8; 32], Ro
     signed_headers.sort_unstable();
     let headers = signed_headers.into_iter().map(|name| Ok((name, header(name)?)));
     let headers = headers.collect::<Result<Vec<_>, RootSignatureError>>()?;
-    let path = percent_decode_str(parts.uri.path()).decode_utf8_lossy();
-    let pairs = query::pairs(parts.uri.query().unwrap_or_default());
-    let mut pairs: Vec<_> = pairs.map(|pair| (pair.name, pair.value)).collect();
-    pairs.sort_by(|one, other| one.0.cmp(&other.0));
-    let (method, payload) = (parts.method.as_str(), Payload::SingleChunk(payload));
-    let canonical = s3s_sigv4::create_canonical_request(method, &path, &pairs, &headers, payload);
-    let to_sign = s3s_sigv4::create_string_to_sign(&canonical, &date, "", "s3");
-    let key = s3s_sigv4::derive_signing_key(root.secret_key().expose(), &date, "", "s3");
-    let signature = hex::decode(signature).map_err(|_| Mismatch)?;
-    hmac::verify(&hmac::Key::new(hmac::HMAC_SHA256, &key), to_sign.as_bytes(), &signature).map_err(|_| Mismatch)?;
-    Ok(hash)
+    let canonical = sigv4::canonical_request(&parts.method, &parts.uri, &headers, Payload::SingleChunk(payload));
+    let scope = SigningScope::s3(&date, "");
+    let key = scope.key(root.secret_key().expose());
+    key.verifies(&scope.string_to_sign(&canonical), signature).then_some(hash).ok_or(Mismatch)
 }
 
 #[cfg(test)]

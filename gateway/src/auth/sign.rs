@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::sigv4::{self, SigningScope};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, header};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::S3Result;
 use s3s::auth::S3Auth;
 use s3s_sigv4::{AmzDate, Payload};
-use time::OffsetDateTime;
-use time::macros::format_description;
 
 use super::keyring::{Keyring, SecretProvider};
-use crate::guard::query;
 
 /// The percent-encoding set, which leaves only unreserved characters unencoded.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -55,22 +53,12 @@ impl KeyringSigner {
     }
 
     fn now(&self) -> AmzDate {
-        let now = OffsetDateTime::from_unix_timestamp((self.keyring.now_ms() / 1000) as i64);
-        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-        let text = now.ok().and_then(|now| now.format(format).ok()).unwrap_or_default();
-        AmzDate::parse(&text)
-            .unwrap_or_else(|_| AmzDate::parse("19700101T000000Z").expect("the constant is a valid date"))
+        sigv4::date(self.keyring.now_ms()).or_else(|| sigv4::date(0)).expect("the epoch is a valid date")
     }
 
-    async fn signature(&self, canonical: &str, date: &AmzDate, access_key: &str) -> S3Result<String> {
+    async fn signature(&self, canonical: &str, scope: SigningScope<'_>, access_key: &str) -> S3Result<String> {
         let secret = SecretProvider(self.keyring.clone()).get_secret_key(access_key).await?;
-        let to_sign = s3s_sigv4::create_string_to_sign(canonical, date, &self.region, "s3");
-        let key = s3s_sigv4::derive_signing_key(secret.expose(), date, &self.region, "s3");
-        Ok(hex::encode(s3s_sigv4::calculate_signature_with_key(&to_sign, &key)))
-    }
-
-    fn scope(&self, date: &AmzDate) -> String {
-        format!("{}/{}/s3/aws4_request", date.fmt_date(), self.region)
+        Ok(scope.signature(&scope.key(secret.expose()), canonical))
     }
 
     /// Signs a request that already has a `Host` header. The body is not signed, because it does not leave the process.
@@ -93,21 +81,10 @@ impl KeyringSigner {
             headers.filter_map(|(name, value)| Some((name.as_str(), std::str::from_utf8(value.as_bytes()).ok()?)));
         let mut headers: Vec<(&str, &str)> = headers.collect();
         headers.sort_by_key(|(name, _)| *name);
-        let mut names: Vec<&str> = headers.iter().map(|(name, _)| *name).collect();
-        names.dedup();
-        let names = names.join(";");
-        let path = percent_decode_str(parts.uri.path()).decode_utf8_lossy();
-        let pairs = query::pairs(parts.uri.query().unwrap_or_default());
-        let mut pairs: Vec<_> = pairs.map(|pair| (pair.name, pair.value)).collect();
-        pairs.sort_by(|one, other| one.0.cmp(&other.0));
-        let method = parts.method.as_str();
-        let canonical = s3s_sigv4::create_canonical_request(method, &path, &pairs, &headers, Payload::Unsigned);
-        let signature = self.signature(&canonical, &date, with.access_key).await?;
-        let value = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={names}, Signature={signature}",
-            with.access_key,
-            self.scope(&date)
-        );
+        let canonical = sigv4::canonical_request(&parts.method, &parts.uri, &headers, Payload::Unsigned);
+        let scope = SigningScope::s3(&date, &self.region);
+        let signature = self.signature(&canonical, scope, with.access_key).await?;
+        let value = scope.authorization(with.access_key, &headers, &signature);
         parts.headers.remove(header::AUTHORIZATION);
         parts.headers.extend(HeaderValue::try_from(value).ok().map(|value| (header::AUTHORIZATION, value)));
         Ok(())
@@ -123,9 +100,10 @@ impl KeyringSigner {
         with: SigningIdentity<'_>,
     ) -> S3Result<String> {
         let (date, seconds) = (self.now(), seconds.to_string());
-        let (stamp, credential) = (date.fmt_iso8601(), format!("{}/{}", with.access_key, self.scope(&date)));
+        let scope = SigningScope::s3(&date, &self.region);
+        let (stamp, credential) = (date.fmt_iso8601(), scope.credential(with.access_key));
         let mut pairs = vec![
-            ("X-Amz-Algorithm", "AWS4-HMAC-SHA256"),
+            ("X-Amz-Algorithm", sigv4::ALGORITHM),
             ("X-Amz-Credential", &credential),
             ("X-Amz-Date", &stamp),
             ("X-Amz-Expires", &seconds),
@@ -137,7 +115,7 @@ impl KeyringSigner {
         let host = endpoint.split_once("://").map_or(endpoint, |(_, host)| host);
         let named = format!("/{bucket}/{key}");
         let canonical = s3s_sigv4::create_presigned_canonical_request("GET", &named, &pairs, [("host", host)]);
-        let signature = self.signature(&canonical, &date, with.access_key).await?;
+        let signature = self.signature(&canonical, scope, with.access_key).await?;
         Ok(format!("{endpoint}{}?{}&X-Amz-Signature={signature}", path(bucket, key), parameters(pairs)))
     }
 }

@@ -1,6 +1,8 @@
 //! A root access key with slashes, which MinIO allows and which generated base64 keys often have. s3s takes the first
 //! slash for the end of the key, so it is given the key's [alias](RootKey::alias) instead.
 
+use holdfast_gateway_protocol::query;
+use holdfast_gateway_protocol::sigv4::SigningScope;
 use http::request::Parts;
 use http::uri::PathAndQuery;
 use http::{HeaderValue, Uri, header};
@@ -9,7 +11,6 @@ use s3s_sigv4::{AmzDate, CredentialV4};
 use super::keys::{RootKey, same};
 use super::sign;
 use crate::call::SignedHead;
-use crate::guard::query;
 
 const CREDENTIAL: &str = "X-Amz-Credential";
 const SIGNATURE: &str = "X-Amz-Signature";
@@ -38,13 +39,10 @@ fn in_header(value: &HeaderValue, root: &RootKey) -> Option<HeaderValue> {
 fn in_query(mut head: SignedHead, root: &RootKey) -> Option<Uri> {
     let value = |name: &str| Some(query::pairs(head.uri.query()?).find(|pair| pair.name == name)?.value.into_owned());
     let (credential, provided) = (in_credential(&value(CREDENTIAL)?, root)?, value(SIGNATURE)?);
-    let (scope, date) = (CredentialV4::parse(&credential).ok()?, AmzDate::parse(&value("X-Amz-Date")?).ok()?);
-    let signature = |head: &SignedHead| {
-        let canonical = head.presigned_canonical_request()?;
-        let to_sign = s3s_sigv4::create_string_to_sign(&canonical, &date, scope.aws_region, scope.aws_service);
-        let key = s3s_sigv4::derive_signing_key(root.secret_key().expose(), &date, scope.aws_region, scope.aws_service);
-        Some(hex::encode(s3s_sigv4::calculate_signature_with_key(&to_sign, &key)))
-    };
+    let date = AmzDate::parse(&value("X-Amz-Date")?).ok()?;
+    let scope = SigningScope::of(&date, &CredentialV4::parse(&credential).ok()?);
+    let key = scope.key(root.secret_key().expose());
+    let signature = |head: &SignedHead| Some(scope.signature(&key, &head.presigned_canonical_request()?));
     if !same(signature(&head)?.as_bytes(), provided.as_bytes()) {
         return None;
     }

@@ -2,13 +2,13 @@
 //! canonical request and the string to sign that it computed. They show what differs and contain no secrets, because
 //! the client sent all of it.
 
+use holdfast_gateway_protocol::query;
+use holdfast_gateway_protocol::sigv4::{self, SigningScope};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Uri, Version, header};
 use s3s_sigv4::{AmzDate, AuthorizationV4, CredentialV4, Payload};
-use time::PrimitiveDateTime;
-use time::macros::format_description;
 
-use crate::guard::{query, version_2};
+use crate::guard::version_2;
 
 /// The parts of a request that its signature covers.
 #[derive(Clone, Debug)]
@@ -55,8 +55,7 @@ impl SignedHead {
     pub fn expires_ms(&self) -> Option<u64> {
         let query = self.query();
         let value = |name: &str| query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
-        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-        let signed = PrimitiveDateTime::parse(value("X-Amz-Date")?, format).ok()?.assume_utc().unix_timestamp();
+        let signed = sigv4::unix_seconds(value("X-Amz-Date")?)?;
         let lifetime: u64 = value("X-Amz-Expires")?.parse().ok()?;
         Some(u64::try_from(signed).ok()?.saturating_add(lifetime).saturating_mul(1000))
     }
@@ -91,10 +90,8 @@ impl SignedHead {
             "STREAMING-UNSIGNED-PAYLOAD-TRAILER" => Payload::UnsignedMultipleChunksWithTrailer,
             hash => Payload::SingleChunk(hash),
         };
-        let path = self.path();
-        let canonical =
-            s3s_sigv4::create_canonical_request(self.method.as_str(), &path, &self.query(), &headers, payload);
-        Some(told(&canonical, &authorization.credential, authorization.signature, &date))
+        let canonical = sigv4::canonical_request(&self.method, &self.uri, &headers, payload);
+        Some(mismatch_details(&canonical, &authorization.credential, authorization.signature, &date))
     }
 
     fn explain_query(&self) -> Option<Vec<(&'static str, String)>> {
@@ -102,7 +99,7 @@ impl SignedHead {
         let value = |name: &str| query.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
         let credential = CredentialV4::parse(value("X-Amz-Credential")?).ok()?;
         let date = AmzDate::parse(value("X-Amz-Date")?).ok()?;
-        Some(told(&self.presigned_canonical_request()?, &credential, value("X-Amz-Signature")?, &date))
+        Some(mismatch_details(&self.presigned_canonical_request()?, &credential, value("X-Amz-Signature")?, &date))
     }
 
     /// The canonical request of a presigned URL; `None` if the URL does not list its signed headers.
@@ -111,7 +108,7 @@ impl SignedHead {
         let (_, names) = query.iter().find(|(name, _)| name == "X-Amz-SignedHeaders")?;
         let names: Vec<&str> = names.split(';').collect();
         let headers = self.signed(&names);
-        Some(s3s_sigv4::create_presigned_canonical_request(self.method.as_str(), &self.path(), &query, &headers))
+        Some(sigv4::presigned_canonical_request(&self.method, &self.uri, &headers))
     }
 
     fn header(&self, name: &str) -> Option<&str> {
@@ -131,16 +128,9 @@ impl SignedHead {
         found
     }
 
-    fn path(&self) -> String {
-        percent_encoding::percent_decode_str(self.uri.path()).decode_utf8_lossy().into_owned()
-    }
-
-    /// Ordered by name, as s3s passes them to the signature check.
     fn query(&self) -> Vec<(String, String)> {
         let pairs = query::pairs(self.uri.query().unwrap_or_default());
-        let mut pairs: Vec<_> = pairs.map(|pair| (pair.name.into_owned(), pair.value.into_owned())).collect();
-        pairs.sort_by(|one, other| one.0.cmp(&other.0));
-        pairs
+        pairs.map(|pair| (pair.name.into_owned(), pair.value.into_owned())).collect()
     }
 }
 
@@ -160,13 +150,13 @@ fn without_signature(uri: &Uri) -> Uri {
     Uri::from_parts(parts).unwrap_or_default()
 }
 
-fn told(
+fn mismatch_details(
     canonical: &str,
     credential: &CredentialV4<'_>,
     signature: &str,
     date: &AmzDate,
 ) -> Vec<(&'static str, String)> {
-    let to_sign = s3s_sigv4::create_string_to_sign(canonical, date, credential.aws_region, credential.aws_service);
+    let to_sign = SigningScope::of(date, credential).string_to_sign(canonical);
     vec![
         ("AWSAccessKeyId", credential.access_key_id.to_owned()),
         ("StringToSign", to_sign),

@@ -6,12 +6,13 @@
 use holdfast_gateway_protocol::body::ReceivedBody;
 use holdfast_gateway_protocol::header::{ACK, READ, SEQ};
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use holdfast_wire::id::RequestId;
 use http::Extensions;
 use sha2::{Digest, Sha256};
 
 use super::{Call, SignedHead};
-use crate::guard::{query, version_2};
+use crate::guard::version_2;
 
 const INVOCATION_ID: &str = "amz-sdk-invocation-id";
 /// The idempotency token of RenameObject. An application may reuse it in another invocation.

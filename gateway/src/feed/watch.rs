@@ -6,6 +6,7 @@ use holdfast_gateway_iam::policy::keys::ActionKey;
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_gateway_protocol::error::{custom, not_implemented, of_route, slow_down};
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use holdfast_gateway_sync::feed::cursor::Cursor;
 use holdfast_gateway_sync::feed::event::{EventFormat, EventSource};
 use holdfast_gateway_sync::feed::record::{Record, RecordStyle};
@@ -22,7 +23,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::auth::{AccessChecker, FeedGrant, StandingAccess};
 use crate::call::{Call, Intent, ObjectName, Params};
-use crate::guard::query;
 
 /// Serves the clients that pull or listen on one gateway.
 pub struct WatchService {

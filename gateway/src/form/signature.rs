@@ -1,20 +1,18 @@
 //! A form's signature: over its policy, with the key, the date and the scope that its fields name ("Authenticating
 //! requests in browser-based uploads using POST", AWS Signature Version 4).
 
-use hmac::{Hmac, KeyInit, Mac};
 use holdfast_gateway_protocol::error_xml::iso_8601;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::sigv4::{ALGORITHM, SigningScope};
 use http::StatusCode;
 use s3s::auth::S3Auth;
 use s3s_sigv4::{AmzDate, CredentialV4};
-use sha2::Sha256;
 
 use super::{FormRejection, FormValidator, invalid, missing};
 use crate::auth::SecretProvider;
 use crate::call::{CallerIdentity, FormFields};
 use crate::guard::credentials;
 
-const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// A signed form is valid until its policy expires, but no longer than its signing key.
 const OLDEST_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 /// How far a client's clock may be ahead.
@@ -63,15 +61,11 @@ impl FormSignature<'_> {
     pub async fn check(&self, judge: &FormValidator, now_ms: u64) -> Result<CallerIdentity, FormRejection> {
         self.scope(judge.region.as_deref().unwrap_or(self.credential.aws_region))?;
         self.age(now_ms)?;
-        let CredentialV4 { access_key_id, aws_region, aws_service, .. } = self.credential;
+        let access_key_id = self.credential.access_key_id;
         let secret =
             SecretProvider(judge.keyring.clone()).get_secret_key(access_key_id).await.map_err(FormRejection::Key)?;
-        let key = s3s_sigv4::derive_signing_key(secret.expose(), &self.date, aws_region, aws_service);
-        let mut mac = Hmac::<Sha256>::new_from_slice(&key).expect("HMAC accepts keys of any length");
-        mac.update(self.policy.as_bytes());
-        // Compared in constant time.
-        let good = hex::decode(self.signature).is_ok_and(|signature| mac.verify_slice(&signature).is_ok());
-        if !good {
+        let key = SigningScope::of(&self.date, &self.credential).key(secret.expose());
+        if !key.verifies(self.policy, self.signature) {
             return Err(self.mismatch().into());
         }
         judge.keyring.identify(access_key_id, self.token).await.map_err(FormRejection::Key)

@@ -7,12 +7,12 @@
 
 use holdfast_gateway_protocol::document_limits::SIGNED_HEADER_REPEATS;
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
 use s3s_sigv4::{AuthorizationV4, CredentialV4};
 
-use super::query::{self, QueryPair};
 use super::version_2::PresignedV2;
 
 /// The prefix of the access key IDs of sessions. No other key may use it.

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_protocol::query;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-use super::query;
 use super::version_2::PresignedV2;
 
 const PREFIX: &str = "x-amz-";

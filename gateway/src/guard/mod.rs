@@ -15,7 +15,6 @@ pub mod headers;
 pub mod hoisted;
 pub mod host;
 pub mod path;
-pub mod query;
 pub mod request_id;
 pub mod selection;
 pub mod version_2;

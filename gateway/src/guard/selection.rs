@@ -11,10 +11,9 @@
 
 use Operation as Op;
 use holdfast_gateway_protocol::operation::{Operation, OperationGroup, PathKind};
+use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{HeaderMap, Method, header};
-
-use super::query::{self, QueryPair};
 
 /// Whether a parameter that the method does not support is, or may be, an S3 subresource.
 fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool {

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
 use http::{Method, header};
 
 use super::head;
-use super::query::{self, QueryPair};
 
 /// The parameters of the signature itself.
 pub const SIGNATURE: [&str; 3] = ["AWSAccessKeyId", "Expires", "Signature"];

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_gateway_protocol::limits::AdmissionPermit;
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use holdfast_wire::context::{self, RequestContext, RequestTag, Trace};
 use http::request::Parts;
 use http::{Method, Response, StatusCode, Uri};
@@ -20,7 +21,6 @@ use crate::audit::{self, AuditRecord, RequiredPermission};
 use crate::call::{Call, CallerIdentity, ClientOrigin};
 use crate::front::Client;
 use crate::front::activity::ActiveRequest;
-use crate::guard;
 use crate::guard::request_id::RequestId;
 use crate::trace::FinishedRequest;
 
@@ -85,7 +85,7 @@ impl Completion {
 
     /// The path, with the subresource and the version.
     fn resource(&self) -> String {
-        let pairs = || guard::query::pairs(self.uri.query().unwrap_or_default());
+        let pairs = || query::pairs(self.uri.query().unwrap_or_default());
         let version = pairs().find(|pair| pair.name == "versionId");
         let version = version.map(|pair| format!("versionId={}", pair.value));
         let selector = pairs().find(|pair| pair.name != "versionId").map(|pair| pair.name.into_owned());

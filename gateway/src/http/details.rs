@@ -5,13 +5,14 @@ use std::borrow::Cow;
 
 use holdfast_gateway_protocol::error::BadArgument;
 use holdfast_gateway_protocol::error_xml::iso_8601;
+use holdfast_gateway_protocol::query;
 use holdfast_gateway_protocol::xml;
 use http::request::Parts;
 use http::{HeaderMap, Method, header};
 
 use crate::call::SignedHead;
 use crate::guard::host::Domains;
-use crate::guard::{self, copied, query};
+use crate::guard::{self, copied};
 
 /// The maximum clock skew of a client, which is the default of s3s.
 const MAX_SKEW_MS: u64 = 900_000;

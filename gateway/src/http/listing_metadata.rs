@@ -5,6 +5,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_gateway_protocol::error_xml::element;
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use holdfast_gateway_store::tagging_header;
 use holdfast_wire::encryption::SealedBy;
 use percent_encoding::percent_decode_str;
@@ -12,7 +13,6 @@ use roxmltree::{Document, Node};
 
 use crate::auth::{AccessChecker, BucketSource, RecordUnavailable};
 use crate::call::{Call, ObjectName};
-use crate::guard::query;
 use crate::s3::encryption;
 
 /// The number of objects that are looked up at a time.

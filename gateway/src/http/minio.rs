@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use http::request::Parts;
 use http::{Method, Response, StatusCode, header};
 use tokio::time::timeout;
@@ -12,7 +13,7 @@ use tokio::time::timeout;
 use super::GatewayShared;
 use super::body::ResponseContent;
 use crate::auth::BucketLookup;
-use crate::guard::{self, query};
+use crate::guard;
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
 
 const HEALTH: &str = "/minio/health/";

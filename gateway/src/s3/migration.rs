@@ -8,6 +8,7 @@ use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
 use holdfast_gateway_protocol::error::slow_down;
 use holdfast_gateway_protocol::header::READ;
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use holdfast_gateway_store::migration::{MigratingBucket, MigrationError, PendingVersion, VersionLocation};
 use holdfast_gateway_store::remote::description::ObjectDescription;
 use holdfast_gateway_store::remote::upload::verified_stream;
@@ -25,7 +26,7 @@ use super::read::ObjectBody;
 use super::request::key;
 use super::{S3Service, condition};
 use crate::call::{Call, DecisionSubject, ObjectFingerprint};
-use crate::guard::{copied, query};
+use crate::guard::copied;
 
 /// The headers that make a write depend on the current object.
 const CONDITIONS: [&str; 4] = ["if-match", "if-none-match", "x-amz-if-match-last-modified-time", "x-amz-if-match-size"];

@@ -21,6 +21,7 @@ use std::sync::Arc;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_protocol::document_limits::{SESSION_POLICY_BYTES, STS_FORM_BYTES};
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::query;
 use holdfast_wire::seam::Random;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Limited};
@@ -36,7 +37,7 @@ use crate::auth::facts::CallerContext;
 use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
 use crate::auth::{Keyring, access};
 use crate::call::{Call, CallerIdentity, Provenance};
-use crate::guard::{query, selection};
+use crate::guard::selection;
 
 /// The minimum session duration in seconds.
 const SESSION_MIN_S: u32 = 900;

@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use holdfast_gateway_protocol::query;
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, header};
 
 use super::Completion;
 use crate::call::{Call, CallerIdentity, ObjectName};
-use crate::guard::{self, head, query};
+use crate::guard::{self, head};
 
 /// What the line needs of the request's and the response's head. Most requests are not logged, so it is parsed later.
 #[derive(Default)]

@@ -3,6 +3,7 @@
 
 use holdfast_gateway_iam::policy::keys::ActionKey;
 use holdfast_gateway_protocol::operation::{Operation, OperationGroup, PathKind};
+use holdfast_gateway_protocol::query;
 use holdfast_gateway_store::remote::request::{OutgoingRequest, check_key};
 use holdfast_gateway_store::tagging_header;
 use holdfast_wire::remote::RemoteBucket;
@@ -10,7 +11,6 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use s3s::{S3Result, s3_error};
 
 use crate::call::{Call, DecisionSubject, FormFields, Intent, ObjectFingerprint};
-use crate::guard::query;
 use crate::s3::request::content_encoding;
 
 /// The forwarded headers that do not start with `x-amz-`.

@@ -1,13 +1,11 @@
 //! Signs requests to a remote with Signature Version 4.
 
 use holdfast_gateway_protocol::secret::SigningSecret;
+use holdfast_gateway_protocol::sigv4::{self, SigningKey, SigningScope};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use parking_lot::Mutex;
 use s3s_sigv4::{AmzDate, Payload};
-use time::OffsetDateTime;
-use time::macros::format_description;
 
-const SERVICE: &str = "s3";
 const DATE: HeaderName = HeaderName::from_static("x-amz-date");
 const TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
 const HASH: HeaderName = HeaderName::from_static("x-amz-content-sha256");
@@ -78,12 +76,12 @@ pub struct RemoteSigner {
     secret: RemoteSecret,
     region: String,
     /// The most recent signing key, with its day and region.
-    derived: Mutex<(String, [u8; 32])>,
+    derived: Mutex<Option<(String, SigningKey)>>,
 }
 
 impl RemoteSigner {
     pub fn new(access_key: String, secret: RemoteSecret, region: String) -> Self {
-        Self { access_key, secret, region, derived: Mutex::new((String::new(), [0; 32])) }
+        Self { access_key, secret, region, derived: Mutex::default() }
     }
 
     pub fn region(&self) -> &str {
@@ -97,13 +95,10 @@ impl RemoteSigner {
         headers: &mut HeaderMap,
         now_ms: u64,
     ) -> Result<(), NonTextHeader> {
-        let format = format_description!("[year][month][day]T[hour][minute][second]Z");
-        let now = i64::try_from(now_ms / 1000).ok().and_then(|now| OffsetDateTime::from_unix_timestamp(now).ok());
-        let text = now.and_then(|now| now.format(format).ok()).unwrap_or_default();
-        let date = AmzDate::parse(&text).expect("the clock returns a valid time");
+        let date = sigv4::date(now_ms).expect("the clock returns a valid time");
         let (payload, hash) = request.signing.payload();
         let ascii = |text: &str| HeaderValue::from_str(text).expect("digits and letters make a header");
-        headers.insert(DATE, ascii(&text));
+        headers.insert(DATE, ascii(&date.fmt_iso8601()));
         headers.insert(HASH, ascii(hash));
         headers.extend(self.secret.session_token.clone().map(|token| (TOKEN, token)));
         let region = request.region.unwrap_or(&self.region);
@@ -116,8 +111,6 @@ impl RemoteSigner {
             signed.push((name.as_str(), text));
         }
         signed.sort_unstable();
-        let mut names: Vec<&str> = signed.iter().map(|(name, _)| *name).collect();
-        names.dedup();
         let canonical = s3s_sigv4::create_canonical_request_with_raw_uri_path(
             request.method,
             request.path,
@@ -125,29 +118,25 @@ impl RemoteSigner {
             &signed,
             payload,
         );
-        let to_sign = s3s_sigv4::create_string_to_sign(&canonical, &date, region, SERVICE);
-        let day = date.fmt_date();
-        let signature = hex::encode(s3s_sigv4::calculate_signature_with_key(&to_sign, &self.key(&day, region, &date)));
-        let authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{}/{}/{SERVICE}/aws4_request, SignedHeaders={}, Signature={signature}",
-            self.access_key,
-            &*day,
-            region,
-            names.join(";"),
-        );
-        let mut authorization = ascii(&authorization);
+        let scope = SigningScope::s3(&date, region);
+        let signature = scope.signature(&self.key(&date, region), &canonical);
+        let mut authorization = ascii(&scope.authorization(&self.access_key, &signed, &signature));
         authorization.set_sensitive(true);
         headers.insert(header::AUTHORIZATION, authorization);
         Ok(())
     }
 
-    fn key(&self, day: &str, region: &str, date: &AmzDate) -> [u8; 32] {
+    fn key(&self, date: &AmzDate, region: &str) -> SigningKey {
+        let day = date.fmt_date();
         let mut derived = self.derived.lock();
-        if derived.0.strip_prefix(day) != Some(region) {
-            let key = s3s_sigv4::derive_signing_key(self.secret.key.expose(), date, region, SERVICE);
-            *derived = (format!("{day}{region}"), key);
+        match &*derived {
+            Some((scope, key)) if scope.strip_prefix(day.as_str()) == Some(region) => key.clone(),
+            _ => {
+                let key = SigningScope::s3(date, region).key(self.secret.key.expose());
+                *derived = Some((format!("{day}{region}"), key.clone()));
+                key
+            }
         }
-        derived.1
     }
 }
 
