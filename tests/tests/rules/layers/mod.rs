@@ -9,7 +9,7 @@ use self::imports::Imports;
 use crate::skips::root;
 
 /// The folders of the crates whose modules still form cycles. A new crate is checked from the start.
-const EXEMPT: [&str; 3] = ["replica", "tests", "wire"];
+const EXEMPT: [&str; 2] = ["tests", "wire"];
 
 /// The folders of the workspace's crates that have a library.
 fn libraries() -> Vec<String> {
