@@ -2,12 +2,13 @@
 //!
 //! [`membership`] subscribes to heartbeats and maintains the view of live nodes, leaders and the shard map. [`router`]
 //! routes requests by that view: writes go to leaders and are retried under one request id, and reads go to a replica
-//! chosen by [`balance`], with a [`hedge`] if it is slow.
+//! chosen by [`balance`], with a [`hedge`] if it is slow. [`worker`] runs the background work of nodes and gateways.
 
 pub mod balance;
 pub mod hedge;
 pub mod membership;
 pub mod router;
+pub mod worker;
 
 #[cfg(test)]
 mod fake;

@@ -1,14 +1,17 @@
-//! The status of a node's background workers.
+//! The status of the background workers of nodes and gateways.
 
 use serde::{Deserialize, Serialize};
 
 /// The path that takes `()` and returns a list of [`WorkerStatus`]. Older releases refuse it as malformed.
 pub const WORKERS: &str = "/workers";
+/// The path that returns the [reports](crate::key_report) of gateways together with their workers. Older releases refuse
+/// it as malformed.
+pub const GATEWAY_WORKERS: &str = "/workers/gateways";
 
-/// The status of one worker. Times are ages, so they do not depend on the node's wall clock.
+/// The status of one worker. Times are ages, so they do not depend on the process's wall clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerStatus {
-    /// Unique on its node.
+    /// Unique on its node or gateway.
     pub name: String,
     /// Whether a round is running.
     pub busy: bool,
@@ -16,7 +19,7 @@ pub struct WorkerStatus {
     pub progress: Option<String>,
     /// Milliseconds since the last round ended; `None` until the first one has.
     pub last_run_age_ms: Option<u64>,
-    /// The number of errors since the node started.
+    /// The number of errors since the process started.
     pub errors: u64,
     /// The most recent error, even if later rounds have succeeded.
     pub last_error: Option<WorkerError>,

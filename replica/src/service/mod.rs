@@ -71,7 +71,7 @@ pub struct Handler {
     pub workers: Workers,
     /// The audit records that gateways have published.
     pub audit: Mutex<RecentAuditEntries>,
-    /// What gateways have reported about their encryption keys.
+    /// What gateways have reported about their encryption keys and workers.
     pub key_reports: Mutex<KeyReports>,
 }
 

@@ -16,7 +16,7 @@ use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, SCRUB_UNREADABLE};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
-use holdfast_wire::worker::WORKERS;
+use holdfast_wire::worker::{GATEWAY_WORKERS, WORKERS};
 use tokio::time::Instant;
 
 use super::place;
@@ -91,6 +91,11 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         KEYS_FIND => async move {
             let reports = handler.key_reports.lock().current(Instant::now());
             Ok((reports.encode(), Body::empty()))
+        }
+        .boxed(),
+        GATEWAY_WORKERS => async move {
+            let reports = handler.key_reports.lock().current(Instant::now());
+            Ok((reports.encode_with_workers(), Body::empty()))
         }
         .boxed(),
         SCRUB => async move {

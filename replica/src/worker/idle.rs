@@ -25,3 +25,23 @@ impl IdleGroups {
         self.0.insert(group, (applied, if unchanged && nothing_due_by(horizon_ms) { horizon_ms } else { 0 }));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_is_idle_until_it_applies_an_entry_or_the_horizon_is_reached() {
+        let (mut idle, group) = (IdleGroups::default(), GroupId(1));
+        idle.scanned(group, 5, 1000, |_| panic!("a group that has changed is not examined"));
+        idle.scanned(group, 5, 1000, |_| false);
+        assert!(!idle.contains(group, 5, 1000), "something is due soon");
+        let mut horizon_ms = 0;
+        idle.scanned(group, 5, 1000, |ms| {
+            horizon_ms = ms;
+            true
+        });
+        assert!(idle.contains(group, 5, horizon_ms - 1));
+        assert!(!idle.contains(group, 5, horizon_ms) && !idle.contains(group, 6, 1000));
+    }
+}

@@ -1,6 +1,6 @@
-//! What gateways report about their encryption keys, the KMS and websites, kept in memory only. There is no list of
-//! gateways, so each sends its report to the voters of the root group, and readers query those. Releases before
-//! protocol version 3 reject both paths.
+//! What gateways report about their encryption keys, the KMS, websites and their workers, kept in memory only. There is
+//! no list of gateways, so each sends its report to the voters of the root group, and readers query those. Releases
+//! before protocol version 3 reject both paths.
 //!
 //! Each message begins with the message of protocol version 3, which ignores what follows.
 
@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::error::CallError;
 use crate::transport::{decode, encode};
+use crate::worker::WorkerStatus;
 
 /// The path for sending a [`KeyReport`]. The response is empty.
 pub const KEYS_PUBLISH: &str = "/keys/publish";
@@ -57,16 +58,23 @@ pub struct KeyReport {
     /// report runs an older release.
     #[serde(skip)]
     pub cache_ttl: Option<Duration>,
+    /// The gateway's workers when it sent the report. It is `None` if the gateway runs an older release, and in the
+    /// response of [`KEYS_FIND`].
+    #[serde(skip)]
+    pub workers: Option<Vec<WorkerStatus>>,
 }
 
 impl KeyReport {
     /// The request of [`KEYS_PUBLISH`].
-    pub fn message(&self) -> (&Self, Option<Duration>) {
-        (self, self.cache_ttl)
+    pub fn message(&self) -> (&Self, Option<Duration>, Option<&[WorkerStatus]>) {
+        (self, self.cache_ttl, self.workers.as_deref())
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
-        decode(bytes).map(|(report, cache_ttl)| Self { cache_ttl, ..report }).or_else(|_| decode(bytes))
+        decode(bytes)
+            .map(|(report, cache_ttl, workers)| Self { cache_ttl, workers, ..report })
+            .or_else(|_| decode(bytes).map(|(report, cache_ttl)| Self { cache_ttl, ..report }))
+            .or_else(|_| decode(bytes))
     }
 }
 
@@ -91,6 +99,18 @@ impl FoundReports {
         let (mut reports, ttls, complete): Message = decode(bytes).or_else(older)?;
         reports.iter_mut().zip(ttls).for_each(|((report, _), ttl)| report.cache_ttl = ttl);
         Ok(Self { reports, complete })
+    }
+
+    /// The response of [`GATEWAY_WORKERS`](crate::worker::GATEWAY_WORKERS).
+    pub fn encode_with_workers(&self) -> Bytes {
+        let reports: Vec<_> = self.reports.iter().map(|(report, age)| (report.message(), age)).collect();
+        encode(&(reports, self.complete))
+    }
+
+    pub fn decode_with_workers(bytes: &[u8]) -> Result<Self, CallError> {
+        let (reports, complete): (Vec<_>, _) = decode(bytes)?;
+        let report = |((report, cache_ttl, workers), age)| (KeyReport { cache_ttl, workers, ..report }, age);
+        Ok(Self { reports: reports.into_iter().map(report).collect(), complete })
     }
 }
 
@@ -162,5 +182,30 @@ mod tests {
         assert_eq!(FoundReports::decode(&found.encode()).unwrap(), found);
         assert_eq!(decode::<Vec<(KeyReport, Duration)>>(&found.encode()).unwrap(), reports);
         assert_eq!(FoundReports::decode(&encode(&reports)).unwrap(), FoundReports { reports, complete: false });
+    }
+
+    #[test]
+    fn workers_follow_the_message_of_older_releases_and_are_returned_only_on_request() {
+        let worker = WorkerStatus {
+            name: "migration".to_owned(),
+            busy: true,
+            progress: None,
+            last_run_age_ms: Some(20),
+            errors: 0,
+            last_error: None,
+            interval_ms: Some(1000),
+            throttle: None,
+        };
+        let older = KeyReport { gateway: "a".to_owned(), cache_ttl: Some(Duration::ZERO), ..KeyReport::default() };
+        let report = KeyReport { workers: Some(vec![worker]), ..older.clone() };
+        let (message, older_message) = (encode(&report.message()), encode(&(&older, older.cache_ttl)));
+        assert!(message.starts_with(&older_message));
+        assert_eq!(KeyReport::decode(&message).unwrap(), report);
+        assert_eq!(KeyReport::decode(&older_message).unwrap(), older);
+
+        let age = Duration::from_secs(3);
+        let found = FoundReports { reports: vec![(report, age), (older.clone(), age)], complete: true };
+        assert_eq!(FoundReports::decode_with_workers(&found.encode_with_workers()).unwrap(), found);
+        assert_eq!(FoundReports::decode(&found.encode()).unwrap().reports, vec![(older, age); 2]);
     }
 }

@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use holdfast_wire::id::GroupId;
 use holdfast_wire::worker::WorkerError;
 use tokio::sync::Notify;
@@ -87,17 +85,17 @@ async fn a_throttle_pauses_according_to_the_step() {
     }
 }
 
-#[test]
-fn a_group_is_idle_until_it_applies_an_entry_or_the_horizon_is_reached() {
-    let (mut idle, group) = (IdleGroups::default(), GroupId(1));
-    idle.scanned(group, 5, 1000, |_| panic!("a group that has changed is not examined"));
-    idle.scanned(group, 5, 1000, |_| false);
-    assert!(!idle.contains(group, 5, 1000), "something is due soon");
-    let mut horizon_ms = 0;
-    idle.scanned(group, 5, 1000, |ms| {
-        horizon_ms = ms;
-        true
-    });
-    assert!(idle.contains(group, 5, horizon_ms - 1));
-    assert!(!idle.contains(group, 5, horizon_ms) && !idle.contains(group, 6, 1000));
+#[tokio::test(start_paused = true)]
+async fn a_scope_is_listed_with_its_parent_and_stops_separately() {
+    let (origin, stop, tasks) = (Instant::now(), CancellationToken::new(), TaskTracker::new());
+    let workers = Workers::default();
+    let (_, lasting) = record(&workers, origin, ms(200));
+    let (_, scoped) = record(&workers.scope(tasks.clone(), stop.clone()), origin, ms(200));
+    sleep(ms(300)).await;
+    stop.cancel();
+    tasks.close();
+    tasks.wait().await;
+    sleep(ms(200)).await;
+    assert_eq!((lasting(), scoped()), (vec![200, 400], vec![200]));
+    assert_eq!(workers.statuses().len(), 2);
 }

@@ -20,7 +20,7 @@ struct ActivityState {
     name: &'static str,
     interval: Option<Duration>,
     throttle: Option<Throttle>,
-    /// The number of [`Busy`] guards. A worker can work on several groups at once.
+    /// The number of [`Busy`] guards. A worker can work on several groups or jobs at once.
     running: usize,
     progress: Option<String>,
     last_run: Option<Instant>,
@@ -29,14 +29,15 @@ struct ActivityState {
 }
 
 /// Marks a worker as busy until it is dropped.
-pub(super) struct Busy(Activity);
+pub struct Busy(Activity);
 
 impl Activity {
     pub(super) fn new(name: &'static str, interval: Option<Duration>, throttle: Option<Throttle>) -> Self {
         Self(Arc::new(Mutex::new(ActivityState { name, interval, throttle, ..ActivityState::default() })))
     }
 
-    pub(super) fn begin(&self) -> Busy {
+    /// Marks the worker as busy with work that outlasts the round which started it.
+    pub fn begin(&self) -> Busy {
         self.0.lock().running += 1;
         Busy(self.clone())
     }
