@@ -24,7 +24,7 @@ use holdfast_gateway_protocol::error::BadArgument;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::Seq;
-use http::Extensions;
+use http::{Extensions, Response};
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3Result, s3_error};
 
@@ -79,6 +79,8 @@ pub struct Call {
     shows: OnceLock<Box<ListPermission>>,
     permit: OnceLock<AccessPermit>,
     notes: Mutex<CallNotes>,
+    /// Boxed, so that it does not enlarge the record of every request.
+    proxied: Mutex<Option<Box<Response<s3s::Body>>>>,
 }
 
 impl Call {
@@ -98,6 +100,7 @@ impl Call {
             shows: OnceLock::new(),
             permit: OnceLock::new(),
             notes: Mutex::default(),
+            proxied: Mutex::default(),
         }
     }
 
@@ -181,6 +184,15 @@ impl Call {
         if let Some(argument) = error.source().and_then(|source| source.downcast_ref::<BadArgument>()) {
             self.notes().argument = Some(*argument);
         }
+    }
+
+    /// Keeps a remote's response for the server, which takes it at once.
+    pub fn set_proxied(&self, response: Response<s3s::Body>) {
+        *self.proxied.lock() = Some(Box::new(response));
+    }
+
+    pub fn take_proxied(&self) -> Option<Response<s3s::Body>> {
+        self.proxied.lock().take().map(|response| *response)
     }
 
     /// Additional facts for the response and the logs.

@@ -1,4 +1,4 @@
-//! Handles one request: request ID, admission, guard, s3s, and corrections to the response.
+//! Handles one request: request ID, admission, guard, [dispatch](super::dispatch), and the headers of the connection.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -8,8 +8,6 @@ use bytes::Bytes;
 use holdfast_gateway_protocol::document_limits::BodyLimit;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
-use holdfast_gateway_protocol::{error_xml, xml};
-use holdfast_wire::context;
 use holdfast_wire::seam::scheduler;
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version, header};
@@ -19,21 +17,16 @@ use hyper::body::Incoming;
 use super::body::{BodyProgress, BodyReport, RequestBody, ResponseBody, ResponseContent};
 use super::completion::Completion;
 use super::cross_origin::{cross_origin, preflight};
-use super::document::PendingDocument;
-use super::failure::{RequestFailure, explained, refuse};
+use super::dispatch::dispatch;
+use super::failure::refuse;
 use super::last_chunk::LastChunk;
-use super::{GatewayShared, READY_PATH, listing_metadata, minio, minio_admin, partner, watch};
+use super::{GatewayShared, READY_PATH, minio};
 use crate::auth::slashes;
 use crate::call::{Call, CallerIdentity, SignedHead};
-use crate::form::FormRejection;
 use crate::front::body::LimitedBody;
 use crate::front::{Client, Handler, Sender, close_delimited};
-use crate::guard;
 use crate::guard::hoisted::{self, HoistedHeaders};
-use crate::guard::version_2::{self, PresignedV2};
-use crate::guard::{cors, document, head};
-use crate::s3::{ProxiedResponse, ResponseDocument, ResponseStatus};
-use crate::s3s::{reads, route, rules};
+use crate::guard::{self, cors, document, head};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -78,16 +71,13 @@ pub async fn answer(
     let answer = if parts.uri.path() == READY_PATH && matches!(parts.method, Method::GET | Method::HEAD) {
         completion.operation = Operation::Health;
         ready(&shared)
-    } else if let Some(answer) = minio::health(&shared, &parts).await {
+    } else if let Some(answer) = minio::health::respond_with_cors(&shared, &parts).await {
         completion.operation = Operation::Health;
-        match shared.minio.is_some() && cors::is_cross_origin(&parts.headers) {
-            true => Box::pin(cross_origin(&shared, &parts).allow(&shared, answer)).await,
-            false => answer,
-        }
+        answer
     } else if parts.method == Method::OPTIONS {
         completion.operation = Operation::Preflight;
         Box::pin(preflight(&shared, &parts, &completion)).await
-    } else if let Some(destination) = minio_admin::destination(&shared, &parts).await {
+    } else if let Some(destination) = minio::admin::destination(&shared, &parts).await {
         Box::pin(destination.answer(&client, Request::from_parts(parts, incoming), &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
@@ -106,8 +96,8 @@ pub async fn answer(
                 let upload = incoming.map(|incoming| {
                     let max_bytes = (!operation.streams()).then(|| BodyLimit::of(operation).bytes);
                     let body = LimitedBody::new(incoming, client.clone(), Sender::CallerOf(call.clone()), max_bytes);
-                    let (upload, told) = RequestBody::new(body, max_bytes, claim, LastChunk::of(&parts.headers));
-                    report = Some(told);
+                    let (upload, body_report) = RequestBody::new(body, max_bytes, claim, LastChunk::of(&parts.headers));
+                    report = Some(body_report);
                     upload
                 });
                 dispatch(&shared, &call, parts, upload, &mut completion, report.as_ref()).await
@@ -119,12 +109,10 @@ pub async fn answer(
         };
         match cross_origin {
             Some(cross_origin) => cross_origin.allow(&shared, answer).await,
-            // Otherwise a browser that has cached an image would reuse it, without CORS headers, for a script's request.
-            None if shared.minio.is_some() => {
-                answer.headers_mut().append(header::VARY, HeaderValue::from_static("Origin"));
+            None => {
+                minio::defaults::vary_by_origin(&shared, answer.headers_mut());
                 answer
             }
-            None => answer,
         }
     };
 
@@ -207,221 +195,14 @@ async fn admit(
             RefusalCause::Fault,
         ));
     }
-    if shared.minio.is_some() {
-        version_2::admit(parts)?;
-    }
+    minio::defaults::admit_version_2(shared, parts)?;
     let lifted = hoisted::lift(parts)?;
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
     completion.operation = inspected.operation.counted();
     head::hide_form(parts, inspected.operation);
     completion.permit = Some(client.admit(head::length(&parts.headers)).await?);
-    if let Some(defaults) = &shared.minio {
-        Box::pin(minio::prepare(shared, defaults, parts, inspected.operation)).await;
-    }
+    minio::defaults::ensure_buckets(shared, parts, inspected.operation).await;
     Ok((inspected.operation, lifted))
-}
-
-async fn dispatch(
-    shared: &GatewayShared,
-    call: &Arc<Call>,
-    mut parts: Parts,
-    upload: Option<RequestBody>,
-    completion: &mut Completion,
-    report: Option<&BodyReport>,
-) -> Response<ResponseContent> {
-    let (held, body) = match upload {
-        None => (None, s3s::Body::empty()),
-        Some(upload) if call.operation.has_document() => {
-            let (held, body) = PendingDocument::new(upload);
-            (Some(held), body)
-        }
-        Some(upload) => (None, s3s::Body::http_body(upload)),
-    };
-    parts.extensions.insert(call.clone());
-    let body = match check_form_upload(shared, call, &mut parts, body).await {
-        Ok(body) => body,
-        Err(answer) => return explained(answer, call, completion, report),
-    };
-    let meant =
-        if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::HeaderOverrides::new() };
-    let whose = completion.context();
-    let mut called = {
-        let exceptions = rules::Exceptions {
-            lifted: call.lifted.clone(),
-            streams: route::hands_back_body(call),
-            any_region: shared.minio.as_ref().is_some_and(|minio| minio.accepts_any_region(call.operation)),
-            version_2: parts.extensions.get::<PresignedV2>().is_some(),
-        };
-        // The future is kilobytes in size, and each wrapper would copy it.
-        let called = std::pin::pin!(shared.protocol.call(Request::from_parts(parts, body)));
-        context::within(whose, rules::within(exceptions, called)).await
-    };
-    if call.operation.watches() && call.permit().is_ok() {
-        let responded = Box::pin(watch::respond(shared, call, held.zip(report), completion)).await;
-        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
-    }
-    if call.operation == Operation::Replicate
-        && call.is_admitted()
-        && let Ok(response) = &mut called
-    {
-        let responded =
-            context::within(whose, Box::pin(partner::respond(shared, call, std::mem::take(response.body_mut())))).await;
-        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
-    }
-    // The parts that s3s cannot parse are covered by the signature, so it has to verify the signature first.
-    let legible = match called.as_mut().ok().and_then(|response| route::second_pass(call, response)) {
-        Some(request) => Ok(Some(request)),
-        None if call.is_admitted() => legible(call, meant, held.zip(report)).await,
-        None => Ok(None),
-    };
-    match legible {
-        Ok(Some(mut again)) => {
-            again.extensions_mut().insert(call.clone());
-            called = context::within(whose, Box::pin(shared.protocol.call(again))).await;
-        }
-        Ok(None) => {}
-        Err(refusal) => return explained(RequestFailure::Refusal(refusal), call, completion, report),
-    }
-    let mut response = match called {
-        Ok(response) => response,
-        Err(error) => {
-            tracing::error!(id = %completion.id, %error, "s3s failed to produce a response; returning InternalError");
-            let message = "We encountered an internal error. Please try again.";
-            let cause = RefusalCause::Head;
-            return refuse(
-                &GuardRefusal::new(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", message, cause),
-                completion,
-            );
-        }
-    };
-    if let Some(mut proxied) = response.extensions_mut().remove::<ProxiedResponse>().and_then(ProxiedResponse::take) {
-        shared.access.redact(call, proxied.headers_mut()).await;
-        return match proxied.body().bytes().filter(|_| listing_metadata::is_requested(call)) {
-            Some(listing) => Box::pin(with_metadata(shared, call, proxied, listing, completion)).await,
-            None => proxied.map(ResponseContent::Streamed),
-        };
-    }
-    let status = response.status();
-    if !status.is_client_error() && !status.is_server_error() {
-        shared.access.redact(call, response.headers_mut()).await;
-        let chosen = response.extensions().get::<ResponseStatus>().copied();
-        let document = response.extensions_mut().remove::<ResponseDocument>();
-        // A buffered XML body that is not an object was written by s3s.
-        let written = || {
-            let text = response.body().bytes().filter(|text| text.starts_with(b"<?xml"));
-            text.filter(|_| call.operation != Operation::GetObject)
-        };
-        let document = document.map(|ResponseDocument(document)| document);
-        let document = document.or_else(|| written().map(|text| xml::writing::finished(&text)));
-        if let Some(listing) = document.as_ref().filter(|_| listing_metadata::is_requested(call)) {
-            return Box::pin(with_metadata(shared, call, response, listing.clone(), completion)).await;
-        }
-        let mut response = response.map(ResponseContent::Streamed);
-        if let Some(document) = document {
-            response.headers_mut().remove(header::CONTENT_LENGTH);
-            *response.body_mut() = ResponseContent::Whole(document);
-        }
-        if let Some(ResponseStatus(status)) = chosen {
-            *response.status_mut() = status;
-        }
-        return response;
-    }
-    let failure = match Box::pin(mask_key_existence(shared, call, &response)).await {
-        Some(refusal) => return refuse(&refusal, completion),
-        None => RequestFailure::Error(Box::new(response)),
-    };
-    explained(failure, call, completion, report)
-}
-
-/// Responds with a listing whose entries include their metadata.
-async fn with_metadata(
-    shared: &GatewayShared,
-    call: &Call,
-    mut response: Response<s3s::Body>,
-    listing: Bytes,
-    completion: &Completion,
-) -> Response<ResponseContent> {
-    let Some(buckets) = &shared.buckets else {
-        return refuse(&GuardRefusal::not_implemented(RefusalCause::Query), completion);
-    };
-    response.headers_mut().remove(header::CONTENT_LENGTH);
-    match listing_metadata::add(&shared.access, &**buckets, call, listing).await {
-        Ok(listing) => response.map(|_| ResponseContent::Whole(listing)),
-        Err(_) => refuse(&GuardRefusal::slow_down(RefusalCause::Query), completion),
-    }
-}
-
-/// The replacement for an error that would reveal which keys exist to a caller who may not list the bucket.
-fn mask_key_existence<'a>(
-    shared: &'a GatewayShared,
-    call: &'a Call,
-    response: &Response<s3s::Body>,
-) -> impl Future<Output = Option<GuardRefusal>> + use<'a> {
-    let body = response.body().bytes();
-    // The response to a HEAD has no code.
-    let about_key = matches!(body.as_deref().and_then(error_xml::code), None | Some("NoSuchKey" | "NoSuchVersion"));
-    let reveals = response.status() == StatusCode::NOT_FOUND && about_key;
-    async move {
-        match if reveals { shared.access.may_learn_absence(call).await } else { Ok(true) } {
-            Ok(true) => None,
-            Ok(false) => Some(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)),
-            Err(_) => Some(GuardRefusal::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "SlowDown",
-                "Please try again.",
-                RefusalCause::Credentials,
-            )),
-        }
-    }
-}
-
-/// Rewrites an admitted request so that s3s can parse it; `None` if no rewrite is needed.
-async fn legible(
-    call: &Call,
-    meant: reads::HeaderOverrides,
-    document: Option<(PendingDocument, &BodyReport)>,
-) -> Result<Option<Request<s3s::Body>>, GuardRefusal> {
-    let asked = document.filter(|(held, _)| held.is_asked_for());
-    if asked.is_none() && meant.is_empty() {
-        return Ok(None);
-    }
-    let mut request = call.head.unsigned();
-    let headers = request.headers_mut();
-    for (name, value) in meant {
-        match value {
-            Some(value) => headers.insert(name, value),
-            None => headers.remove(name),
-        };
-    }
-    let Some((held, report)) = asked else { return Ok(Some(request.map(|()| s3s::Body::empty()))) };
-    let document = call.read_document(xml::plain(call.operation, &held.read(&call.head, report).await?)?);
-    headers.insert(header::CONTENT_LENGTH, document.len().into());
-    Ok(Some(request.map(|()| s3s::Body::from(document.to_owned()))))
-}
-
-/// Checks a form upload and returns the rewritten body for s3s.
-async fn check_form_upload(
-    shared: &GatewayShared,
-    call: &Call,
-    parts: &mut Parts,
-    body: s3s::Body,
-) -> Result<s3s::Body, RequestFailure> {
-    if call.operation != Operation::PostObject {
-        return Ok(body);
-    }
-    let bucket = guard::bucket(parts, &shared.domains).unwrap_or_default();
-    // Boxed, because only forms need the large future.
-    match Box::pin(shared.forms.admit(call, &bucket, parts, body)).await {
-        Ok(body) => Ok(body),
-        Err(FormRejection::Refused(refusal)) => Err(RequestFailure::Refusal(refusal)),
-        Err(FormRejection::Key(error)) => match error.to_http_response() {
-            Ok(response) => Err(RequestFailure::Error(Box::new(response))),
-            Err(error) => {
-                tracing::error!(id = %call.id, %error, "failed to serialize an error response");
-                Err(RequestFailure::Refusal(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)))
-            }
-        },
-    }
 }
 
 /// Adds the headers that every response has.

@@ -80,7 +80,8 @@ impl Handler for FrontendHandler {
         let (parts, body) = request.into_parts();
         let response = async {
             // Existing health checks of MinIO also use its console port, which responds to any path.
-            let health = if self.shared.minio.is_some() { minio::health(&self.shared, &parts).await } else { None };
+            let health =
+                if self.shared.minio.is_some() { minio::health::respond(&self.shared, &parts).await } else { None };
             match health {
                 Some(health) => health.map(|_| FrontendBody::default()),
                 None => self.frontend.answer(way, Request::from_parts(parts, body)).await,

@@ -22,24 +22,27 @@ use super::proxy::{CrossStoreCopy, OperationSite, RemotePurpose, RemoteTarget};
 use super::request::key;
 use crate::call::{Call, CallerIdentity, ObjectName};
 
+/// Who executes a request.
+pub(crate) enum Dispatched {
+    /// The request is ready for its local handler.
+    Local,
+    /// A remote has executed the request.
+    Proxied(Response<s3s::Body>),
+}
+
 impl S3Service {
-    /// Returns the response if a remote has executed the request. Otherwise the request is ready for its local handler.
-    pub(crate) async fn dispatch(
-        &self,
-        call: &Arc<Call>,
-        mut request: RoutedRequest<'_>,
-    ) -> S3Result<Option<Response<s3s::Body>>> {
+    pub(crate) async fn dispatch(&self, call: &Arc<Call>, mut request: RoutedRequest<'_>) -> S3Result<Dispatched> {
         let ObjectName { bucket: name, key, .. } = &call.permit()?.intent().target;
         // The response to a form is built locally, so its handler calls `post_remote` instead.
         if call.operation == Operation::PostObject || OperationSite::of(call.operation) == OperationSite::Local {
-            return Ok(None);
+            return Ok(Dispatched::Local);
         }
-        let Some(bucket) = self.confirmed(name).await? else { return Ok(None) };
+        let Some(bucket) = self.confirmed(name).await? else { return Ok(Dispatched::Local) };
         if !call.head.method.is_safe() {
             self.check_superseded(&bucket).await?;
         }
         if RemoteBucket::of(&bucket).is_none() && MigrationStage::of(&bucket).is_none() {
-            return self.crosses(call, None).await.map(|_| None);
+            return self.crosses(call, None).await.map(|_| Dispatched::Local);
         }
         // A migration ingests what the request needs, which must not raise the format for an anonymous client.
         let anonymous = call.client().filter(|client| client.is_anonymous());
@@ -52,8 +55,8 @@ impl S3Service {
                 }
                 target => target?,
             };
-            let Some(target) = target else { return Ok(None) };
-            self.execute(call, target, request.take_body()).await.map(Some)
+            let Some(target) = target else { return Ok(Dispatched::Local) };
+            self.execute(call, target, request.take_body()).await.map(Dispatched::Proxied)
         })
         .boxed()
         .await

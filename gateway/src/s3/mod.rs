@@ -59,13 +59,12 @@ use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_gateway_sync::feed::targets::TargetRegistry;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_wire::seam::{Clock, Random, Seams};
-use http::{Response, StatusCode};
+use http::StatusCode;
 #[cfg(feature = "fuzzing")]
 pub use list::{token, untoken};
-use parking_lot::Mutex;
-use s3s::S3Response;
 use tokio_util::task::TaskTracker;
 
+pub(crate) use self::dispatch::Dispatched;
 use self::replication::{CheckedPrimaries, ReplicationRulesCache};
 use crate::minio::MinioDefaults;
 
@@ -113,22 +112,6 @@ pub struct ResponseStatus(pub StatusCode);
 /// A response extension that replaces the body where s3s differs from S3. The server applies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResponseDocument(pub Bytes);
-
-/// A response extension that replaces the whole response with a remote's, which may have more than s3s can represent.
-#[derive(Clone)]
-pub struct ProxiedResponse(Arc<Mutex<Option<Response<s3s::Body>>>>);
-
-impl ProxiedResponse {
-    pub fn wrap<T: Default>(response: Response<s3s::Body>) -> S3Response<T> {
-        let mut wrapped = S3Response::new(T::default());
-        wrapped.extensions.insert(Self(Arc::new(Mutex::new(Some(response)))));
-        wrapped
-    }
-
-    pub fn take(self) -> Option<Response<s3s::Body>> {
-        self.0.lock().take()
-    }
-}
 
 /// S3 on top of the [object layer](holdfast_gateway_store). Bucket configuration goes directly to the [`Router`].
 #[derive(Clone)]

@@ -6,6 +6,7 @@
 pub mod access;
 pub mod intent;
 pub mod operations;
+pub mod outcome;
 pub mod protocol;
 mod range;
 pub mod reads;

@@ -7,13 +7,13 @@ use s3s::access::{S3Access, S3AccessContext};
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
-use super::access;
+use super::{access, outcome};
 use crate::auth::AccessChecker;
 use crate::call::Call;
 use crate::s3::input::{RoutedInput, RoutedRequest};
 use crate::s3::unconfigured::{MissingConfiguration, absent};
 use crate::s3::{
-    ProxiedResponse, S3Service, acl, attributes, bucket, complete, copy, delete, document, get, lifecycle, list, lock,
+    Dispatched, S3Service, acl, attributes, bucket, complete, copy, delete, document, get, lifecycle, list, lock,
     multipart, notification, policy, post, put, rename, replication, stubs, tagging, unconfigured, uploads, version,
     versions, website,
 };
@@ -47,8 +47,9 @@ macro_rules! operations {
                         let input = operations!(@ input req $($routed)?);
                         let (headers, trailers) = (&mut req.headers, &mut req.trailing_headers);
                         let request = RoutedRequest::new(input, headers, trailers, &req.extensions);
-                        if let Some(response) = self.dispatch(call, request).await? {
-                            return Ok(ProxiedResponse::wrap(response));
+                        match self.dispatch(call, request).await? {
+                            Dispatched::Local => {}
+                            Dispatched::Proxied(response) => return outcome::leave_with(call, response).await,
                         }
                     }
                     // Pinned, because the future is kilobytes in size and the wrapper would copy it.

@@ -8,13 +8,13 @@ use http::request::Parts;
 use http::{Request, Response, header};
 use hyper::body::Incoming;
 
-use super::GatewayShared;
-use super::body::ResponseContent;
-use super::completion::Completion;
-use super::failure::refuse;
 use crate::auth::BucketLookup;
 use crate::front::Client;
 use crate::guard;
+use crate::http::GatewayShared;
+use crate::http::body::ResponseContent;
+use crate::http::completion::Completion;
+use crate::http::failure::refuse;
 use crate::minio::RESERVED_BUCKET;
 
 const PREFIXES: [&str; 4] = ["/minio/admin/", "/minio/v2/metrics", "/minio/metrics/v3", "/minio/prometheus/metrics"];

@@ -6,13 +6,19 @@ use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_gateway_protocol::error_xml::element;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_gateway_store::tagging_header;
 use holdfast_wire::encryption::SealedBy;
+use http::{Response, header};
 use percent_encoding::percent_decode_str;
 use roxmltree::{Document, Node};
 
 use crate::auth::{AccessChecker, BucketSource, RecordUnavailable};
 use crate::call::{Call, ObjectName};
+use crate::http::GatewayShared;
+use crate::http::body::ResponseContent;
+use crate::http::completion::Completion;
+use crate::http::failure::refuse;
 use crate::s3::encryption;
 
 /// The number of objects that are looked up at a time.
@@ -24,8 +30,26 @@ pub fn is_requested(call: &Call) -> bool {
             .any(|pair| pair.name == "metadata" && pair.value == "true")
 }
 
+/// Responds with a listing whose entries include their metadata.
+pub async fn respond(
+    shared: &GatewayShared,
+    call: &Call,
+    mut response: Response<s3s::Body>,
+    listing: Bytes,
+    completion: &Completion,
+) -> Response<ResponseContent> {
+    let Some(buckets) = &shared.buckets else {
+        return refuse(&GuardRefusal::not_implemented(RefusalCause::Query), completion);
+    };
+    response.headers_mut().remove(header::CONTENT_LENGTH);
+    match add(&shared.access, &**buckets, call, listing).await {
+        Ok(listing) => response.map(|_| ResponseContent::Whole(listing)),
+        Err(_) => refuse(&GuardRefusal::slow_down(RefusalCause::Query), completion),
+    }
+}
+
 /// Adds `UserMetadata` and `UserTags` to the entries of a listing.
-pub async fn add(
+async fn add(
     access: &AccessChecker,
     buckets: &dyn BucketSource,
     call: &Call,

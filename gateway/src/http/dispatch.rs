@@ -1,0 +1,195 @@
+//! Passes an admitted request to s3s, and turns the outcome into a response.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::{error_xml, xml};
+use holdfast_wire::context;
+use http::request::Parts;
+use http::{Request, Response, StatusCode, header};
+
+use super::body::{BodyReport, RequestBody, ResponseContent};
+use super::completion::Completion;
+use super::document::PendingDocument;
+use super::failure::{RequestFailure, explained, refuse};
+use super::{GatewayShared, minio, partner, second_pass, watch};
+use crate::call::Call;
+use crate::form::FormRejection;
+use crate::guard;
+use crate::guard::version_2::PresignedV2;
+use crate::s3::{ResponseDocument, ResponseStatus};
+use crate::s3s::outcome::Outcome;
+use crate::s3s::{reads, route, rules};
+
+pub async fn dispatch(
+    shared: &GatewayShared,
+    call: &Arc<Call>,
+    mut parts: Parts,
+    upload: Option<RequestBody>,
+    completion: &mut Completion,
+    report: Option<&BodyReport>,
+) -> Response<ResponseContent> {
+    let (document, body) = match upload {
+        None => (None, s3s::Body::empty()),
+        Some(upload) if call.operation.has_document() => {
+            let (document, body) = PendingDocument::new(upload);
+            (Some(document), body)
+        }
+        Some(upload) => (None, s3s::Body::http_body(upload)),
+    };
+    parts.extensions.insert(call.clone());
+    let body = match check_form_upload(shared, call, &mut parts, body).await {
+        Ok(body) => body,
+        Err(failure) => return explained(failure, call, completion, report),
+    };
+    let overrides =
+        if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::HeaderOverrides::new() };
+    let context = completion.context();
+    let mut outcome = {
+        let exceptions = exceptions(shared, call, &parts);
+        // The future is kilobytes in size, and each wrapper would copy it.
+        let pass = pin!(shared.protocol.call(Request::from_parts(parts, body)));
+        context::within(context, rules::within(exceptions, Outcome::of(call, pass))).await
+    };
+    if call.operation.watches() && call.permit().is_ok() {
+        let responded = Box::pin(watch::respond(shared, call, document.zip(report), completion)).await;
+        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
+    }
+    if call.operation == Operation::Replicate
+        && call.is_admitted()
+        && let Ok(Outcome::Local(response)) = &mut outcome
+    {
+        let body = std::mem::take(response.body_mut());
+        let responded = context::within(context, Box::pin(partner::respond(shared, call, body))).await;
+        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
+    }
+    match second_pass::request(call, outcome.as_mut().ok(), overrides, document.zip(report)).await {
+        Ok(Some(request)) => {
+            let pass = Box::pin(shared.protocol.call(request));
+            outcome = context::within(context, Outcome::of(call, pass)).await;
+        }
+        Ok(None) => {}
+        Err(refusal) => return explained(RequestFailure::Refusal(refusal), call, completion, report),
+    }
+    match outcome {
+        Ok(Outcome::Local(response)) if response.status().is_client_error() || response.status().is_server_error() => {
+            match Box::pin(mask_key_existence(shared, call, &response)).await {
+                Some(refusal) => refuse(&refusal, completion),
+                None => explained(RequestFailure::Error(Box::new(response)), call, completion, report),
+            }
+        }
+        Ok(Outcome::Local(response)) => local_success(shared, call, response, completion).await,
+        Ok(Outcome::Proxied(response)) => proxied(shared, call, response, completion).await,
+        Err(error) => {
+            tracing::error!(id = %completion.id, %error, "s3s failed to produce a response; returning InternalError");
+            let (status, message) =
+                (StatusCode::INTERNAL_SERVER_ERROR, "We encountered an internal error. Please try again.");
+            refuse(&GuardRefusal::new(status, "InternalError", message, RefusalCause::Head), completion)
+        }
+    }
+}
+
+fn exceptions(shared: &GatewayShared, call: &Call, parts: &Parts) -> rules::Exceptions {
+    rules::Exceptions {
+        lifted: call.lifted.clone(),
+        streams: route::hands_back_body(call),
+        any_region: minio::defaults::accepts_any_region(shared, call.operation),
+        version_2: parts.extensions.get::<PresignedV2>().is_some(),
+    }
+}
+
+/// Corrects a local handler's response where s3s differs from S3.
+async fn local_success(
+    shared: &GatewayShared,
+    call: &Call,
+    mut response: Response<s3s::Body>,
+    completion: &Completion,
+) -> Response<ResponseContent> {
+    shared.access.redact(call, response.headers_mut()).await;
+    let status = response.extensions().get::<ResponseStatus>().copied();
+    let document = response.extensions_mut().remove::<ResponseDocument>();
+    // A buffered XML body that is not an object was written by s3s.
+    let written = || {
+        let text = response.body().bytes().filter(|text| text.starts_with(b"<?xml"));
+        text.filter(|_| call.operation != Operation::GetObject)
+    };
+    let document = document.map(|ResponseDocument(document)| document);
+    let document = document.or_else(|| written().map(|text| xml::writing::finished(&text)));
+    if let Some(listing) = document.as_ref().filter(|_| minio::listing::is_requested(call)) {
+        return Box::pin(minio::listing::respond(shared, call, response, listing.clone(), completion)).await;
+    }
+    let mut response = response.map(ResponseContent::Streamed);
+    if let Some(document) = document {
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        *response.body_mut() = ResponseContent::Whole(document);
+    }
+    if let Some(ResponseStatus(status)) = status {
+        *response.status_mut() = status;
+    }
+    response
+}
+
+/// Passes on a remote's response.
+async fn proxied(
+    shared: &GatewayShared,
+    call: &Call,
+    mut response: Response<s3s::Body>,
+    completion: &Completion,
+) -> Response<ResponseContent> {
+    shared.access.redact(call, response.headers_mut()).await;
+    match response.body().bytes().filter(|_| minio::listing::is_requested(call)) {
+        Some(listing) => Box::pin(minio::listing::respond(shared, call, response, listing, completion)).await,
+        None => response.map(ResponseContent::Streamed),
+    }
+}
+
+/// The replacement for an error that would reveal which keys exist to a caller who may not list the bucket.
+fn mask_key_existence<'a>(
+    shared: &'a GatewayShared,
+    call: &'a Call,
+    response: &Response<s3s::Body>,
+) -> impl Future<Output = Option<GuardRefusal>> + use<'a> {
+    let body = response.body().bytes();
+    // The response to a HEAD has no code.
+    let about_key = matches!(body.as_deref().and_then(error_xml::code), None | Some("NoSuchKey" | "NoSuchVersion"));
+    let reveals = response.status() == StatusCode::NOT_FOUND && about_key;
+    async move {
+        match if reveals { shared.access.may_learn_absence(call).await } else { Ok(true) } {
+            Ok(true) => None,
+            Ok(false) => Some(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)),
+            Err(_) => Some(GuardRefusal::new(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "SlowDown",
+                "Please try again.",
+                RefusalCause::Credentials,
+            )),
+        }
+    }
+}
+
+/// Checks a form upload and returns the rewritten body for s3s.
+async fn check_form_upload(
+    shared: &GatewayShared,
+    call: &Call,
+    parts: &mut Parts,
+    body: s3s::Body,
+) -> Result<s3s::Body, RequestFailure> {
+    if call.operation != Operation::PostObject {
+        return Ok(body);
+    }
+    let bucket = guard::bucket(parts, &shared.domains).unwrap_or_default();
+    // Boxed, because only forms need the large future.
+    match Box::pin(shared.forms.admit(call, &bucket, parts, body)).await {
+        Ok(body) => Ok(body),
+        Err(FormRejection::Refused(refusal)) => Err(RequestFailure::Refusal(refusal)),
+        Err(FormRejection::Key(error)) => match error.to_http_response() {
+            Ok(response) => Err(RequestFailure::Error(Box::new(response))),
+            Err(error) => {
+                tracing::error!(id = %call.id, %error, "failed to serialize an error response");
+                Err(RequestFailure::Refusal(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)))
+            }
+        },
+    }
+}
