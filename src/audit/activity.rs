@@ -1,14 +1,15 @@
 //! Cluster-wide audit records: each process sends its recent records to every node, and searches query the nodes.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter, page};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
-use tokio::time::sleep;
 
 use super::log::AuditLog;
 use crate::cluster::{Cluster, status};
@@ -44,13 +45,6 @@ impl AuditExchange {
 
     pub fn name(&self) -> &str {
         &self.name
-    }
-
-    /// Sends new records periodically. Never returns.
-    pub async fn watch(&self) {
-        loop {
-            sleep(if self.publish().await { INTERVAL } else { RETRY_DELAY }).await;
-        }
     }
 
     /// Sends new records once. Returns `false` if no node accepted them. One node is enough, because searches query
@@ -99,5 +93,24 @@ impl AuditExchange {
             }
         }
         join_all(asks).await.into_iter().flatten().collect()
+    }
+}
+
+/// The worker that sends new records to the nodes.
+pub struct AuditForwarder(pub Arc<AuditExchange>);
+
+impl Worker for AuditForwarder {
+    const NAME: &'static str = "audit-forward";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        if self.0.publish().await {
+            return Next::Interval;
+        }
+        activity.failed("no node accepted the audit records");
+        Next::After(RETRY_DELAY)
     }
 }

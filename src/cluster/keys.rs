@@ -1,4 +1,4 @@
-//! Sends and collects the gateways' reports on their encryption keys and the KMS.
+//! Sends and collects the gateways' reports on their encryption keys, the KMS and their workers.
 
 use std::time::Duration;
 
@@ -6,11 +6,15 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
 use holdfast_wire::encryption::key_report::{
     FoundReports, KEYS_FIND, KEYS_PUBLISH, KeyReport, KeyReports, REPORT_INTERVAL, REPORT_LEASE,
 };
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
-use tokio::time::{Instant, sleep, timeout_at};
+use holdfast_wire::transport::encode;
+use holdfast_wire::worker::GATEWAY_WORKERS;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Cluster, WATCH_INTERVAL};
 
@@ -27,38 +31,85 @@ pub struct GatewayKeys {
     pub complete: bool,
 }
 
-impl Cluster {
-    /// Sends this gateway's report whenever it or its recipients change, and periodically. Each time that a majority
-    /// has it, `listed` gets the end of the lease. Never returns.
-    pub async fn publish_key_report(self, current: impl Fn() -> KeyReport, listed: impl Fn(Instant)) {
-        let (mut sent, mut repeat_at) = (None, Instant::now());
-        loop {
-            let (due, began) = ((current(), self.key_report_holders()), Instant::now());
-            if sent.as_ref() != Some(&due) || began >= repeat_at {
-                let (message, (holders, majority)) = (due.0.message(), &due.1);
-                let calls = holders.iter().map(|node| self.call_node::<_, ()>(*node, KEYS_PUBLISH, &message, TIMEOUT));
-                let errors: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
-                for error in &errors {
-                    tracing::debug!(%error, "failed to report this gateway's encryption keys to a node; will retry");
-                }
-                let is_listed = holders.len() - errors.len() >= *majority;
-                if is_listed {
-                    listed(began + REPORT_LEASE);
-                }
-                (sent, repeat_at) = (Some(due), began + if is_listed { REPORT_INTERVAL } else { TIMEOUT });
-            }
-            sleep(WATCH_INTERVAL).await;
-        }
+/// The worker that sends a gateway's report whenever it or its recipients change, and periodically.
+pub struct GatewayReporter<Current, Listed> {
+    cluster: Cluster,
+    workers: Workers,
+    current: Current,
+    listed: Listed,
+    /// The last report, without its workers, and its recipients.
+    sent: Option<(KeyReport, (Vec<NodeId>, usize))>,
+    repeat_at: Instant,
+}
+
+impl<Current: Fn() -> KeyReport, Listed: Fn(Instant)> GatewayReporter<Current, Listed> {
+    /// Each time that a majority has the `current` report, `listed` gets the end of the lease. The status of `workers` is
+    /// added to each report, but its changes do not cause one.
+    pub fn new(cluster: Cluster, workers: Workers, current: Current, listed: Listed) -> Self {
+        Self { cluster, workers, current, listed, sent: None, repeat_at: Instant::now() }
+    }
+}
+
+impl<Current, Listed> Worker for GatewayReporter<Current, Listed>
+where
+    Current: Fn() -> KeyReport + Send + 'static,
+    Listed: Fn(Instant) + Send + 'static,
+{
+    const NAME: &'static str = "gateway-report";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(WATCH_INTERVAL)
     }
 
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let cluster = &self.cluster;
+        let (due, began) = (((self.current)(), cluster.key_report_holders()), Instant::now());
+        if self.sent.as_ref() != Some(&due) || began >= self.repeat_at {
+            let report = KeyReport { workers: Some(self.workers.statuses()), ..due.0.clone() };
+            let (message, (holders, majority)) = (encode(&report.message()), &due.1);
+            let calls = holders.iter().map(|node| cluster.exchange(*node, KEYS_PUBLISH, message.clone(), TIMEOUT));
+            let errors: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
+            for error in &errors {
+                tracing::debug!(%error, "failed to report this gateway's encryption keys to a node; will retry");
+                activity.failed(error);
+            }
+            let is_listed = holders.len() - errors.len() >= *majority;
+            if is_listed {
+                (self.listed)(began + REPORT_LEASE);
+            }
+            self.sent = Some(due);
+            self.repeat_at = began + if is_listed { REPORT_INTERVAL } else { TIMEOUT };
+        }
+        // A round on the grid could begin just before `repeat_at`, which would delay the report by a second.
+        Next::After(WATCH_INTERVAL)
+    }
+}
+
+impl Cluster {
     /// Collects the reports from the voters of the root group.
     pub async fn gateway_keys(&self) -> GatewayKeys {
+        let FoundReports { reports, complete } = self.find_reports(KEYS_FIND, FoundReports::decode).await;
+        GatewayKeys { reports: reports.into_iter().map(|(report, _)| report).collect(), complete }
+    }
+
+    /// Collects the reports with their workers. Voters of an older release contribute none.
+    pub async fn gateway_workers(&self) -> FoundReports {
+        self.find_reports(GATEWAY_WORKERS, FoundReports::decode_with_workers).await
+    }
+
+    /// The latest report of each gateway. The result is complete if those of a majority of the voters are.
+    async fn find_reports(
+        &self,
+        path: &'static str,
+        decode: fn(&[u8]) -> Result<FoundReports, CallError>,
+    ) -> FoundReports {
         let (holders, majority) = self.key_report_holders();
-        let find = |node| self.exchange(node, KEYS_FIND, Bytes::new(), TIMEOUT);
+        let find = |node| self.exchange(node, path, Bytes::new(), TIMEOUT);
         let mut calls: FuturesUnordered<_> = holders.into_iter().map(find).collect();
         let (mut merged, mut complete, mut deadline) = (KeyReports::new(Instant::now()), 0, Instant::now() + TIMEOUT);
         while let Ok(Some(response)) = timeout_at(deadline, calls.next()).await {
-            let Ok(found) = response.and_then(|head| FoundReports::decode(&head)) else { continue };
+            let Ok(found) = response.and_then(|head| decode(&head)) else { continue };
             let now = Instant::now();
             for (report, age) in found.reports {
                 merged.add(report, now.checked_sub(age).unwrap_or(now));
@@ -66,8 +117,7 @@ impl Cluster {
             complete += usize::from(found.complete);
             deadline = deadline.min(now + STRAGGLER_TIMEOUT);
         }
-        let reports = merged.current(Instant::now()).reports.into_iter().map(|(report, _)| report).collect();
-        GatewayKeys { reports, complete: complete >= majority }
+        FoundReports { complete: complete >= majority, ..merged.current(Instant::now()) }
     }
 
     /// The live voters of the root group, and how many of all its voters are a majority.

@@ -3,6 +3,7 @@
 mod error;
 pub mod keys;
 mod place;
+mod samplers;
 pub mod status;
 mod storage;
 mod unreadable;
@@ -12,16 +13,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use holdfast_cluster::membership::{Membership, MembershipView};
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
 use holdfast_gateway_store::remote::RemoteRegistry;
-use holdfast_wire::balance::{BALANCE, Balance};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId, ObjectKey};
-use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{Read, Refusal, Request, Response, RootRequest, Write, WriteOutcome};
 use holdfast_wire::seam::{Clock, Random, Seams};
 use holdfast_wire::service::Body;
@@ -38,10 +36,6 @@ use self::status::{ClusterStatus, Health};
 
 /// How often the status history is updated.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the zones of the nodes are fetched. The root leader collects them at the same interval.
-const ZONES_INTERVAL: Duration = Duration::from_secs(10);
-/// How often the buckets are read while a remote fails.
-const REMOTES_INTERVAL: Duration = Duration::from_secs(10);
 /// Allows for a change that involves every shard and waits for an election.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
 pub const READ_TIMEOUT: Duration = Duration::from_secs(3);
@@ -97,71 +91,6 @@ impl Cluster {
             }
         }
         Some(status)
-    }
-
-    /// Collects what [`status`](Self::status) cannot read from the current heartbeats. Never returns.
-    pub async fn watch(&self) {
-        tokio::join!(self.watch_problems(), self.watch_zones(), self.watch_storage(), self.watch_remotes());
-    }
-
-    /// Finds out which of the failing remotes are dispensable.
-    async fn watch_remotes(&self) {
-        let Some(remotes) = &self.remotes else { return };
-        loop {
-            let mut failing: BTreeSet<_> = remotes.errors().into_iter().map(|(name, _)| name).collect();
-            if failing.is_empty() {
-                tokio::time::sleep(WATCH_INTERVAL).await;
-                continue;
-            }
-            match self.router.buckets().await {
-                Ok(buckets) => {
-                    for at in buckets.iter().filter_map(RemoteBucket::needed_by) {
-                        failing.remove(&at.remote);
-                    }
-                    *self.dispensable.lock() = failing;
-                }
-                Err(error) => tracing::debug!(%error, "failed to read which buckets need a remote; will retry"),
-            }
-            tokio::time::sleep(REMOTES_INTERVAL).await;
-        }
-    }
-
-    /// Fetches the zones of the nodes, and the replacements of those that are down, from the root leader's plan.
-    async fn watch_zones(&self) {
-        loop {
-            let leader = self.router.membership().view().leader(GroupId::ROOT);
-            let Some(leader) = leader else {
-                self.since.lock().adopt_plan(Balance::default());
-                tokio::time::sleep(WATCH_INTERVAL).await;
-                continue;
-            };
-            match self.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await {
-                Ok(balance) => self.since.lock().adopt_plan(balance),
-                Err(error) => {
-                    tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry");
-                    self.since.lock().adopt_plan(Balance::default());
-                }
-            }
-            tokio::time::sleep(ZONES_INTERVAL).await;
-        }
-    }
-
-    /// Records when problems begin, and why nodes are unreachable.
-    async fn watch_problems(&self) {
-        let mut was_at_rest = false;
-        loop {
-            // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.
-            let at_rest = self.router.membership().view().is_at_rest(Instant::now());
-            if !(std::mem::replace(&mut was_at_rest, at_rest) && at_rest)
-                && let Some(status) = self.status()
-            {
-                let silent = status.nodes.into_iter().filter(|node| !node.alive);
-                let calls = silent.map(async |node| Some((node.id, self.unreachable(&node.address).await?)));
-                let unreachable = join_all(calls).await.into_iter().flatten().collect();
-                self.since.lock().silent(unreachable);
-            }
-            tokio::time::sleep(WATCH_INTERVAL).await;
-        }
     }
 
     /// Diagnoses why no cluster member responds at a peer address. Returns `None` if one does.

@@ -9,13 +9,11 @@ use holdfast_wire::balance::{FIGURES, NodeFigures, Pause};
 use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::status::storage::StorageSample;
-use super::{Cluster, OperationError, READ_TIMEOUT, WATCH_INTERVAL};
+use super::{Cluster, OperationError, READ_TIMEOUT};
 
-/// How often the sample for metrics and health checks is renewed.
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// A node that hangs must not delay the status for long.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A command that needs the switch outlasts an election in the root group.
@@ -49,16 +47,6 @@ impl Cluster {
             self.storage.lock().clone_from(&sample);
         }
         Ok(sample)
-    }
-
-    pub(super) async fn watch_storage(&self) {
-        while self.known_view().is_err() {
-            sleep(WATCH_INTERVAL).await;
-        }
-        loop {
-            self.refresh_storage().await;
-            sleep(SAMPLE_INTERVAL).await;
-        }
     }
 
     /// If the switch cannot be read, the last known one stands in, and the figures show whether shards have seats.

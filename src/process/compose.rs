@@ -1,5 +1,6 @@
 //! Assembles a process from replicas, gateway, admin API and ops listener, and shuts them down in order.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use futures::FutureExt;
 use futures::future::{join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
+use holdfast_cluster::worker::Workers;
 use holdfast_gateway::assembly::AssembledGateway;
 use holdfast_gateway::front::Front;
 use holdfast_gateway::http::Gateway;
@@ -28,9 +30,10 @@ use tokio_util::task::TaskTracker;
 
 use crate::admin::server::{AdminServer, Api};
 use crate::admin::{Admin, RemoteAccess};
-use crate::audit::activity::AuditExchange;
+use crate::audit::activity::{AuditExchange, AuditForwarder};
 use crate::audit::log::AuditLog;
 use crate::cluster::Cluster;
+use crate::cluster::keys::GatewayReporter;
 use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
 use crate::config::key::CommandRole;
@@ -42,9 +45,9 @@ use crate::mc::McAdmin;
 use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
-use crate::process::initial::{apply_provision, create_buckets, renew_keys};
+use crate::process::initial::{DefaultBuckets, KeyRenewal, Provisioner};
 use crate::process::metrics::replication::ReplicationSampler;
-use crate::process::minio::buckets::BucketCreator;
+use crate::process::minio::buckets::{BucketCreator, StartupBuckets};
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
@@ -75,12 +78,13 @@ pub struct Process {
     nodes: Vec<Node>,
     membership: Arc<Membership>,
     gateway: Option<S3Components>,
-    /// Creates the default buckets.
-    buckets: TaskTracker,
+    workers: Workers,
+    /// The tasks of the workers that must finish before the process is ready.
+    initial_tasks: TaskTracker,
+    /// The tasks of all other workers.
+    worker_tasks: TaskTracker,
     stop: CancellationToken,
-    cluster: Cluster,
     activity: Arc<AuditExchange>,
-    replication: ReplicationSampler,
     /// `dev` has none, because all its nodes start and stop together.
     startup: Option<Startup>,
     ops: Arc<Ops>,
@@ -147,7 +151,9 @@ impl Process {
         let shown = certificates.clone();
         registry.register(move |page| metrics::certificates(page, &shown.expiries()));
         let (mut gateway, mut watched, mut keys, mut remotes) = (None, None, None, None);
-        let (buckets, stop) = (TaskTracker::new(), CancellationToken::new());
+        let (initial_tasks, worker_tasks, stop) = (TaskTracker::new(), TaskTracker::new(), CancellationToken::new());
+        let workers = Workers::new(worker_tasks.clone(), stop.clone());
+        let initial = workers.scope(initial_tasks.clone(), stop.clone());
         if let Some(root) = &config.root {
             let router = Router::new(membership.clone(), seams.clone(), RouterOptions::default());
             let kept = config.shared_secret();
@@ -156,14 +162,14 @@ impl Process {
             let counted = cache.clone();
             let minio = config.minio.clone().map(|minio| {
                 let creator = BucketCreator::new(minio, router.clone(), files.clone(), config.default_ownership);
-                buckets.spawn(stop.clone().run_until_cancelled_owned(creator.clone().create_at_startup()));
+                initial.spawn(StartupBuckets(creator.clone()));
                 creator.gateway_defaults()
             });
             let AssembledGateway { server, service, keyring, remotes: used, metrics: counters } = gateway::start(
                 &config,
                 root,
                 (&router, common.clone(), cache, minio),
-                (&seams, providers.clone(), &master_keys),
+                (&seams, providers.clone(), &master_keys, &workers),
                 faults.as_deref(),
                 audit.clone(),
             )
@@ -178,16 +184,15 @@ impl Process {
             }
             let tasks = service.tasks().clone();
             if let Some(kms) = master_keys.kms().cloned() {
-                tasks.spawn(stop.clone().run_until_cancelled_owned(kms.clone().run()));
+                workers.spawn(kms.clone().worker());
                 let clock = seams.clock.clone();
                 registry.register(move |page| metrics::kms::collect(page, &kms.status(), clock.unix_millis()));
             }
             let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
             if config.background {
-                tasks.spawn(stop.clone().run_until_cancelled_owned(migrations.clone().run(seams.clone())));
+                workers.spawn(migrations.clone().worker(seams.clone()));
                 if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
-                    let job = ReplicationJob::new(replicator.clone()).run(seams.clone());
-                    tasks.spawn(stop.clone().run_until_cancelled_owned(job));
+                    workers.spawn(ReplicationJob::new(replicator.clone()).worker(seams.clone()));
                     let (region, counters) = (config.region.clone(), counters.clone());
                     let delivery = Delivery::new(
                         router.clone(),
@@ -197,7 +202,7 @@ impl Process {
                         counters.deliveries().clone(),
                         seams.clone(),
                     );
-                    tasks.spawn(stop.clone().run_until_cancelled_owned(delivery.run()));
+                    workers.spawn(delivery.worker());
                 }
             }
             registry.register(move |page| metrics::remote::migrations(page, &migrations.active()));
@@ -205,17 +210,19 @@ impl Process {
             registry.register(move |page| gateway_metrics::collect(page, &counters));
             let counters = router.metrics().clone();
             registry.register(move |page| metrics::router(page, &counters));
-            let making = create_buckets(
-                router.clone(),
-                config.default_buckets.clone(),
-                root.access.clone(),
-                config.default_ownership,
-            );
-            buckets.spawn(stop.clone().run_until_cancelled_owned(making));
+            if !config.default_buckets.is_empty() {
+                initial.spawn(DefaultBuckets {
+                    router: router.clone(),
+                    names: config.default_buckets.clone(),
+                    owner: root.access.clone(),
+                    ownership: config.default_ownership,
+                });
+            }
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
-        if let Some(S3Components { tasks, .. }) = &gateway {
+        cluster.spawn_samplers(&workers);
+        let reporter = gateway.is_some().then(|| {
             let (own, name, listen) = (master_keys.clone(), gateway::name(&config, &*files), config.s3_listen.clone());
             let websites = config.website.is_served();
             let kms = master_keys.kms().cloned();
@@ -225,12 +232,11 @@ impl Process {
                 let report = own.report(&name, &listen, websites);
                 if is_node { report } else { distinguished(report) }
             };
-            let publishing = cluster.clone().publish_key_report(current, listed);
-            tasks.spawn(stop.clone().run_until_cancelled_owned(publishing));
-        }
+            GatewayReporter::new(cluster.clone(), workers.clone(), current, listed)
+        });
         let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
-        let sampler = replication.clone();
-        registry.register(move |page| sampler.collect(page));
+        workers.spawn(replication.clone());
+        registry.register(move |page| replication.collect(page));
         let startup = (config.role != CommandRole::Dev).then(|| {
             let others = config.peers.iter().filter(|peer| peer.name != config.name);
             let announcer = Announcer {
@@ -246,6 +252,7 @@ impl Process {
         });
         let activity =
             Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
+        workers.spawn(AuditForwarder(activity.clone()));
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason);
         let waiting = waiting.chain(startup.iter().map(|startup| Box::new(startup.waiting()) as WaitReason)).collect();
@@ -270,16 +277,18 @@ impl Process {
             ..Admin::new(cluster.clone(), &config.shared_secret(), seams.clone())
         };
         if config.other_cluster_secret.is_some() {
-            buckets.spawn(stop.clone().run_until_cancelled_owned(renew_keys(admin.clone())));
+            initial.spawn(KeyRenewal(admin.clone()));
         }
         // The provisioning file comes second, because its buckets may send events to MinIO's webhooks.
         let webhooks = config.minio.as_ref().and_then(|minio| webhooks::provision(&minio.webhooks));
-        let (specs, provisioner) = (Vec::from_iter(webhooks.into_iter().chain(provision)), admin.clone());
-        buckets.spawn(stop.clone().run_until_cancelled_owned(async move {
-            for spec in specs {
-                apply_provision(&provisioner, spec).await;
-            }
-        }));
+        let specs = VecDeque::from_iter(webhooks.into_iter().chain(provision));
+        if !specs.is_empty() {
+            initial.spawn(Provisioner { admin: admin.clone(), specs });
+        }
+        // It starts last, so that its first report lists the other workers.
+        if let Some(reporter) = reporter {
+            workers.spawn(reporter);
+        }
         if let (Some(S3Components { server, .. }), Some((keyring, _))) = (&gateway, &keys) {
             let other_gateways = nodes.is_empty() || (nodes.len() == 1 && config.peers.len() > 1);
             let version = config.release.version;
@@ -320,16 +329,17 @@ impl Process {
             serve(&config.ops_listen, Port::Ops, Arc::new(OpsHandler(ops.clone()))),
         ];
         let servers = servers.into_iter().flatten().collect();
-        buckets.close();
+        initial_tasks.close();
+        worker_tasks.close();
         Ok(Process {
             nodes,
             membership,
             gateway,
-            buckets,
+            workers,
+            initial_tasks,
+            worker_tasks,
             stop,
-            cluster,
             activity,
-            replication,
             startup,
             ops,
             servers,
@@ -356,23 +366,17 @@ impl Process {
         if let Some(startup) = &self.startup {
             startup.finished().await;
         }
-        self.buckets.wait().await;
+        self.initial_tasks.wait().await;
         if let Some(S3Components { server, .. }) = &self.gateway {
             server.started();
         }
     }
 
-    /// Runs forever: announces addresses, reloads rotated certificates, forwards audit records, tracks how long
-    /// cluster problems have lasted, and samples the metrics of replication.
+    /// Runs forever: announces addresses, and reloads rotated certificates. The latter blocks on files, so it runs on the
+    /// caller's thread instead of one that serves requests.
     pub async fn supervise(&self) {
         let announcing = join_all(self.startup.iter().map(Startup::run));
-        tokio::join!(
-            announcing,
-            self.tls.watch(),
-            self.cluster.watch(),
-            self.activity.watch(),
-            self.replication.watch()
-        );
+        tokio::join!(announcing, self.workers.run(self.tls.clone().reloader()));
     }
 
     /// Resolves with the reason when a replica fails fatally. The process must then exit immediately.
@@ -397,7 +401,8 @@ impl Process {
         self.stop.cancel();
         // Transfer leadership first, so that writes through other gateways do not wait for this one's slowest request.
         join_all(self.nodes.iter().map(Node::hand_over)).await;
-        self.buckets.wait().await;
+        self.initial_tasks.wait().await;
+        self.worker_tasks.wait().await;
         if let Some(S3Components { server, tasks, .. }) = self.gateway {
             server.stop().await;
             self.activity.publish().await;

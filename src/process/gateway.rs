@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_cluster::router::Router;
+use holdfast_cluster::worker::Workers;
 use holdfast_gateway::assembly::{AssembledGateway, GatewaySettings, assemble};
 use holdfast_gateway::audit::Auditor;
 use holdfast_gateway::auth::RootKey;
@@ -98,7 +99,7 @@ pub async fn start(
     config: &Config,
     root: &crate::config::RootCredentials,
     (router, remotes, cache, minio): (&Router, Arc<RemoteShared>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
-    (seams, providers, keys): (&Seams, OidcNets, &MasterKeys),
+    (seams, providers, keys, workers): (&Seams, OidcNets, &MasterKeys, &Workers),
     faults: Option<&FaultInjector>,
     audit: AuditLog,
 ) -> Result<AssembledGateway, StartError> {
@@ -118,6 +119,7 @@ pub async fn start(
     gateway.secure = config.tls.covers(Port::S3);
     gateway.trusted_proxies.clone_from(&config.trusted_proxies);
     gateway.access_log = config.access_log;
+    gateway.workers = workers.clone();
     gateway.sampling = config.sampling;
     gateway.minio.clone_from(&minio);
     let mut s3 = S3Config::new(root.access.clone());

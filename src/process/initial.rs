@@ -1,8 +1,10 @@
 //! The changes that a process makes to its cluster once it has started. Each is retried until the cluster is available.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_gateway::audit::{AuditRecord, AuditSink};
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
@@ -25,23 +27,51 @@ const PROVISION_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Retry delay for provisioning after a remote store has failed.
 const REMOTE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Re-encrypts keys from the previous cluster secret to the current one, retrying until it succeeds.
-pub(super) async fn renew_keys(admin: Admin) {
-    loop {
-        let renewed = async { Ok(key::reencrypt(&admin).await? | remote::reencrypt(&admin).await?) };
+/// The worker that re-encrypts keys from the previous cluster secret to the current one.
+pub(super) struct KeyRenewal(pub Admin);
+
+impl Worker for KeyRenewal {
+    const NAME: &'static str = "key-renewal";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        None
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let admin = &self.0;
+        let renewed = async { Ok(key::reencrypt(admin).await? | remote::reencrypt(admin).await?) };
         match renewed.await {
-            Ok(false) => return,
-            Ok(true) => return tracing::info!("re-encrypted all keys with the new cluster secret"),
-            Err::<_, AdminError>(error) => tracing::debug!(%error, "failed to re-encrypt keys; will retry"),
+            Ok(false) => {}
+            Ok(true) => tracing::info!("re-encrypted all keys with the new cluster secret"),
+            Err::<_, AdminError>(error) => {
+                tracing::debug!(%error, "failed to re-encrypt keys; will retry");
+                activity.failed(error);
+                return Next::After(PROVISION_RETRY_DELAY);
+            }
         }
-        tokio::time::sleep(PROVISION_RETRY_DELAY).await;
+        Next::Stop
     }
 }
 
-/// Applies the provisioning file, retrying until it succeeds or fails permanently.
-pub(super) async fn apply_provision(admin: &Admin, spec: Provision) {
-    loop {
-        let (done, error) = match apply::apply(admin, &spec, ApplyMode::Apply).await {
+/// The worker that applies provisioning files in order, each until it succeeds or fails permanently.
+pub(super) struct Provisioner {
+    pub admin: Admin,
+    pub specs: VecDeque<Provision>,
+}
+
+impl Worker for Provisioner {
+    const NAME: &'static str = "provision";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        None
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let admin = &self.admin;
+        let Some(spec) = self.specs.front() else { return Next::Stop };
+        let (done, error) = match apply::apply(admin, spec, ApplyMode::Apply).await {
             Ok(applied) => (applied.changed, None),
             Err(AdminError::Partial { done, error }) => (done, Some(*error)),
             Err(error) => (Vec::new(), Some(error)),
@@ -65,28 +95,55 @@ pub(super) async fn apply_provision(admin: &Admin, spec: Provision) {
                 request_id: "start",
             });
         }
-        match error {
-            None => return,
-            Some(AdminError::Operation(_) | AdminError::Contention) => tokio::time::sleep(PROVISION_RETRY_DELAY).await,
-            Some(error @ AdminError::Remote { .. }) => {
-                tracing::warn!(%error, "provisioning failed on a remote store; will retry");
-                tokio::time::sleep(REMOTE_RETRY_DELAY).await;
+        if let Some(error) = error {
+            activity.failed(&error);
+            match error {
+                AdminError::Operation(_) | AdminError::Contention => return Next::After(PROVISION_RETRY_DELAY),
+                AdminError::Remote { .. } => {
+                    tracing::warn!(%error, "provisioning failed on a remote store; will retry");
+                    return Next::After(REMOTE_RETRY_DELAY);
+                }
+                _ => tracing::error!(%error, "failed to apply the provisioning file; giving up"),
             }
-            Some(error) => return tracing::error!(%error, "failed to apply the provisioning file; giving up"),
         }
+        self.specs.pop_front();
+        Next::Now
     }
 }
 
-/// Creates the default buckets, retrying until each exists.
-pub(super) async fn create_buckets(router: Router, names: Vec<BucketName>, owner: String, ownership: Ownership) {
-    let documents = Ownership::documents(None, ownership, &Acl::private(&owner));
-    for name in names {
-        create_bucket(&router, name, &owner, &documents).await;
+/// The worker that creates the default buckets.
+pub(super) struct DefaultBuckets {
+    pub router: Router,
+    pub names: Vec<BucketName>,
+    pub owner: String,
+    pub ownership: Ownership,
+}
+
+impl Worker for DefaultBuckets {
+    const NAME: &'static str = "default-buckets";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        None
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let documents = Ownership::documents(None, self.ownership, &Acl::private(&self.owner));
+        for name in &self.names {
+            create_bucket(&self.router, name.clone(), &self.owner, &documents, Some(activity)).await;
+        }
+        Next::Stop
     }
 }
 
-/// Creates a bucket unless it exists, retrying until it does.
-pub async fn create_bucket(router: &Router, name: BucketName, owner: &str, documents: &[(Document, String)]) {
+/// Creates a bucket unless it exists, retrying until it does. A worker passes its `activity`, which gets the errors.
+pub async fn create_bucket(
+    router: &Router,
+    name: BucketName,
+    owner: &str,
+    documents: &[(Document, String)],
+    activity: Option<&Activity>,
+) {
     loop {
         let settings = (false, documents.to_vec());
         match router.create_bucket(name.clone(), owner.to_owned(), Placement::default(), Vec::new(), settings).await {
@@ -94,6 +151,9 @@ pub async fn create_bucket(router: &Router, name: BucketName, owner: &str, docum
             Err(RouteError::Root(RootRefusal::BucketExists(_))) => return,
             Err(error) => {
                 tracing::debug!(bucket = %name, %error, "failed to create a default bucket; will retry");
+                if let Some(activity) = activity {
+                    activity.failed(format_args!("{name}: {error}"));
+                }
                 tokio::time::sleep(BUCKET_RETRY_DELAY).await;
             }
         }

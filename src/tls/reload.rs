@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_replica::file;
 use holdfast_wire::seam::Net;
 use rustls::ServerConfig;
 use rustls::crypto::ring::Ticketer;
 use rustls::server::ProducesTickets;
 use rustls::sign::SingleCertAndKey;
-use tokio::time::sleep;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::accept::Acceptor;
@@ -97,24 +97,9 @@ impl Tls {
         server.chain(peers.map(|peers| of("peers", &peers.not_after))).collect()
     }
 
-    /// Reloads rotated files. Runs forever.
-    pub async fn watch(&self) {
-        let mut seen = (self.server_print(), self.peers_print());
-        loop {
-            sleep(POLL_INTERVAL).await;
-            let now = (self.server_print(), self.peers_print());
-            if now.0 != seen.0
-                && let Some(server) = &self.server
-            {
-                log_reload("clients", server.reload(&self.sources));
-            }
-            if now.1 != seen.1
-                && let Some(peers) = &self.peers
-            {
-                log_reload("peers", peers.reload(&self.sources));
-            }
-            seen = now;
-        }
+    /// The worker that reloads rotated files.
+    pub fn reloader(self: Arc<Self>) -> impl Worker {
+        CertificateReloader { seen: (self.server_print(), self.peers_print()), tls: self }
     }
 
     fn server_print(&self) -> Option<u64> {
@@ -124,6 +109,37 @@ impl Tls {
     fn peers_print(&self) -> Option<u64> {
         let files = self.peers.as_ref()?.settings.files()?;
         Some(print(&self.sources, &[&files.pair.cert, &files.pair.key, &files.ca]))
+    }
+}
+
+struct CertificateReloader {
+    tls: Arc<Tls>,
+    /// The fingerprints of the server's and the peers' files in the last round.
+    seen: (Option<u64>, Option<u64>),
+}
+
+impl Worker for CertificateReloader {
+    const NAME: &'static str = "certificate-reload";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(POLL_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let tls = &self.tls;
+        let now = (tls.server_print(), tls.peers_print());
+        if now.0 != self.seen.0
+            && let Some(server) = &tls.server
+        {
+            report_reload("clients", server.reload(&tls.sources), activity);
+        }
+        if now.1 != self.seen.1
+            && let Some(peers) = &tls.peers
+        {
+            report_reload("peers", peers.reload(&tls.sources), activity);
+        }
+        self.seen = now;
+        Next::Interval
     }
 }
 
@@ -137,7 +153,10 @@ impl Server {
     }
 }
 
-fn log_reload(purpose: &'static str, result: Result<i64, TlsError>) {
+fn report_reload(purpose: &'static str, result: Result<i64, TlsError>, activity: &Activity) {
+    if let Err(error) = &result {
+        activity.failed(error);
+    }
     match result {
         Ok(not_after) => {
             tracing::info!(purpose, valid_until = super::date(not_after), "reloaded rotated certificates")

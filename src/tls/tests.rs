@@ -2,6 +2,7 @@
 
 use std::io;
 
+use holdfast_cluster::worker::Workers;
 use holdfast_replica::file::RealFiles;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Connection, Listener, Net, SystemClock, TcpNet};
@@ -218,10 +219,11 @@ async fn rotated_files_are_taken_over_and_open_connections_go_on() {
     let ours = Ca::new();
     let pair = ours.issue("s3", "localhost", 2100, Vec::new());
     let config = TlsConfig { server: Some(pair.clone()), ..TlsConfig::default() };
-    let tls = Tls::load(&config, sources()).unwrap();
+    let tls = Arc::new(Tls::load(&config, sources()).unwrap());
     let (listener, address) = listen(tls.server(Port::S3).unwrap()).await;
     let (first, mut near, mut far) = presented(&listener, &address, &ours).await;
     tokio::time::pause();
+    let reloading = Workers::default().run(tls.clone().reloader());
     let checks = async {
         // Half a rotation: certificate and key do not match, so the old pair stays.
         let other = ours.issue("other", "localhost", 2090, Vec::new());
@@ -238,7 +240,7 @@ async fn rotated_files_are_taken_over_and_open_connections_go_on() {
         assert_eq!(far.read_u8().await.unwrap(), b'y', "the old connection goes on");
     };
     tokio::select! {
-        () = tls.watch() => unreachable!("it watches for ever"),
+        () = reloading => unreachable!("it watches for ever"),
         () = checks => {}
     }
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The path that takes `()` and returns a list of [`WorkerStatus`]. Older releases refuse it as malformed.
 pub const WORKERS: &str = "/workers";
-/// The path that returns the [reports](crate::key_report) of gateways together with their workers. Older releases refuse
+/// The path that returns the [reports](crate::encryption::key_report) of gateways together with their workers. Older releases refuse
 /// it as malformed.
 pub const GATEWAY_WORKERS: &str = "/workers/gateways";
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use holdfast_cluster::router::{RouteError, Router};
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_protocol::error::slow_down;
 use holdfast_wire::encryption::secrets::Seal;
@@ -131,12 +132,9 @@ impl Keyring {
         Self { sessions: SessionIssuer::new(secret), ..self }
     }
 
-    /// Keeps the copy fresh. Runs until dropped.
-    pub async fn watch(self: Arc<Self>) {
-        loop {
-            self.refresh().await;
-            sleep(CONFIRM_INTERVAL).await;
-        }
+    /// The worker that keeps the copy fresh.
+    pub fn worker(self: Arc<Self>) -> impl Worker {
+        IdentityRefresher(self)
     }
 
     /// Queries the root group once for newer identities.
@@ -144,12 +142,13 @@ impl Keyring {
         self.confirm(Instant::now()).await;
     }
 
-    /// Queries the root group for newer identities, unless that has been done since `moment`.
-    async fn confirm(&self, moment: Instant) {
-        let Some(source) = &self.source else { return };
+    /// Queries the root group for newer identities, unless that has been done since `moment`. Returns the
+    /// error of a failed query, after logging it.
+    async fn confirm(&self, moment: Instant) -> Option<RouteError> {
+        let source = self.source.as_ref()?;
         let _one_at_a_time = self.refreshing.lock().await;
         if self.confirmed.lock().is_some_and(|confirmed| confirmed > moment) {
-            return;
+            return None;
         }
         let asked = Instant::now();
         match source.newer(self.directory.load().version).await {
@@ -167,8 +166,12 @@ impl Keyring {
                     self.directory.store(Arc::new(directory));
                 }
                 *self.confirmed.lock() = Some(asked);
+                None
             }
-            Err(error) => tracing::debug!(%error, "failed to refresh the cached identities"),
+            Err(error) => {
+                tracing::debug!(%error, "failed to refresh the cached identities");
+                Some(error)
+            }
         }
     }
 
@@ -302,6 +305,25 @@ impl S3Auth for SecretProvider {
             Some(key) if ring.works(key.enabled, key.expires_ms) => Ok(secret),
             _ => Err(KeyLookupError::Invalid.into()),
         }
+    }
+}
+
+struct IdentityRefresher(Arc<Keyring>);
+
+impl Worker for IdentityRefresher {
+    const NAME: &'static str = "identities";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(CONFIRM_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        if let Some(error) = self.0.confirm(Instant::now()).await {
+            activity.failed(error);
+        }
+        // The grid would shorten this interval by a fifth.
+        Next::After(CONFIRM_INTERVAL)
     }
 }
 

@@ -29,6 +29,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_cluster::worker::Workers;
 use holdfast_gateway_iam::policy::value::IpNetwork;
 use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
 use holdfast_wire::seam::{Listener, Seams};
@@ -140,9 +141,9 @@ impl Front {
         self.0.stop.clone()
     }
 
-    /// Runs `task` until the front stops.
-    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.executor.tasks.spawn(self.stopping().run_until_cancelled_owned(task));
+    /// A scope of `workers` that ends when the front stops.
+    pub(crate) fn scope(&self, workers: &Workers) -> Workers {
+        workers.scope(self.0.executor.tasks.clone(), self.stopping())
     }
 
     pub(crate) fn request_ids(&self) -> Arc<RequestIds> {

@@ -28,6 +28,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
+use holdfast_cluster::worker::Workers;
 use holdfast_gateway_iam::policy::value::IpNetwork;
 use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
 use holdfast_gateway_protocol::xml::stored::ParsedDocuments;
@@ -97,6 +98,8 @@ pub struct GatewayConfig {
     pub closed: Arc<AtomicBool>,
     /// Set only if the program was started under the name `minio`.
     pub minio: Option<MinioDefaults>,
+    /// The process's workers, among which the listener's own are listed.
+    pub workers: Workers,
 }
 
 impl GatewayConfig {
@@ -118,6 +121,7 @@ impl GatewayConfig {
             sampling: Sampling::default(),
             closed: Arc::default(),
             minio: None,
+            workers: Workers::default(),
         }
     }
 }
@@ -261,7 +265,7 @@ impl Gateway {
             access_log: config.access_log,
             sampling: config.sampling,
         });
-        front.spawn(keyring.watch());
+        front.scope(&config.workers).spawn(keyring.worker());
         let gateway = Self { address, shared, front };
         gateway.also_listen(listener, config.secure);
         tracing::info!(%address, "listening for S3");

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use holdfast_cluster::router::RouteError;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::seam::Seams;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -34,7 +35,7 @@ pub struct Lease<'a> {
 /// A kind of job.
 #[async_trait]
 pub trait Job: Clone + Send + Sync + 'static {
-    /// The name of the kind, for logs.
+    /// The name of the kind, for logs and for the list of workers.
     const KIND: &'static str;
     /// Bits that are set in the otherwise random ID of each worker.
     const WORKER_MARK: u64 = 0;
@@ -60,39 +61,69 @@ pub trait Job: Clone + Send + Sync + 'static {
     async fn step(&self, record: Self::Record, context: Self::Context) -> Result<Self::Record, Self::Error>;
 }
 
-/// Works on the jobs that no other gateway holds, until the future is dropped.
-pub async fn run<J: Job>(job: J, seams: Seams) {
-    let mut workers = JoinSet::new();
-    // When each revision of each job was first seen.
-    let mut seen = BTreeMap::new();
-    loop {
-        sleep(POLL_INTERVAL).await;
-        while workers.try_join_next().is_some() {}
-        let Ok(records) = job.pending().await else {
-            // The root group is down, or runs a release without this kind of job.
-            sleep(TAKEOVER_AFTER).await;
-            continue;
-        };
-        let before = std::mem::take(&mut seen);
-        for mut record in records {
-            let (name, lease) = (J::name(&record), J::lease(&mut record));
-            let revision = (name.clone(), *lease.revision);
-            let since = before.get(&revision).copied().unwrap_or_else(Instant::now);
-            seen.insert(revision, since);
-            if lease.worker.is_none() || since.elapsed() > TAKEOVER_AFTER {
-                *lease.worker = Some(seams.random.next_u64() | J::WORKER_MARK);
-                let work = work(job.clone(), record);
-                workers.spawn(seams.turns.light(async move {
-                    if let Err(error) = work.await {
-                        tracing::debug!(kind = J::KIND, name, %error, "failed to save a job; another worker resumes it");
-                    }
-                }));
+/// The worker that runs the jobs of one kind that no other gateway holds.
+pub struct JobRunner<J> {
+    job: J,
+    seams: Seams,
+    running: JoinSet<()>,
+    /// When each revision of each job was first seen.
+    seen: BTreeMap<(String, u64), Instant>,
+}
+
+impl<J: Job> JobRunner<J> {
+    pub fn new(job: J, seams: Seams) -> Self {
+        Self { job, seams, running: JoinSet::new(), seen: BTreeMap::new() }
+    }
+
+    fn start(&mut self, mut record: J::Record, activity: &Activity) {
+        *J::lease(&mut record).worker = Some(self.seams.random.next_u64() | J::WORKER_MARK);
+        let (job, name, activity) = (self.job.clone(), J::name(&record), activity.clone());
+        let busy = activity.begin();
+        self.running.spawn(self.seams.turns.light(async move {
+            let _busy = busy;
+            if let Err(error) = run_steps(job, record, &activity).await {
+                tracing::debug!(kind = J::KIND, name, %error, "failed to save a job; another worker resumes it");
             }
-        }
+        }));
     }
 }
 
-async fn work<J: Job>(job: J, mut record: J::Record) -> Result<(), RouteError> {
+impl<J: Job> Worker for JobRunner<J> {
+    const NAME: &'static str = J::KIND;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(POLL_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let records = match self.job.pending().await {
+            Ok(records) => records,
+            // The root group is down, or runs a release without this kind of job.
+            Err(error) => {
+                activity.failed(error);
+                return Next::After(TAKEOVER_AFTER + POLL_INTERVAL);
+            }
+        };
+        while self.running.try_join_next().is_some() {}
+        let before = std::mem::take(&mut self.seen);
+        for mut record in records {
+            let (name, lease) = (J::name(&record), J::lease(&mut record));
+            let revision = (name, *lease.revision);
+            let since = before.get(&revision).copied().unwrap_or_else(Instant::now);
+            self.seen.insert(revision, since);
+            if lease.worker.is_none() || since.elapsed() > TAKEOVER_AFTER {
+                self.start(record, activity);
+            }
+        }
+        if !self.running.is_empty() {
+            activity.progress(format!("running jobs: {}", self.running.len()));
+        }
+        Next::Interval
+    }
+}
+
+/// Runs one job until it has no work left, or a save fails.
+async fn run_steps<J: Job>(job: J, mut record: J::Record, activity: &Activity) -> Result<(), RouteError> {
     let mut saved = None;
     loop {
         *J::lease(&mut record).revision += 1;
@@ -116,6 +147,7 @@ async fn work<J: Job>(job: J, mut record: J::Record) -> Result<(), RouteError> {
                 record = next;
             }
             Err(error) => {
+                activity.failed(format_args!("{}: {error}", J::name(&record)));
                 *J::lease(&mut record).waiting = Some(error.to_string());
                 sleep(POLL_INTERVAL).await;
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::id::GroupId;
 use holdfast_wire::metrics::MetricsPage;
 use holdfast_wire::replication::{Era, ProgressSelection, SiteRole};
@@ -75,20 +76,6 @@ impl ReplicationSampler {
         collect(page, &self.sample.lock(), self.clock.unix_millis())
     }
 
-    /// Keeps the sample up to date. Never returns.
-    pub async fn watch(&self) {
-        loop {
-            match self.read().await {
-                Ok(buckets) => *self.sample.lock() = ReplicationSample { buckets, outdated: false },
-                Err(error) => {
-                    tracing::debug!(%error, "failed to read the state of replication; will retry");
-                    self.sample.lock().outdated = true;
-                }
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
-    }
-
     async fn read(&self) -> Result<Vec<ObservedReplication>, RouteError> {
         let votes = self.router.membership().view().local_voter(GroupId::ROOT).is_some();
         // Unlike the list of buckets, the progress costs nothing in a cluster without replication.
@@ -96,6 +83,27 @@ impl ReplicationSampler {
             return Ok(Vec::new());
         }
         observe(&self.router, &*self.clock, None).await
+    }
+}
+
+impl Worker for ReplicationSampler {
+    const NAME: &'static str = "replication-metrics";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(POLL_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        match self.read().await {
+            Ok(buckets) => *self.sample.lock() = ReplicationSample { buckets, outdated: false },
+            Err(error) => {
+                tracing::debug!(%error, "failed to read the state of replication; will retry");
+                activity.failed(error);
+                self.sample.lock().outdated = true;
+            }
+        }
+        Next::Interval
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::Router;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_gateway::minio::{MinioDefaults, PendingBuckets};
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
@@ -44,28 +45,20 @@ impl BucketCreator {
         MinioDefaults { any_region: *any_region, origins: origins.clone(), pending: self.clone() }
     }
 
-    /// Creates the buckets that must exist before the node is ready.
-    pub async fn create_at_startup(self: Arc<Self>) {
-        for bucket in &self.config.buckets {
-            self.ensure(bucket.clone()).await;
-        }
-        self.convert_folders(None).await;
-    }
-
-    async fn ensure(&self, DefaultBucket { name, policy }: DefaultBucket) {
+    async fn ensure(&self, DefaultBucket { name, policy }: DefaultBucket, activity: Option<&Activity>) {
         let mut documents = Ownership::documents(None, self.ownership, &Acl::private(ACCOUNT));
         documents.extend(policy.map(|policy| (Document::Policy, policy)));
-        create_bucket(&self.router, name, ACCOUNT, &documents).await;
+        create_bucket(&self.router, name, ACCOUNT, &documents, activity).await;
     }
 
-    async fn convert_folders(&self, only: Option<String>) {
+    async fn convert_folders(&self, only: Option<String>, activity: Option<&Activity>) {
         let mut kept = self.creating.lock().await;
         let found = self.on_disk(move |files, path| directory::pending_buckets(files, &path, only.as_deref())).await;
         for name in found.unwrap_or_default() {
             if kept.contains(&name) {
                 continue;
             }
-            self.ensure(DefaultBucket::private(name.clone())).await;
+            self.ensure(DefaultBucket::private(name.clone()), activity).await;
             let folder = name.clone();
             let removed = self.on_disk(move |files, path| directory::remove_folder(files, &path, &folder)).await;
             if let Some(Err(error)) = removed {
@@ -85,10 +78,30 @@ impl BucketCreator {
     }
 }
 
+/// The worker that creates the buckets which must exist before the node is ready.
+pub struct StartupBuckets(pub Arc<BucketCreator>);
+
+impl Worker for StartupBuckets {
+    const NAME: &'static str = "minio-buckets";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        None
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        for bucket in &self.0.config.buckets {
+            self.0.ensure(bucket.clone(), Some(activity)).await;
+        }
+        self.0.convert_folders(None, Some(activity)).await;
+        Next::Stop
+    }
+}
+
 #[async_trait::async_trait]
 impl PendingBuckets for BucketCreator {
     async fn create(&self, name: Option<&str>) {
         // After the timeout, the folder remains for the next request.
-        let _ = tokio::time::timeout(REQUEST_TIMEOUT, self.convert_folders(name.map(str::to_owned))).await;
+        let _ = tokio::time::timeout(REQUEST_TIMEOUT, self.convert_folders(name.map(str::to_owned), None)).await;
     }
 }

@@ -71,7 +71,7 @@ enum ClusterAction {
     },
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,
-    /// List the background workers of every node, with their progress and last error
+    /// List the background workers of every node and gateway, with their progress and last error
     Workers,
     /// Pause or resume automatic rebalancing
     #[command(subcommand)]

@@ -63,9 +63,9 @@ pub fn routes() -> Vec<Route> {
             Method::GET,
             "/v1/cluster/workers",
             "cluster workers",
-            "List the background workers of every node",
+            "List the background workers of every node and gateway",
         )
-        .json(|admin, _| async move { Ok(workers::of_all_nodes(&admin.cluster).await?) }),
+        .json(|admin, _| async move { Ok(workers::collect(&admin.cluster).await?) }),
         RouteSpec::new(
             Method::POST,
             "/v1/cluster/rebalance",

@@ -1,6 +1,9 @@
-//! The background workers of every node.
+//! The background workers of every node and gateway.
 
-use futures::future::join_all;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use holdfast_wire::encryption::key_report::KeyReport;
 use holdfast_wire::error::CallError;
 use holdfast_wire::worker::{WORKERS, WorkerStatus};
 use schemars::JsonSchema;
@@ -9,10 +12,21 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::{Cluster, OperationError, READ_TIMEOUT};
 use crate::command::table::table;
 
-/// The background workers of all nodes.
+const COLUMNS: [&str; 7] = ["WORKER", "STATE", "LAST RUN", "INTERVAL", "THROTTLE", "ERRORS", "PROGRESS"];
+const OLDER_RELEASE: &str = "runs an older release that does not report its workers";
+const INCOMPLETE: &str =
+    "gateways may be missing: too many voters of the root group are down, slow, just started, or on an older release";
+
+/// The background workers of all nodes and gateways.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ClusterWorkers {
     pub nodes: Vec<NodeWorkers>,
+    /// The gateways that have reported in the last 30 seconds, including those in a node's process. Sorted by name.
+    #[serde(default)]
+    pub gateways: Vec<GatewayWorkers>,
+    /// Whether a majority of the root group has listed its gateways. If not, some may be missing.
+    #[serde(default)]
+    pub gateways_complete: bool,
 }
 
 /// The background workers of one node.
@@ -24,6 +38,19 @@ pub struct NodeWorkers {
     pub error: Option<String>,
     /// Sorted by name. Empty unless `state` is `up`.
     pub workers: Vec<WorkerReport>,
+}
+
+/// The background workers of one gateway, as of its last report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GatewayWorkers {
+    /// The gateway's node name, or else its host name.
+    pub gateway: String,
+    /// Distinguishes gateways of the same name. It begins with the S3 listen address.
+    pub instance: String,
+    /// Milliseconds since the report, which is repeated every 10 seconds. The ages in `workers` exclude this time.
+    pub report_age_ms: u64,
+    /// Sorted by name. Null if the gateway runs a release that does not report its workers.
+    pub workers: Option<Vec<WorkerReport>>,
 }
 
 /// Whether a node has listed its workers.
@@ -52,7 +79,7 @@ pub struct WorkerReport {
     pub interval_ms: Option<u64>,
     /// How the worker limits its load. Null if it does not.
     pub throttle: Option<String>,
-    /// The number of errors since the node started.
+    /// The number of errors since the process started.
     pub errors: u64,
     /// The most recent error, even if later rounds have succeeded.
     pub last_error: Option<String>,
@@ -73,48 +100,85 @@ impl NodeWorkers {
         let (state, error) = match &response {
             Ok(_) => (WorkersAvailability::Up, None),
             // That is how a node refuses a path that it does not know.
-            Err(CallError::Malformed { .. }) => (
-                WorkersAvailability::OlderRelease,
-                Some("runs an older release that does not report its workers".to_owned()),
-            ),
+            Err(CallError::Malformed { .. }) => (WorkersAvailability::OlderRelease, Some(OLDER_RELEASE.to_owned())),
             Err(error) => (WorkersAvailability::Down, Some(format!("is down: {error}"))),
         };
         Self { node, state, error, workers: response.unwrap_or_default().into_iter().map(Into::into).collect() }
     }
 }
 
+impl GatewayWorkers {
+    fn of((report, age): (KeyReport, Duration)) -> Self {
+        let workers = report.workers.map(|workers| workers.into_iter().map(Into::into).collect());
+        Self { gateway: report.gateway, instance: report.listen, report_age_ms: age.as_millis() as u64, workers }
+    }
+}
+
 /// Queries every node concurrently. This needs no quorum.
-pub async fn of_all_nodes(cluster: &Cluster) -> Result<ClusterWorkers, OperationError> {
+pub async fn collect(cluster: &Cluster) -> Result<ClusterWorkers, OperationError> {
     let view = cluster.known_view()?;
     let requests = view.layout().nodes.iter().map(|info| async {
         NodeWorkers::of(info.name.clone(), cluster.call_node(info.id, WORKERS, &(), READ_TIMEOUT).await)
     });
-    Ok(ClusterWorkers { nodes: join_all(requests).await })
+    let (nodes, found) = join(join_all(requests), cluster.gateway_workers()).await;
+    let gateways = found.reports.into_iter().map(GatewayWorkers::of).collect();
+    Ok(ClusterWorkers { nodes, gateways, gateways_complete: found.complete })
 }
 
-/// Formats a table of workers, followed by a line for each last error and each node that did not list its workers.
+/// Formats the workers of the nodes, and then those of the gateways.
 pub fn text(all: &ClusterWorkers) -> String {
-    let workers = || all.nodes.iter().flat_map(|node| node.workers.iter().map(|worker| (&node.node, worker)));
-    let rows = workers().map(|(node, worker)| {
-        vec![
-            node.clone(),
-            worker.name.clone(),
-            if worker.busy { "busy" } else { "idle" }.to_owned(),
-            worker.last_run_age_ms.map_or("never".to_owned(), |ms| format!("{} ago", duration(ms))),
-            worker.interval_ms.map_or("-".to_owned(), duration),
-            worker.throttle.clone().unwrap_or("-".to_owned()),
-            worker.errors.to_string(),
-            worker.progress.clone().unwrap_or_default(),
-        ]
-    });
-    let table = table(["NODE", "WORKER", "STATE", "LAST RUN", "INTERVAL", "THROTTLE", "ERRORS", "PROGRESS"], rows);
-    let errors = workers().filter_map(|(node, worker)| {
-        let (error, age) = (worker.last_error.as_ref()?, duration(worker.last_error_age_ms?));
-        Some(format!("{node} {}: last error {age} ago: {error}\n", worker.name))
-    });
-    let missing = all.nodes.iter().filter_map(|node| Some(format!("{} {}\n", node.node, node.error.as_ref()?)));
-    let notes: String = errors.chain(missing).collect();
-    if notes.is_empty() { table } else { format!("{table}\n{notes}") }
+    nodes_text(&all.nodes) + &gateways_text(&all.gateways, all.gateways_complete)
+}
+
+/// A table, followed by a line for each last error and each node that did not list its workers.
+fn nodes_text(nodes: &[NodeWorkers]) -> String {
+    let workers = || nodes.iter().flat_map(|node| node.workers.iter().map(|worker| (&node.node, worker)));
+    let rows = workers().map(|(node, worker)| row(vec![node.clone()], worker, "ago"));
+    let table = table(["NODE"].into_iter().chain(COLUMNS), rows);
+    let errors = workers().filter_map(|(node, worker)| last_error(node, worker, "ago"));
+    let missing = nodes.iter().filter_map(|node| Some(format!("{} {}\n", node.node, node.error.as_ref()?)));
+    table + &paragraph(errors.chain(missing).collect())
+}
+
+/// The same for gateways, whose ages count from their reports.
+fn gateways_text(gateways: &[GatewayWorkers], complete: bool) -> String {
+    let (mut rows, mut errors, mut missing) = (Vec::new(), String::new(), String::new());
+    for GatewayWorkers { gateway, instance, report_age_ms, workers } in gateways {
+        let is_ambiguous = gateways.iter().any(|other| other.gateway == *gateway && other.instance != *instance);
+        let name = if is_ambiguous { format!("{gateway} ({instance})") } else { gateway.clone() };
+        for worker in workers.iter().flatten() {
+            rows.push(row(vec![name.clone(), format!("{} ago", duration(*report_age_ms))], worker, "before"));
+            errors.extend(last_error(&format!("gateway {name}"), worker, "before the report"));
+        }
+        missing.extend(workers.is_none().then(|| format!("gateway {name} {OLDER_RELEASE}\n")));
+    }
+    missing.extend((!complete).then(|| format!("{INCOMPLETE}\n")));
+    let table = (!rows.is_empty()).then(|| table(["GATEWAY", "REPORTED"].into_iter().chain(COLUMNS), rows));
+    paragraph(table.unwrap_or_default()) + &paragraph(errors + &missing)
+}
+
+/// Appends the [`COLUMNS`] of a worker to `cells`. `suffix` follows an age.
+fn row(mut cells: Vec<String>, worker: &WorkerReport, suffix: &str) -> Vec<String> {
+    cells.extend([
+        worker.name.clone(),
+        if worker.busy { "busy" } else { "idle" }.to_owned(),
+        worker.last_run_age_ms.map_or("never".to_owned(), |ms| format!("{} {suffix}", duration(ms))),
+        worker.interval_ms.map_or("-".to_owned(), duration),
+        worker.throttle.clone().unwrap_or("-".to_owned()),
+        worker.errors.to_string(),
+        worker.progress.clone().unwrap_or_default(),
+    ]);
+    cells
+}
+
+fn last_error(process: &str, worker: &WorkerReport, suffix: &str) -> Option<String> {
+    let (error, age) = (worker.last_error.as_ref()?, duration(worker.last_error_age_ms?));
+    Some(format!("{process} {}: last error {age} {suffix}: {error}\n", worker.name))
+}
+
+/// Puts an empty line before a text that is not empty.
+fn paragraph(text: String) -> String {
+    if text.is_empty() { text } else { format!("\n{text}") }
 }
 
 /// Formats milliseconds in a unit that suits their size.
@@ -150,10 +214,41 @@ mod tests {
             NodeWorkers::of("n2".to_owned(), Err(CallError::Malformed { reason: "no such path: /workers".to_owned() })),
             NodeWorkers::of("n3".to_owned(), Err(CallError::Unreachable { reason: "refused".to_owned() })),
         ];
-        let text = text(&ClusterWorkers { nodes });
+        let text = text(&ClusterWorkers { nodes, gateways: Vec::new(), gateways_complete: true });
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[1].split_whitespace().collect::<Vec<_>>().join(" "), "n1 gc busy 14 s ago 15 s - 3 group 2");
         assert_eq!(lines[3], "n1 gc: last error 5 min ago: group 1: no quorum");
         assert!(lines[4].starts_with("n2 runs an older release") && lines[5].starts_with("n3 is down"), "{text}");
+    }
+
+    #[test]
+    fn the_text_gives_the_age_of_each_report_and_names_what_is_unknown_about_gateways() {
+        let kms = WorkerStatus {
+            name: "kms".to_owned(),
+            busy: false,
+            progress: None,
+            last_run_age_ms: Some(300),
+            errors: 2,
+            last_error: Some(WorkerError { message: "sealed".to_owned(), age_ms: 300 }),
+            interval_ms: Some(5000),
+            throttle: None,
+        };
+        let gateway = |name: &str, listen: &str, workers| {
+            let report = KeyReport { gateway: name.into(), listen: listen.into(), workers, ..KeyReport::default() };
+            GatewayWorkers::of((report, Duration::from_secs(7)))
+        };
+        let gateways =
+            vec![gateway("a", ":1", Some(vec![kms])), gateway("b", ":1", None), gateway("b", ":2", Some(Vec::new()))];
+        let text = text(&ClusterWorkers { nodes: Vec::new(), gateways, gateways_complete: false });
+        let lines: Vec<_> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+        let expected = [
+            "GATEWAY REPORTED WORKER STATE LAST RUN INTERVAL THROTTLE ERRORS PROGRESS",
+            "a 7 s ago kms idle 300 ms before 5 s - 2",
+            "",
+            "gateway a kms: last error 300 ms before the report: sealed",
+            "gateway b (:1) runs an older release that does not report its workers",
+            INCOMPLETE,
+        ];
+        assert_eq!(lines[2..], expected, "{text}");
     }
 }

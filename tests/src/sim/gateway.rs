@@ -55,6 +55,7 @@ impl GatewayPlan {
             let memory = (self.name == "g1").then_some(8 << 20);
             Arc::new(BodyCache::new(memory, vec![tier], Some(&secret), seams.random.clone()))
         });
+        let workers = listener.workers.clone();
         let migrates = cache.is_some();
         let remotes = remote_shared(&seams);
         let mut settings = GatewaySettings { secret, remotes, cache, ..GatewaySettings::new(listener, &seams) };
@@ -66,16 +67,17 @@ impl GatewayPlan {
         let AssembledGateway { server: _server, service, metrics, .. } =
             assemble(settings, router.clone(), seams.clone()).await.expect("the simulated port is free");
         if migrates {
-            tokio::spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).run(seams.clone()));
+            workers
+                .spawn(MigrationJob::new(service.stores().clone(), seams.clock.clone(), day_ms).worker(seams.clone()));
         }
         if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
             if self.replicates {
-                tokio::spawn(ReplicationJob::new(replicator.clone()).run(seams.clone()));
+                workers.spawn(ReplicationJob::new(replicator.clone()).worker(seams.clone()));
             }
             if self.delivers {
-                tokio::spawn(
+                workers.spawn(
                     Delivery::new(router, targets, replicator, region, metrics.deliveries().clone(), seams.clone())
-                        .run(),
+                        .worker(),
                 );
             }
         }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::future::BoxFuture;
 use holdfast_cluster::router::RouteError;
+use holdfast_cluster::worker::Worker;
 use holdfast_gateway_store::migration::{MigratingBucket, MigrationError};
 use holdfast_gateway_store::{LEASE, Stores};
 use holdfast_wire::bucket::Bucket;
@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use self::settings::MigrationStartError;
-use crate::jobs::{self, Job, Lease};
+use crate::jobs::{Job, JobRunner, Lease};
 
 /// How long a migration is announced: longer than any lease, even if clock rates differ by a fifth.
 const ANNOUNCE_DURATION: Duration = LEASE.saturating_add(Duration::from_secs(1));
@@ -49,9 +49,9 @@ impl MigrationJob {
         Self { stores, clock, day_ms, latest: Arc::default() }
     }
 
-    /// Works on the migrations that no other gateway holds, until the future is dropped.
-    pub fn run(self, seams: Seams) -> BoxFuture<'static, ()> {
-        Box::pin(jobs::run(self, seams))
+    /// The worker for the migrations that no other gateway holds.
+    pub fn worker(self, seams: Seams) -> impl Worker {
+        JobRunner::new(self, seams)
     }
 
     /// The migrations that had not ended at the last poll.

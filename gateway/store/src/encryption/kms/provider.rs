@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::encryption::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy};
 use holdfast_wire::seam::{Net, Random, Scheduler};
 use tokio::time::Instant;
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 use super::bucket_keys::BucketKeys;
 use super::config::{KmsConfig, KmsFiles};
 use super::status::KmsStatus;
-use super::transit::Transit;
+use super::transit::{PROBE_INTERVAL, Transit};
 use crate::encryption::{Binding, DataKey, DecryptError, KeyProvider, KeyProviderError, KeyRing, key_name};
 
 /// The keys of the KMS and, optionally, of the key ring. A key ID always means a KMS key. The ring unwraps the data
@@ -41,13 +42,9 @@ impl KmsKeys {
         Self { config, ring, transit, bucket_keys }
     }
 
-    /// Signs in, renews the token, probes the KMS and drops expired keys, until the future is dropped.
-    pub async fn run(self: Arc<Self>) {
-        loop {
-            let interval = self.transit.probe().await;
-            self.bucket_keys.drop_expired();
-            self.transit.wait_for_next_probe(interval).await;
-        }
+    /// The worker that signs in, renews the token, probes the KMS and drops expired keys.
+    pub fn worker(self: Arc<Self>) -> impl Worker {
+        KmsWorker(self)
     }
 
     pub fn config(&self) -> &KmsConfig {
@@ -144,5 +141,29 @@ impl KeyProvider for KmsKeys {
 impl fmt::Debug for KmsKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("KmsKeys").field("config", &self.config).field("ring", &self.ring).finish_non_exhaustive()
+    }
+}
+
+struct KmsWorker(Arc<KmsKeys>);
+
+impl Worker for KmsWorker {
+    const NAME: &'static str = "kms";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(PROBE_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let delay = self.0.transit.probe().await;
+        if let Some(error) = self.0.transit.status().error {
+            activity.failed(error);
+        }
+        self.0.bucket_keys.drop_expired();
+        Next::After(delay)
+    }
+
+    async fn wait(&mut self) {
+        self.0.transit.until_request_fails().await;
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use tokio::sync::{Notify, Semaphore};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use zeroize::Zeroizing;
 
 use super::client::{Data, VaultClient, VaultError};
@@ -26,7 +26,7 @@ use crate::breaker::CircuitBreaker;
 use crate::encryption::{DecryptError, KEY_LEN, KeyProviderError, WrappingKey, key_name};
 
 /// The interval between probes of a healthy KMS.
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+pub const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval between probes while they or other requests fail.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between probes when the token is about to expire.
@@ -125,10 +125,10 @@ impl Transit {
         lifetime.map_or(PROBE_INTERVAL, |left| (left / 3).clamp(SHORTEST_INTERVAL, PROBE_INTERVAL))
     }
 
-    /// Waits for `interval`, or less if a request finds the KMS unavailable.
-    pub async fn wait_for_next_probe(&self, interval: Duration) {
-        sleep(interval.min(RETRY_INTERVAL)).await;
-        let _ = timeout(interval.saturating_sub(RETRY_INTERVAL), self.failed.notified()).await;
+    /// Resolves when a request has found the KMS unavailable, but not before [`RETRY_INTERVAL`] has passed.
+    pub async fn until_request_fails(&self) {
+        sleep(RETRY_INTERVAL).await;
+        self.failed.notified().await;
     }
 
     /// The status, except for the size of the cache.

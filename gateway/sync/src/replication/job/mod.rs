@@ -17,6 +17,7 @@ use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture, Shared};
 use holdfast_cluster::router::RouteError;
+use holdfast_cluster::worker::Worker;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::replication::{
     PassCause, ProgressSelection, ReplicationChange, ReplicationLink, ReplicationPass, ReplicationProgress, SiteRole,
@@ -27,7 +28,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use self::pass::PassStep;
 use super::Replicator;
 use super::gate::history;
-use crate::jobs::{self, Job, Lease};
+use crate::jobs::{Job, JobRunner, Lease};
 
 /// The delay before whatever has failed is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -63,9 +64,9 @@ impl ReplicationJob {
         Self { replicator }
     }
 
-    /// Works on the jobs that are due and that no other gateway holds, until the future is dropped.
-    pub fn run(self, seams: Seams) -> BoxFuture<'static, ()> {
-        Box::pin(jobs::run(self, seams))
+    /// The worker for the jobs that are due and that no other gateway holds.
+    pub fn worker(self, seams: Seams) -> impl Worker {
+        JobRunner::new(self, seams)
     }
 
     /// Reports if that is due, and then waits briefly for the pass.

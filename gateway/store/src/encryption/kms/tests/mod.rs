@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::Workers;
 use holdfast_wire::encryption::{Encryption, KmsChoice, Salt};
 use holdfast_wire::seam::{MemoryNet, OsRandom, Scheduler};
 use parking_lot::Mutex;
@@ -51,7 +52,7 @@ impl Rig {
         let listener = net.host("vault").listen("vault:8200").await.unwrap();
         let mut tasks = JoinSet::new();
         tasks.spawn(fake::serve(listener, vault.clone()));
-        tasks.spawn(keys.clone().run());
+        tasks.spawn(Workers::default().run(keys.clone().worker()));
         Self { keys, vault, file, net, _tasks: tasks }
     }
 

@@ -1,0 +1,143 @@
+//! The workers that collect what [`Cluster::status`] cannot read from the current heartbeats.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
+use holdfast_wire::balance::{BALANCE, Balance};
+use holdfast_wire::id::GroupId;
+use holdfast_wire::remote::RemoteBucket;
+use tokio::time::Instant;
+
+use super::{Cluster, READ_TIMEOUT, WATCH_INTERVAL};
+
+/// How often the zones of the nodes are fetched. The root leader collects them at the same interval.
+const ZONES_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the storage sample for metrics and health checks is renewed.
+const STORAGE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the buckets are read while a remote fails.
+const REMOTES_INTERVAL: Duration = Duration::from_secs(10);
+
+impl Cluster {
+    /// Starts the workers that keep the [`status`](Self::status) up to date.
+    pub fn spawn_samplers(&self, workers: &Workers) {
+        workers.spawn(ProblemSampler { cluster: self.clone(), was_at_rest: false });
+        workers.spawn(ZoneSampler(self.clone()));
+        workers.spawn(StorageSampler(self.clone()));
+        if self.remotes.is_some() {
+            workers.spawn(RemoteSampler(self.clone()));
+        }
+    }
+}
+
+/// Records when problems begin, and why nodes are unreachable.
+struct ProblemSampler {
+    cluster: Cluster,
+    was_at_rest: bool,
+}
+
+impl Worker for ProblemSampler {
+    const NAME: &'static str = "status-problems";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(WATCH_INTERVAL)
+    }
+
+    async fn work(&mut self, _: &Activity) -> Next {
+        let cluster = &self.cluster;
+        // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.
+        let at_rest = cluster.router.membership().view().is_at_rest(Instant::now());
+        if !(std::mem::replace(&mut self.was_at_rest, at_rest) && at_rest)
+            && let Some(status) = cluster.status()
+        {
+            let silent = status.nodes.into_iter().filter(|node| !node.alive);
+            let calls = silent.map(|node| async move { Some((node.id, cluster.unreachable(&node.address).await?)) });
+            let unreachable = join_all(calls).await.into_iter().flatten().collect();
+            cluster.since.lock().silent(unreachable);
+        }
+        Next::Interval
+    }
+}
+
+/// Fetches the zones of the nodes, and the replacements of those that are down, from the root leader's plan.
+struct ZoneSampler(Cluster);
+
+impl Worker for ZoneSampler {
+    const NAME: &'static str = "status-zones";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(ZONES_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let cluster = &self.0;
+        let leader = cluster.router.membership().view().leader(GroupId::ROOT);
+        let Some(leader) = leader else {
+            cluster.since.lock().adopt_plan(Balance::default());
+            return Next::After(WATCH_INTERVAL);
+        };
+        let plan = cluster.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await;
+        if let Err(error) = &plan {
+            tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry");
+            activity.failed(error);
+        }
+        cluster.since.lock().adopt_plan(plan.unwrap_or_default());
+        Next::Interval
+    }
+}
+
+/// Renews the sample of erasure coding.
+struct StorageSampler(Cluster);
+
+impl Worker for StorageSampler {
+    const NAME: &'static str = "status-storage";
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        Some(STORAGE_INTERVAL)
+    }
+
+    async fn work(&mut self, _: &Activity) -> Next {
+        if self.0.known_view().is_err() {
+            return Next::After(WATCH_INTERVAL);
+        }
+        self.0.refresh_storage().await;
+        Next::Interval
+    }
+}
+
+/// Finds out which of the failing remotes are dispensable.
+struct RemoteSampler(Cluster);
+
+impl Worker for RemoteSampler {
+    const NAME: &'static str = "status-remotes";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(WATCH_INTERVAL)
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let cluster = &self.0;
+        let mut failing: BTreeSet<_> =
+            cluster.remotes.iter().flat_map(|remotes| remotes.errors()).map(|(name, _)| name).collect();
+        if failing.is_empty() {
+            return Next::Interval;
+        }
+        match cluster.router.buckets().await {
+            Ok(buckets) => {
+                for at in buckets.iter().filter_map(RemoteBucket::needed_by) {
+                    failing.remove(&at.remote);
+                }
+                *cluster.dispensable.lock() = failing;
+            }
+            Err(error) => {
+                tracing::debug!(%error, "failed to read which buckets need a remote; will retry");
+                activity.failed(error);
+            }
+        }
+        Next::After(REMOTES_INTERVAL)
+    }
+}
