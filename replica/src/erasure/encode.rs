@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::{BlobId, GroupId};
 use tokio::time::Instant;
 
@@ -14,7 +15,6 @@ use crate::blob::{BlobError, BlobForm};
 use crate::custody::Custody;
 use crate::custody::unreduced::UnreducedCopy;
 use crate::group::RaftGroup;
-use crate::worker::{Activity, Next, Throttle, Worker};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// It does not apply while the disk is crowded.

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::id::GroupId;
 
 use super::Erasure;
 use crate::group::RaftGroup;
-use crate::worker::{Activity, Next, Worker};
 
 /// Keeps the node's knowledge of the switch recent, or clears it.
 pub struct ErasureSwitchReader(pub Arc<Erasure>);

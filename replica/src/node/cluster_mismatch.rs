@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::handshake::{self, HandshakeError};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, GroupId};
@@ -18,7 +19,6 @@ use super::{NodeConfig, NodeIdentity};
 use crate::index::Index;
 use crate::index::engine::Engine;
 use crate::member::NodeHealth;
-use crate::worker::{Activity, Next, Worker};
 
 /// Timeout of one handshake, and the interval between attempts at start.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -176,11 +176,11 @@ impl Worker for MismatchCheck {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_cluster::worker::Workers;
     use holdfast_wire::id::NodeId;
     use holdfast_wire::seam::{MemoryNet, OsRandom};
 
     use super::*;
-    use crate::worker::Workers;
 
     /// A node whose only peer is of another cluster, if there is one yet.
     async fn watches(foreign: bool, met: bool) -> Option<String> {

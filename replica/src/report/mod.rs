@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use holdfast_cluster::worker::Grid;
 use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, UnreadableBlobs};
 use holdfast_wire::request::TrailingField;
@@ -27,7 +28,6 @@ use crate::index::engine::{Engine, EngineOutage};
 use crate::log::Log;
 use crate::member::marks::durable_mark;
 use crate::member::{Divergence, Member, NodeHealth};
-use crate::worker::Grid;
 
 pub use load::LoadMeter;
 

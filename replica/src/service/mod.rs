@@ -17,6 +17,7 @@ mod write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::Workers;
 use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::encryption::key_report::KeyReports;
@@ -41,7 +42,6 @@ use crate::task::hold::BackupHolds;
 use crate::task::lifecycle::LifecycleStats;
 use crate::task::scrub::Scrub;
 use crate::task::split::Splitting;
-use crate::worker::Workers;
 
 /// The timeout of requests that carry no deadline.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(8);

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
+
 use super::leader_transfer::{LeadershipHandoff, candidates};
 use crate::blob::BlobStore;
 use crate::log::Log;
 use crate::member::{Member, NodeHealth};
-use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(400);
 /// The delay before a failed leadership transfer is retried.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::heartbeat::{Heartbeat, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::service::Service;
@@ -12,7 +13,6 @@ use holdfast_wire::transport::RemoteReplica;
 use tokio::time::timeout;
 
 use crate::member::{Divergence, Member};
-use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(600);
 /// The timeout of a request for a fresh heartbeat.

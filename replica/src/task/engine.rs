@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use tokio::time::Instant;
 
 use super::leader_transfer::transfer_all;
 use crate::index::engine::{Engine, EngineOutage};
 use crate::member::{Member, NodeHealth};
 use crate::report::TOLERATED_OUTAGE;
-use crate::worker::{Activity, Next, Worker};
 
 /// Shorter than [`TOLERATED_OUTAGE`], so that an outage is noticed before it counts.
 const INTERVAL: Duration = Duration::from_millis(200);

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedSettings, FeedStatus};
@@ -18,7 +19,7 @@ use crate::feed::bound::{self, StrictBacklog};
 use crate::group::RaftGroup;
 use crate::index::command::{Command, FeedCommand};
 use crate::member::NodeHealth;
-use crate::worker::{Activity, GroupWorker, Next, Throttle, Worker};
+use crate::worker::GroupWorker;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(20));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Grid, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Seams;
@@ -20,7 +21,7 @@ use crate::group::RaftGroup;
 use crate::index::IndexError;
 use crate::index::command::Command;
 use crate::member::NodeHealth;
-use crate::worker::{Activity, Grid, IdleGroups, Next, Throttle, Worker};
+use crate::worker::IdleGroups;
 
 /// Directories are searched for orphans once in this many rounds.
 const ROUNDS_PER_ORPHAN_SEARCH: u64 = 20;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::transport::PeerTarget;
 
 use crate::member::Member;
-use crate::worker::{Activity, Next, Worker};
 
 /// The path of an invitation, whose head is the sender's peer address. Older releases refuse it as an unknown path.
 pub const INVITE: &str = "/invite";

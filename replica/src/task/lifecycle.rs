@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::error::CallError;
@@ -18,7 +19,7 @@ use crate::group::RaftGroup;
 use crate::index::apply::awaits_delivery;
 use crate::index::command::{Command, CommandOutcome, Expired};
 use crate::member::Member;
-use crate::worker::{Activity, IdleGroups, Next, Throttle, Worker};
+use crate::worker::IdleGroups;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(50));

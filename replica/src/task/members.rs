@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::Activity;
 use holdfast_wire::heartbeat::GroupStatus;
 use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
@@ -22,7 +23,7 @@ use crate::erasure::recode::lead::GroupLead;
 use crate::erasure::{Erasure, recode, seats};
 use crate::group::{MemberFacts, RaftGroup};
 use crate::index::command::Command;
-use crate::worker::{Activity, GroupWorker};
+use crate::worker::GroupWorker;
 
 /// The timeout of one step. The next round resumes it.
 const STEP_TIMEOUT: Duration = Duration::from_secs(8);

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::member::Member;
 use crate::member::marks::PeerMarks;
-use crate::worker::{Activity, Next, Worker};
 
 /// The interval at which groups are quiesced and resumed. It adds to the failover time of a quiescent group.
 const QUIESCENCE_INTERVAL: Duration = Duration::from_millis(200);

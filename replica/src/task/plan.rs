@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, MoveReason, NodeFigures, PlacementObstacle};
 use holdfast_wire::erasure::ShardStorage;
 use holdfast_wire::error::CallError;
@@ -34,7 +35,6 @@ use crate::plan::silence::SilenceTimers;
 use crate::plan::split::{self, ShardSize};
 use crate::plan::targets::{PlanInput, VoterChanges};
 use crate::plan::{Amounts, BalancePlan, Cooldowns, GroupReport, NodeReport, is_stranded, plan};
-use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(5);

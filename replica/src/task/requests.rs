@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use holdfast_cluster::worker::{Activity, Throttle};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::id::RequestId;
 use holdfast_wire::seam::Random;
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 use crate::group::RaftGroup;
 use crate::index::command::Command;
 use crate::member::Member;
-use crate::worker::{Activity, GroupWorker, Throttle};
+use crate::worker::GroupWorker;
 
 /// Commands that are proposed together. Each displaces 64 requests.
 const COMMANDS: usize = 32;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::error::CallError;
@@ -18,7 +19,6 @@ use crate::coordinator::{Coordinator, buckets, propose, push};
 use crate::group::RaftGroup;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::member::Member;
-use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(400);
 /// The interval until the first layout is committed, which a new cluster waits for.

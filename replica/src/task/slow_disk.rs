@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::histogram::{BOUNDS, HistogramCounts};
 use holdfast_wire::id::NodeId;
 use tokio::time::Instant;
@@ -18,7 +19,6 @@ use super::leader_transfer::{LeadershipHandoff, candidates};
 use crate::blob::BlobStore;
 use crate::log::{Log, SLOW_P99_US};
 use crate::member::{Member, NodeHealth};
-use crate::worker::{Activity, Next, Worker};
 
 const INTERVAL: Duration = Duration::from_millis(600);
 /// The number of intervals whose syncs are evaluated together.

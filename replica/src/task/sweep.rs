@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Throttle};
+
 use crate::group::RaftGroup;
 use crate::index::{Index, IndexError};
-use crate::worker::{Activity, GroupWorker, Throttle};
+use crate::worker::GroupWorker;
 
 pub const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(2));
 

@@ -4,10 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::Activity;
+
 use crate::blob::BlobStore;
 use crate::group::RaftGroup;
 use crate::member::{Groups, NodeHealth};
-use crate::worker::{Activity, GroupWorker};
+use crate::worker::GroupWorker;
 
 /// Trims the log of every group, and stops the node if the blob store has failed to sync.
 pub struct LogTrimmer {

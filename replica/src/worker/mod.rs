@@ -3,6 +3,5 @@
 mod idle;
 mod per_group;
 
-pub use holdfast_cluster::worker::{Activity, Grid, Next, Throttle, Worker, Workers};
 pub use idle::IdleGroups;
 pub use per_group::{GroupWorker, PerGroup};

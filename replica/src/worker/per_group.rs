@@ -7,9 +7,9 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::GroupId;
 
-use super::{Activity, Next, Throttle, Worker};
 use crate::group::RaftGroup;
 use crate::member::Groups;
 

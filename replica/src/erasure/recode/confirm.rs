@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use holdfast_cluster::worker::Throttle;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -14,7 +15,6 @@ use crate::custody::share::{self, ShareState};
 use crate::erasure::Erasure;
 use crate::group::RaftGroup;
 use crate::index::IndexError;
-use crate::worker::Throttle;
 
 /// The RPC path that takes a [`CopyQuery`] and returns a [`CopyConfirmation`].
 pub const CONFIRM_COPIES: &str = "/blob/confirm";

@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_cluster::worker::Activity;
 use holdfast_wire::erasure::{CodeWidth, CodingWait};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::BlobId;
@@ -36,7 +37,6 @@ use crate::custody::report::{self, CustodyReport, CustodyReports};
 use crate::group::RaftGroup;
 use crate::index::BlobRow;
 use crate::index::command::Command;
-use crate::worker::Activity;
 
 /// The time until the next step, after one that found nothing to do or failed.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::id::GroupId;
@@ -16,7 +17,6 @@ use crate::format::Format;
 use crate::group::{GroupParts, Guards, RaftGroup, ReadRounds, Timings};
 use crate::index::{Effects, Index};
 use crate::node::{NodeConfig, NodeIdentity};
-use crate::worker::{Activity, Next, Worker};
 
 /// A group may have to wait for its parent or for a sweep before it can start, and no event signals that.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::heartbeat::{Layout, RaftRole};
 use holdfast_wire::id::GroupId;
 use holdfast_wire::planted::PlantedBug;
@@ -14,7 +15,7 @@ use crate::group::{FormerGroup, RaftGroup};
 use crate::index::Index;
 use crate::position::{Ballot, Position};
 use crate::task::sweep;
-use crate::worker::{Activity, GroupWorker, Next, Throttle, Worker};
+use crate::worker::GroupWorker;
 
 /// Leaves the groups that have removed this node.
 pub(super) struct GroupLeaver(pub Arc<HostedGroups>);

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use groups::GroupStarter;
+use holdfast_cluster::worker::Workers;
 use holdfast_wire::encryption::key_report::KeyReports;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::NodeInfo;
@@ -46,7 +47,6 @@ use crate::task::hold::BackupHolds;
 use crate::task::leader_transfer::transfer_all;
 use crate::task::scrub::Scrub;
 use crate::task::split::Splitting;
-use crate::worker::Workers;
 
 /// The owner of a node's parts. Workers and request handlers get the parts that they need, never the host.
 pub(super) struct Host {

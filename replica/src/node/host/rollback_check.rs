@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::DurableMark;
 use holdfast_wire::id::{GroupId, NodeId};
@@ -22,7 +23,6 @@ use crate::file::Files;
 use crate::index::Index;
 use crate::member::marks::MARKS;
 use crate::node::{NodeIdentity, rollback};
-use crate::worker::{Activity, Next, Worker};
 
 /// The timeout of a request for marks.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);

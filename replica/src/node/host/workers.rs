@@ -1,5 +1,7 @@
 //! Gives each background worker the parts of the node that it needs.
 
+use holdfast_cluster::worker::Throttle;
+
 use super::Host;
 use super::leaving::{DirectoryCleaner, GroupLeaver};
 use super::rollback_check::RollbackCheck;
@@ -23,7 +25,7 @@ use crate::task::slow_disk::SlowDiskMonitor;
 use crate::task::split::{SplitDriver, SplitPreparer};
 use crate::task::sweep::IndexSweeper;
 use crate::task::trim::LogTrimmer;
-use crate::worker::{PerGroup, Throttle};
+use crate::worker::PerGroup;
 
 impl Host {
     /// Starts the workers that require the log's groups to be running.

@@ -1,5 +1,6 @@
 //! Repairs one blob of the queue: fetches or rebuilds a copy, or refills a fragment.
 
+use holdfast_cluster::worker::Throttle;
 use holdfast_wire::id::BlobId;
 use holdfast_wire::transport::PeerTarget;
 use tokio::time::Instant;
@@ -12,7 +13,6 @@ use crate::custody::wanted::{RepairItem, RepairOutcome};
 use crate::custody::{Custody, survey};
 use crate::erasure::refill::{RefillError, refill};
 use crate::group::RaftGroup;
-use crate::worker::Throttle;
 
 /// Ensures that this node has its intact share of a blob, unless nothing references it any more. Only one fetch with a
 /// `throttle` runs at a time.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::{GroupId, NodeId};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,7 +21,6 @@ use crate::custody::Custody;
 use crate::custody::share::{self, ShareState};
 use crate::custody::wanted::{RepairItem, RepairOutcome};
 use crate::group::RaftGroup;
-use crate::worker::{Activity, Next, Throttle, Worker};
 
 /// The number of concurrent fetches.
 const PARALLEL: usize = 4;

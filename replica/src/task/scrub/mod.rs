@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 use holdfast_wire::seam::Clock;
@@ -28,7 +29,6 @@ use crate::group::RaftGroup;
 use crate::index::BlobRow;
 use crate::index::engine::Engine;
 use crate::member::Groups;
-use crate::worker::{Activity, Next, Throttle, Worker};
 
 /// The checkpoint is saved after this many blobs.
 const SAVE_INTERVAL: u64 = 200;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::worker::Activity;
 use tokio::time::Instant;
 
 use super::ScrubWorker;
 use crate::group::RaftGroup;
-use crate::worker::Activity;
 
 /// The payload bytes that are read at once.
 const CHUNK: usize = 1 << 20;

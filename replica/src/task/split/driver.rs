@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::split::{PREPARED, Prepared, Split, SplitProgress};
@@ -16,7 +17,6 @@ use crate::coordinator::{propose, push};
 use crate::index::ActiveSplit;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::member::Member;
-use crate::worker::{Activity, Next, Worker};
 
 /// A split that makes no progress for this long is cancelled.
 const STALL_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 600 });

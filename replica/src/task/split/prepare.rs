@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_cluster::worker::{Activity, Throttle};
 use holdfast_wire::split::Split;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
@@ -10,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::{ACTIVE_INTERVAL, IDLE_INTERVAL, Splitting};
 use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
-use crate::worker::{Activity, GroupWorker, Throttle};
+use crate::worker::GroupWorker;
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 const THROTTLE: Throttle = Throttle::Proportional(3);
