@@ -1,6 +1,8 @@
-//! A whole gateway in this thread: the real server, operations and router over an in-memory replica. A request is
-//! delivered in pieces, as by a network, and the response is read to its end. Randomness is deterministic.
+//! A whole gateway in this thread: the real server, operations and router over a real node in memory. A request is
+//! delivered in pieces, as by a network, and the response is read to its end. Randomness is deterministic, and timers
+//! advance only while every task is waiting.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,16 +14,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use holdfast_cluster::membership::{Dial, Membership};
-use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway::assembly::{GatewaySettings, assemble};
 use holdfast_gateway::auth::RootKey;
 use holdfast_gateway::http::{Gateway, GatewayConfig};
-use holdfast_gateway::s3::replica::Replica;
 use holdfast_gateway_protocol::secret::SigningSecret;
+use holdfast_test_node::TestNode;
 use holdfast_wire::seam::{Clock, Connection, Listener, Net, Random, Scheduler, Seams, SystemClock};
-use holdfast_wire::service::Service;
-use holdfast_wire::transport::PeerTarget;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::runtime::{Builder, Runtime};
@@ -32,10 +30,12 @@ pub const ACCESS_KEY: &str = "AKIAHOLDFASTROOT";
 pub const SECRET_KEY: &str = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
 /// The domain for virtual-hosted buckets.
 pub const DOMAIN: &str = "s3.test";
-/// The number of scheduler turns that the gateway gets to respond.
-const TURNS: u32 = 1000;
-/// No response takes this long, except on a very busy machine.
+/// How long a client waits before it gives up an invalid or incomplete request.
+const CLIENT_TIMEOUT: Duration = Duration::from_millis(50);
+/// No response takes this long.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A node keeps deleted objects and request IDs for minutes, so it is replaced after this many inputs.
+const INPUTS_PER_NODE: u32 = 2000;
 
 /// Unix seconds. The library that verifies signatures uses only the system clock.
 pub fn now() -> i64 {
@@ -45,8 +45,9 @@ pub fn now() -> i64 {
 pub struct FuzzGateway {
     runtime: Runtime,
     door: mpsc::UnboundedSender<Line>,
-    replica: Replica,
+    node: TestNode,
     _gateway: Gateway,
+    inputs: u32,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,34 +83,56 @@ impl Answer {
     }
 }
 
-struct Dialed(Replica);
-
-impl Dial for Dialed {
-    fn dial(&self, _: PeerTarget) -> Arc<dyn Service> {
-        Arc::new(self.0.clone())
-    }
-}
+thread_local!(static GATEWAY: RefCell<FuzzGateway> = RefCell::new(FuzzGateway::start()));
 
 impl FuzzGateway {
-    /// Runs `work` with this thread's gateway, its replica emptied before.
+    /// Runs `work` with this thread's gateway, whose node has only an empty bucket.
     pub fn with<T>(work: impl FnOnce(&Self) -> T) -> T {
-        thread_local!(static STAND: FuzzGateway = FuzzGateway::start());
-        STAND.with(|stand| {
-            stand.replica.clear();
-            work(stand)
-        })
+        GATEWAY.with_borrow_mut(|gateway| {
+            gateway.inputs += 1;
+            if gateway.inputs > INPUTS_PER_NODE {
+                *gateway = Self::start();
+            }
+            gateway.reset();
+        });
+        Self::resume(work)
+    }
+
+    /// Runs `work` with this thread's gateway, in the state in which it was left.
+    pub fn resume<T>(work: impl FnOnce(&Self) -> T) -> T {
+        GATEWAY.with_borrow(work)
     }
 
     fn start() -> Self {
-        let runtime = Builder::new_current_thread().enable_time().build().expect("a runtime");
+        let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
         let (door, callers) = mpsc::unbounded_channel();
-        let replica = Replica::default();
-        let gateway = runtime.block_on(start(replica.clone(), callers));
-        Self { runtime, door, replica, _gateway: gateway }
+        let (node, gateway) = runtime.block_on(start(callers));
+        Self { runtime, door, node, _gateway: gateway, inputs: 0 }
     }
 
-    pub fn replica(&self) -> &Replica {
-        &self.replica
+    /// Prepares or inspects the state of the node.
+    pub fn on_node<T>(&self, work: impl AsyncFnOnce(&TestNode) -> T) -> T {
+        self.runtime.block_on(work(&self.node))
+    }
+
+    /// See [`TestNode::reset`].
+    pub fn reset(&self) {
+        self.runtime.block_on(self.node.reset());
+    }
+
+    /// See [`TestNode::put`].
+    pub fn put(&self, key: &str, text: &'static str) -> u64 {
+        self.runtime.block_on(self.node.put(key, text))
+    }
+
+    /// See [`TestNode::keys`].
+    pub fn keys(&self) -> Vec<String> {
+        self.runtime.block_on(self.node.keys())
+    }
+
+    /// See [`TestNode::stored`].
+    pub fn stored(&self, key: &str) -> Bytes {
+        self.runtime.block_on(self.node.stored(key))
     }
 
     /// Sends a request in these pieces and returns the response. The request must make the gateway close the
@@ -120,24 +143,17 @@ impl FuzzGateway {
 
     /// The same for an invalid or incomplete request. The client disconnects after the gateway has had time to respond.
     pub fn ask_whatever(&self, pieces: impl IntoIterator<Item = Bytes>) -> Answer {
-        self.send(pieces, Some(TURNS))
+        self.send(pieces, Some(CLIENT_TIMEOUT))
     }
 
-    fn send(&self, pieces: impl IntoIterator<Item = Bytes>, turns: Option<u32>) -> Answer {
+    fn send(&self, pieces: impl IntoIterator<Item = Bytes>, client_timeout: Option<Duration>) -> Answer {
         let shared = Arc::new(Wire::default());
         let line = Line { pieces: pieces.into_iter().collect(), paused: false, shared: shared.clone() };
         assert!(self.door.send(line).is_ok(), "the gateway listens");
         let serving = async {
-            match turns {
+            match client_timeout {
                 None => shared.until(Side::Done).await,
-                Some(turns) => {
-                    for _ in 0..turns {
-                        tokio::task::yield_now().await;
-                        if *shared.side.lock() != Side::Open {
-                            break;
-                        }
-                    }
-                }
+                Some(limit) => tokio::time::timeout(limit, shared.until(Side::Done)).await.unwrap_or_default(),
             }
             shared.hang_up();
             shared.until(Side::Gone).await;
@@ -149,7 +165,7 @@ impl FuzzGateway {
     }
 }
 
-async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gateway {
+async fn start(callers: mpsc::UnboundedReceiver<Line>) -> (TestNode, Gateway) {
     let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).expect("a sound key");
     let net = Arc::new(QueueListener(Mutex::new(Some(callers))));
     let seams = Seams {
@@ -159,11 +175,10 @@ async fn start(replica: Replica, callers: mpsc::UnboundedReceiver<Line>) -> Gate
         random: Arc::new(Counted::default()),
         turns: Scheduler::default(),
     };
-    let local: Arc<dyn Service> = Arc::new(replica.clone());
-    let membership = Membership::start_with(Arc::new(Dialed(replica)), Some(local), Vec::new(), seams.clone());
-    let router = Router::new(membership, seams.clone(), RouterOptions::default());
+    let node = TestNode::start_with(seams.clone()).await;
     let config = GatewayConfig { domains: vec![DOMAIN.to_owned()], ..GatewayConfig::new("stand", root) };
-    assemble(GatewaySettings::new(config, &seams), router, seams).await.expect("a gateway").server
+    let gateway = assemble(GatewaySettings::new(config, &seams), node.router(), seams).await.expect("a gateway");
+    (node, gateway.server)
 }
 
 /// Parses the last response, skipping interim ones.

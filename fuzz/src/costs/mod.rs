@@ -35,6 +35,7 @@ impl Parser {
         let input = (self.input)(scale);
         let mut least = Cost { micros: u64::MAX, peak: u64::MAX };
         for run in 1..=5 {
+            inputs::prepare();
             let before = cpu_micros();
             let ((), peak) = measured(|| (self.run)(&input));
             least = Cost { micros: least.micros.min(cpu_micros() - before), peak: least.peak.min(peak as u64) };

@@ -99,8 +99,8 @@ pub fn run(data: &[u8]) {
         FuzzGateway::with(|stand| {
             let pieces: Vec<Bytes> = cut(&bytes, places).into_iter().map(Bytes::copy_from_slice).collect();
             let answer = stand.ask_whatever(pieces.into_iter().filter(|piece| !piece.is_empty()));
-            let there = !stand.replica().keys().is_empty();
-            (answer, there.then(|| stand.replica().stored("k")))
+            let there = !stand.keys().is_empty();
+            (answer, there.then(|| stand.stored("k")))
         })
     };
     let judge = |(answer, stored): &(Answer, Option<Bytes>)| {

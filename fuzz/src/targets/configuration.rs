@@ -47,7 +47,7 @@ pub fn text(xml: &str, path: &[&str]) -> Option<String> {
 /// Puts a configuration, and returns what was stored. A refusal must have a code, and must store nothing.
 pub fn put(stand: &FuzzGateway, target: &str, kind: Document, body: &[u8]) -> Option<String> {
     let answer = stand.ask([super::signed("PUT", target, body.to_vec())]);
-    let stored = stand.replica().0.lock().configuration.documents.get(&kind).cloned();
+    let stored = stand.on_node(async |node| node.bucket().await).document(kind).map(str::to_owned);
     let is_refused = matches!(answer.status, 400 | 501) && !answer.code().is_empty() && stored.is_none();
     assert!(answer.status == 200 || is_refused, "{}: {}", answer.text(), String::from_utf8_lossy(body));
     stored

@@ -136,12 +136,12 @@ pub fn run(data: &[u8]) {
     FuzzGateway::with(|stand| {
         let answer = stand.ask([Bytes::from(request.bytes())]);
         let shown = || format!("{answer:?}\n{}", String::from_utf8_lossy(&request.body));
-        let keys = stand.replica().keys();
+        let keys = stand.keys();
         assert!(answer.status >= 200 && answer.status < 500 || answer.status == 501, "{}", shown());
         if !keys.is_empty() || answer.status < 300 {
             assert!(allowed, "a form is taken that its policy does not allow: {}", shown());
             assert_eq!(keys, [key.as_str()], "another key than the form says: {}", shown());
-            assert!(stand.replica().stored(&key) == file, "other bytes than the form has: {}", shown());
+            assert!(stand.stored(&key) == file, "other bytes than the form has: {}", shown());
         } else if allowed {
             // Rejected for a reason other than the policy or signature.
             let forbidden =

@@ -3,8 +3,8 @@
 
 use arbitrary::Unstructured;
 use holdfast_gateway_sync::feed::rules::NotificationRules;
+use holdfast_test_node::{BUCKET, webhook};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::remote::{Remote, RemoteSetting};
 
 use super::configuration::{AFFIXES, KEYS, leaf, put, sent, text, within, written};
 use super::{one, signed};
@@ -47,10 +47,7 @@ fn rule(u: &mut Unstructured<'_>) -> arbitrary::Result<(String, Option<[bool; KE
 
 /// Adds the target `hook`, and opens it to the bucket.
 pub fn add_target(stand: &FuzzGateway) {
-    let settings = [(RemoteSetting::Kind, "webhook".to_owned()), (RemoteSetting::Buckets, "bucket".to_owned())];
-    let (endpoint, region, access_key) = ("http://hook.test".to_owned(), String::new(), String::new());
-    let remote = Remote { endpoint, region, access_key, sealed: Vec::new(), settings: settings.into() };
-    stand.replica().0.lock().remotes.stores.insert("hook".to_owned(), remote);
+    stand.on_node(async |node| node.set_remote("hook", webhook(BUCKET)).await);
 }
 
 /// Returns whether rules were stored.
@@ -68,7 +65,8 @@ pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
             assert_eq!(KEYS.map(|key| parsed.matching("hook", &written(key)).is_some()), expected, "{document}");
         }
         let returned = stand.ask([signed("GET", TARGET, Vec::new())]).body;
-        stand.replica().0.lock().configuration.documents.clear();
+        stand.reset();
+        add_target(stand);
         assert_eq!(put(stand, TARGET, Document::Notification, &returned).as_ref(), Some(&kept));
         Ok(true)
     })

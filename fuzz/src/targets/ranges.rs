@@ -11,8 +11,6 @@ use crate::second::sigv4::sha256;
 use crate::stand::FuzzGateway;
 
 const TEXTS: [&str; 3] = ["", "h", "holdfast-holdfast"];
-/// The modification time that the replica reports for objects stored without one.
-const MODIFIED: i64 = 1_000_000_000;
 
 fn number(u: &mut Unstructured<'_>) -> arbitrary::Result<String> {
     Ok(match u.int_in_range(0..=5)? {
@@ -49,11 +47,12 @@ fn tags(u: &mut Unstructured<'_>) -> arbitrary::Result<(String, Vec<(bool, Strin
 }
 
 pub fn run(data: &[u8]) {
-    let _ = judge(&mut Unstructured::new(data));
+    let _ = FuzzGateway::with(|stand| judge(stand, &mut Unstructured::new(data)));
 }
 
-fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
+fn judge(stand: &FuzzGateway, u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let text = *one(u, &TEXTS)?;
+    let modified = (stand.put("a", text) / 1000) as i64;
     let head = u.ratio(1, 4)?;
     let mut headers = Vec::new();
     let (mut matches, mut none_match, mut since, mut unless) = (None, None, None, None);
@@ -70,7 +69,7 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     }
     for (name, found) in [("if-modified-since", &mut since), ("if-unmodified-since", &mut unless)] {
         if u.ratio(1, 3)? {
-            let at = *one(u, &[MODIFIED, MODIFIED - 1, MODIFIED + 1, 0, 951_782_400, 4_000_000_000])?;
+            let at = *one(u, &[modified, modified - 1, modified + 1, 0, 951_782_400, 4_000_000_000])?;
             *found = Some(at);
             headers.push((name, http_date(at)));
         }
@@ -85,9 +84,9 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     let size = text.len() as u64;
     let expected = match (matches, unless, none_match, since) {
         (Some(false), ..) => 412,
-        (None, Some(at), ..) if MODIFIED > at => 412,
+        (None, Some(at), ..) if modified > at => 412,
         (_, _, Some(false), _) => 304,
-        (_, _, None, Some(at)) if MODIFIED <= at => 304,
+        (_, _, None, Some(at)) if modified <= at => 304,
         _ => match asked.as_deref().map_or(Ranged::All, |asked| range(asked, size)) {
             Ranged::All => 200,
             Ranged::Part(..) => 206,
@@ -99,25 +98,22 @@ fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
     request.add("host", "stand");
     headers.iter().for_each(|(name, value)| request.add(name, value));
     sign(&mut request, &scope(0), &sha256(b""));
-    FuzzGateway::with(|stand| {
-        stand.replica().set("a", text);
-        let answer = stand.ask([Bytes::from(request.bytes())]);
-        let shown = || format!("expected {expected}: {answer:?}\n{headers:?} of {size} bytes");
-        assert_eq!(answer.status, expected, "{}", shown());
-        match asked.as_deref().map_or(Ranged::All, |asked| range(asked, size)) {
-            Ranged::Part(first, count) if answer.status == 206 => {
-                let last = (first + count).saturating_sub(1);
-                let told = format!("bytes {first}-{last}/{size}");
-                assert_eq!(answer.header("content-range"), Some(&*told), "{}", shown());
-                let part = &text.as_bytes()[first as usize..(first + count) as usize];
-                assert!(head || answer.body == part, "{}", shown());
-            }
-            _ if answer.status == 200 => assert!(head || answer.body == text.as_bytes(), "{}", shown()),
-            _ => {}
+    let answer = stand.ask([Bytes::from(request.bytes())]);
+    let shown = || format!("expected {expected}: {answer:?}\n{headers:?} of {size} bytes");
+    assert_eq!(answer.status, expected, "{}", shown());
+    match asked.as_deref().map_or(Ranged::All, |asked| range(asked, size)) {
+        Ranged::Part(first, count) if answer.status == 206 => {
+            let last = (first + count).saturating_sub(1);
+            let told = format!("bytes {first}-{last}/{size}");
+            assert_eq!(answer.header("content-range"), Some(&*told), "{}", shown());
+            let part = &text.as_bytes()[first as usize..(first + count) as usize];
+            assert!(head || answer.body == part, "{}", shown());
         }
-        if head {
-            assert!(answer.body.is_empty(), "{}", shown());
-        }
-    });
+        _ if answer.status == 200 => assert!(head || answer.body == text.as_bytes(), "{}", shown()),
+        _ => {}
+    }
+    if head {
+        assert!(answer.body.is_empty(), "{}", shown());
+    }
     Ok(())
 }

@@ -145,7 +145,7 @@ pub fn run(data: &[u8]) {
         let answer = stand.ask_whatever([Bytes::from(bytes.clone())]);
         let shown = || format!("{answer:?}\n{}", String::from_utf8_lossy(&bytes));
         let gone = ["NoSuchKey", "NoSuchVersion", "NoSuchUpload"].contains(&&*answer.code());
-        let acted = (200..300).contains(&answer.status) || gone || !stand.replica().keys().is_empty();
+        let acted = (200..300).contains(&answer.status) || gone || !stand.keys().is_empty();
         let preflight = read.as_ref().is_some_and(|read| read.method == "OPTIONS");
         assert!(right || !acted || preflight, "a forged request was taken: {}", shown());
         if right && !edited {

@@ -76,7 +76,7 @@ pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
             let path: Vec<_> = ["WebsiteConfiguration"].into_iter().chain(leaf.split('/')).collect();
             assert_eq!(texts(&returned, &path), texts(&body, &path), "{leaf} of {document}");
         }
-        stand.replica().clear();
+        stand.reset();
         assert_eq!(put(stand, TARGET, Document::Website, &returned).as_ref(), Some(&kept));
 
         let website = stored::read(&kept).expect("a stored configuration is readable");

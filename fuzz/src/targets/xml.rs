@@ -213,7 +213,7 @@ pub fn run(data: &[u8]) {
     let Ok(xml) = document(&mut u, names) else { return };
     FuzzGateway::with(|stand| {
         for key in ["a", "b", "c"] {
-            stand.replica().set(key, "text");
+            stand.put(key, "text");
         }
         let mut target = target.to_owned();
         if target.ends_with("uploadId=") {
@@ -238,7 +238,7 @@ pub fn run(data: &[u8]) {
         assert!(!declares || !refers || answer.status >= 400, "a declaration was taken: {}", shown());
         if answer.status >= 300 {
             assert!(!answer.code().is_empty(), "a refusal without a code: {}", shown());
-            assert_eq!(stand.replica().keys(), ["a", "b", "c"], "refused, and changed something: {}", shown());
+            assert_eq!(stand.keys(), ["a", "b", "c"], "refused, and changed something: {}", shown());
             return;
         }
         match names[0] {
@@ -252,7 +252,7 @@ pub fn run(data: &[u8]) {
                 told.sort();
                 assert!(quiet || told == named, "told of others than were named: {}", shown());
                 let left = ["a", "b", "c"].iter().filter(|key| !named.iter().any(|name| name == *key));
-                let kept = stand.replica().keys();
+                let kept = stand.keys();
                 assert!(left.clone().all(|key| kept.iter().any(|kept| kept == key)), "deleted another: {}", shown());
             }
             "Tagging" => {

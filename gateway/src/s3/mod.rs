@@ -31,9 +31,6 @@ mod proxy;
 pub(crate) mod put;
 mod read;
 pub(crate) mod rename;
-#[cfg(any(test, feature = "fuzzing"))]
-#[path = "tests/replica.rs"]
-pub mod replica;
 pub(crate) mod replication;
 pub(crate) mod request;
 pub(crate) mod stubs;

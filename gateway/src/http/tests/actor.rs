@@ -9,9 +9,11 @@ use super::*;
 async fn every_write_names_its_client_even_from_another_task() {
     let stand = Stand::start().await;
     let send = async |request: Request, action| {
+        let writes = stand.node.writes();
         let response = stand.send(&request.sign()).await;
         assert!(response.status < 300, "{}", response.text());
-        let actor = stand.replica.0.lock().last_actor.take().expect("the write has an actor");
+        assert!(stand.node.writes() > writes);
+        let actor = stand.node.requests().last_actor.expect("the write has an actor");
         assert_eq!((&*actor.principal, &*actor.address, actor.action), (ACCESS_KEY, "127.0.0.1", action));
         assert_eq!(actor.request.map(|tag| tag.to_string()).as_deref(), response.header("x-amz-request-id"));
         response

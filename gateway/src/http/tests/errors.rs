@@ -79,7 +79,7 @@ async fn a_scope_that_is_another_is_told() {
 #[tokio::test]
 async fn the_real_operations_say_what_they_are_about() {
     let stand = Stand::start().await;
-    stand.replica.set("key", "hello");
+    stand.node.put("key", "hello").await;
     let copy = ("x-amz-copy-source", "/bucket/key?versionId=nope");
     let version = [("ArgumentName", "versionId"), ("ArgumentValue", "nope")];
     let list = [("ArgumentName", "x-amz-acl"), ("ArgumentValue", "nonsense")];
@@ -124,5 +124,5 @@ async fn the_real_operations_say_what_they_are_about() {
             );
         }
     }
-    assert_eq!(stand.replica.keys(), ["key"]);
+    assert_eq!(stand.node.keys().await, ["key"]);
 }

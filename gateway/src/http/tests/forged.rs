@@ -1,6 +1,6 @@
 //! Table-driven tests of forged requests, for every way to send credentials and for the core S3 operations. Each
 //! request is first sent unmodified and must be accepted. It is then sent with one defect at a time and must be
-//! rejected with the correct code and no effect. The real operations run against an in-memory replica.
+//! rejected with the correct code and no effect. The real operations run against a real node in memory.
 
 mod chunked;
 mod form;
@@ -10,18 +10,15 @@ mod session;
 
 use std::collections::BTreeSet;
 
-use holdfast_cluster::membership::Membership;
-use holdfast_cluster::router::{RouteError, Router, RouterOptions};
-use holdfast_wire::handshake::ClusterSecret;
+use holdfast_cluster::router::RouteError;
+use holdfast_test_node::TestNode;
 use holdfast_wire::identity::{Identities, IdentityChange, Role};
 use holdfast_wire::seam::OsRandom;
-use holdfast_wire::service::Service;
 
 use super::*;
+use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
 use crate::auth::session::{SessionClaims, SessionKey};
 use crate::auth::{IdentitySource, Keyring};
-use crate::s3::replica::Replica;
-use crate::s3::{S3Config, S3Service};
 
 /// The status and error code of a rejection.
 type Refusal = (u16, &'static str);
@@ -50,7 +47,7 @@ impl IdentitySource for Known {
 /// A gateway with the real operations behind it.
 pub struct Stand {
     gateway: Gateway,
-    pub replica: Replica,
+    pub node: TestNode,
     keyring: Arc<Keyring>,
     /// The names of the mutations that were tried, and the number of requests.
     tried: parking_lot::Mutex<(BTreeSet<String>, usize)>,
@@ -67,20 +64,12 @@ impl Stand {
             IdentityChange::Role("role".to_owned(), Some(role)),
         ];
         let known = Identities { version: 1, ..Identities::default().change(changes).unwrap() };
-        let root = RootKey::new(ACCESS_KEY, SigningSecret::new(SECRET_KEY)).unwrap();
-        let keyring = Keyring::new(root, &ClusterSecret::new(""), seams.clock.clone(), Some(Arc::new(Known(known))));
-        let keyring = Arc::new(keyring);
+        let node = TestNode::start().await;
+        let mut settings = GatewaySettings::new(config(Limits::default()), &seams);
+        settings.identities = Some(Arc::new(Known(known)));
+        let AssembledGateway { server, keyring, .. } = assemble(settings, node.router(), seams).await.unwrap();
         keyring.refresh().await;
-        let replica = Replica::default();
-        let local: Arc<dyn Service> = Arc::new(replica.clone());
-        let membership = Membership::start_with(Arc::new(replica.clone()), Some(local), Vec::new(), seams.clone());
-        let router = Router::new(membership, seams.clone(), RouterOptions::default());
-        let buckets = router.clone();
-        let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
-        let buckets: Arc<dyn BucketSource> = Arc::new(buckets);
-        let config = GatewayConfig { keyring: Some(keyring.clone()), ..config(Limits::default()) };
-        let gateway = Gateway::start(config, seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());
-        Self { gateway: gateway.await.unwrap(), replica, keyring, tried: Default::default() }
+        Self { gateway: server, node, keyring, tried: Default::default() }
     }
 
     pub fn host(&self) -> String {
@@ -101,14 +90,14 @@ impl Stand {
 
     /// Asserts that the valid request is accepted.
     async fn accepts(&self, way: &str, request: &Request) -> Option<String> {
-        self.replica.set("key", "hello");
+        self.node.put("key", "hello").await;
         let answer = self.send(request).await;
         (answer.status >= 300).then(|| format!("{way}, unchanged: {} {}", answer.status, answer.text()))
     }
 
     /// Asserts that the mutated request is rejected as expected and has no effect.
     async fn refuses(&self, way: &str, mutation: &str, request: &Request, expected: &[Refusal]) -> Option<String> {
-        let before = self.replica.writes();
+        let before = self.node.writes();
         let answer = self.send(request).await;
         let mut tried = self.tried.lock();
         tried.0.insert(format!("{} {mutation}", way.split(':').next().unwrap_or(way)));
@@ -117,7 +106,7 @@ impl Stand {
         let right = expected
             .iter()
             .any(|(status, name)| answer.status == *status && code.as_ref().is_none_or(|code| code == name));
-        let untouched = self.replica.writes() == before;
+        let untouched = self.node.writes() == before;
         (!right || !untouched)
             .then(|| format!("{way}, {mutation}: {} {}, wrote: {}", answer.status, answer.code(), !untouched))
     }

@@ -1,5 +1,5 @@
 //! A request is either carried out as intended or rejected without any effect. The real operations run against an
-//! in-memory replica.
+//! in-memory node.
 
 use super::forged::Stand;
 use super::*;
@@ -18,19 +18,19 @@ async fn ask(stand: &Stand, request: Request, status: u16) -> Response {
 async fn documents_mean_what_xml_says() {
     let stand = Stand::start().await;
     for key in ["ab", "a&b", "chart-\u{1f4c8}", "chart-", "r\r"] {
-        stand.replica.set(key, "x");
+        stand.node.put(key, "x").await;
     }
     let delete = |keys: &str| request(&stand, "POST", "/bucket?delete").body(&format!("<Delete>{keys}</Delete>"));
     let keys = "<Object><Key>a<![CDATA[&]]>b</Key></Object><Object><Key>chart-&#128200;</Key></Object>";
     ask(&stand, delete(keys), 200).await;
-    assert_eq!(stand.replica.keys(), ["ab", "chart-", "r\r"]);
+    assert_eq!(stand.node.keys().await, ["ab", "chart-", "r\r"]);
     let told = ask(&stand, delete("<Object><Key>r&#13;</Key></Object>"), 200).await;
-    assert_eq!((told.element("Key").as_deref(), stand.replica.keys().len()), (Some("r&#13;"), 2));
+    assert_eq!((told.element("Key").as_deref(), stand.node.keys().await.len()), (Some("r&#13;"), 2));
     let mut wide = delete("");
     let text = "\u{feff}<Delete><Object><Key>ab</Key></Object></Delete>";
     wide.body = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     ask(&stand, wide, 200).await;
-    assert_eq!(stand.replica.keys(), ["chart-"]);
+    assert_eq!(stand.node.keys().await, ["chart-"]);
     // Whether the key can be deleted is asked of the whole request, as it was signed.
     let expected = delete("<Object><Key>chart-</Key></Object>").header("expect", "100-continue");
     let mut connection = Connection::open(&stand.host()).await;
@@ -39,7 +39,7 @@ async fn documents_mean_what_xml_says() {
     assert_eq!(connection.response(false).await.unwrap().status, 100);
     connection.write(&expected.body).await;
     assert_eq!(connection.response(false).await.unwrap().status, 200);
-    assert!(stand.replica.keys().is_empty());
+    assert!(stand.node.keys().await.is_empty());
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn names_that_xml_cannot_write_are_done_and_said_or_refused_without_a_trac
     assert!(listed.contains("<Key>k&#x1;</Key>") && listed.contains("<Key>plain</Key>"), "{listed}");
     let both = "<Delete><Object><Key>plain</Key></Object><Object><Key>k\u{1}</Key></Object></Delete>";
     let refused = ask(&stand, request(&stand, "POST", "/bucket?delete").body(both), 400).await;
-    assert_eq!((refused.code().as_str(), stand.replica.keys().len()), ("MalformedXML", 2));
+    assert_eq!((refused.code().as_str(), stand.node.keys().await.len()), ("MalformedXML", 2));
 
     let begun = ask(&stand, request(&stand, "POST", "/bucket/u%01?uploads="), 200).await;
     assert_eq!(begun.element("Key"), None, "{}", begun.text());
@@ -62,7 +62,7 @@ async fn names_that_xml_cannot_write_are_done_and_said_or_refused_without_a_trac
     let part = format!("<Part><PartNumber>1</PartNumber><ETag>{}</ETag></Part>", part.header("etag").unwrap());
     let complete = format!("<CompleteMultipartUpload>{part}</CompleteMultipartUpload>");
     ask(&stand, request(&stand, "POST", &at).body(&complete), 200).await;
-    assert_eq!(stand.replica.keys(), ["k\u{1}", "plain", "u\u{1}"]);
+    assert_eq!(stand.node.keys().await, ["k\u{1}", "plain", "u\u{1}"]);
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn what_is_not_done_is_refused() {
     let hold = "<Retention><EventHold>ON</EventHold></Retention>";
     let refused = ask(&stand, request(&stand, "PUT", "/bucket/k?retention=").body(hold), 501).await;
     assert_eq!(refused.element("Element").as_deref(), Some("EventHold"));
-    assert_eq!(stand.replica.writes(), 0);
+    assert_eq!(stand.node.writes(), 0);
 }
 
 #[tokio::test]
@@ -162,7 +162,7 @@ async fn who_signs_nothing_learns_the_region_and_chooses_no_headers() {
     let stand = Stand::start().await;
     let answer = stand.send(&request(&stand, "HEAD", "/bucket")).await;
     assert_eq!((answer.status, answer.header("x-amz-bucket-region")), (403, Some("us-east-1")));
-    stand.replica.set("k", "x");
+    stand.node.put("k", "x").await;
     let allow = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject",
         "Resource":"arn:aws:s3:::bucket/*"}]}"#;
     ask(&stand, request(&stand, "PUT", "/bucket?policy=").body(&format!("\u{feff}{allow}")), 204).await;

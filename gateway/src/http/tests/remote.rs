@@ -3,23 +3,18 @@
 
 use std::time::Duration;
 
-use holdfast_cluster::membership::Membership;
-use holdfast_cluster::router::{RouteError, Router, RouterOptions};
 use holdfast_gateway_store::cache::BodyCache;
-use holdfast_gateway_store::remote::{RemoteNets, RemoteRegistry, RemoteShared, registry};
+use holdfast_gateway_store::remote::{PlainNets, RemoteShared};
+use holdfast_test_node::TestNode;
 use holdfast_wire::encryption::secrets::Seal;
-use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::remote;
-use holdfast_wire::remote::Remote;
-use holdfast_wire::seam::{Net, OsRandom};
-use holdfast_wire::service::Service;
+use holdfast_wire::remote::{self, Remote};
+use holdfast_wire::seam::OsRandom;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::s3::replica::Replica;
-use crate::s3::{S3Config, S3Service};
+use crate::assembly::{GatewaySettings, assemble};
 
 /// How the remote store handles a request.
 #[derive(Clone)]
@@ -106,58 +101,31 @@ async fn serve(mut stream: Box<dyn holdfast_wire::seam::Connection>, script: Scr
     }
 }
 
-struct Loopback;
-
-impl RemoteNets for Loopback {
-    fn plain(&self) -> Arc<dyn Net> {
-        Seams::real().net
-    }
-
-    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
-        Err("not in this test".to_owned())
-    }
-}
-
-struct Known(remote::Remotes);
-
-#[async_trait::async_trait]
-impl registry::RemotesSource for Known {
-    async fn newer(&self, known: u64) -> Result<Option<remote::Remotes>, RouteError> {
-        Ok((self.0.version > known).then(|| self.0.clone()))
-    }
-}
-
 /// A gateway whose one bucket is in a hostile store.
 struct Stand {
     gateway: Gateway,
     there: Hostile,
-    replica: Replica,
+    node: TestNode,
 }
 
 impl Stand {
     async fn start() -> Self {
         let (seams, there) = (Seams::real(), Hostile::start().await);
         let endpoint = format!("http://{}", there.address);
-        let secret = ClusterSecret::new("");
-        let sealed = Seal::new(&secret, remote::KEYS).seal(&OsRandom, &Remote::context("old", &endpoint), b"theirs");
+        let mut settings = GatewaySettings::new(config(Limits::default()), &seams);
+        let seal = Seal::new(&settings.secret, remote::KEYS);
+        let sealed = seal.seal(&OsRandom, &Remote::context("old", &endpoint), b"theirs");
         let (region, access_key) = ("us-east-1".to_owned(), "THEIRKEY".to_owned());
         let remote = Remote { endpoint, region, access_key, sealed, settings: Default::default() };
-        let known = Known(remote::Remotes { version: 1, stores: [("old".to_owned(), remote)].into() });
-        let common = RemoteShared::new(Arc::new(Loopback), seams.clock.clone(), seams.turns.clone(), Limits::default());
-        let common = common.with_read_timeout(Duration::from_millis(500));
-        let remotes = Arc::new(RemoteRegistry::new(Arc::new(known), &secret, Arc::new(common)));
-        let replica = Replica::default();
-        replica.away("old/theirs");
-        let local: Arc<dyn Service> = Arc::new(replica.clone());
-        let membership = Membership::start_with(Arc::new(replica.clone()), Some(local), Vec::new(), seams.clone());
-        let router = Router::new(membership, seams.clone(), RouterOptions::default());
-        let s3 = S3Service::new(router, seams.random.clone(), S3Config::new(ACCESS_KEY.to_owned()));
-        let cache = BodyCache::new(Some(32 << 20), Vec::new(), None, seams.random.clone());
-        let s3 = s3.with_remotes(remotes, &seams).with_cache(Some(Arc::new(cache)));
-        let buckets: Arc<dyn BucketSource> = Arc::new(s3.clone());
-        let gateway =
-            Gateway::start(config(Limits::default()), seams, s3, Some(buckets), Arc::new(|| Ok(())), Arc::default());
-        Self { gateway: gateway.await.unwrap(), there, replica }
+        let node = TestNode::start().await;
+        node.set_remote("old", remote).await;
+        node.make_bucket_remote("old", "theirs").await;
+        let nets = Arc::new(PlainNets(seams.net.clone()));
+        let remotes = RemoteShared::new(nets, seams.clock.clone(), seams.turns.clone(), Limits::default());
+        settings.remotes = Arc::new(remotes.with_read_timeout(Duration::from_millis(500)));
+        settings.cache = Some(Arc::new(BodyCache::new(Some(32 << 20), Vec::new(), None, seams.random.clone())));
+        let gateway = assemble(settings, node.router(), seams).await.unwrap().server;
+        Self { gateway, there, node }
     }
 
     fn request(&self, method: &str, target: &str) -> Request {
@@ -231,7 +199,7 @@ async fn what_no_s3_would_say_is_a_503_and_what_it_says_is_passed_on() {
         let (status, code) = stand.ask(method, target, body).await;
         assert_eq!((status, code.as_str()), expected, "{method} {target}: {says}");
     }
-    assert_eq!(stand.replica.writes(), 1, "nothing was written here but that the bucket is there");
+    assert_eq!(stand.node.writes(), 0, "nothing is written to the local cluster");
 }
 
 #[tokio::test]

@@ -71,7 +71,7 @@ async fn encrypted_bodies_stay_so_in_the_cache() {
         let got = gateway.get("d/k", &[("range", &format!("bytes={first}-{last}"))]).await;
         assert!(got.body == body.slice(first..=last) && hits(&cache) > before, "{first}-{last}");
     }
-    let stored = gateway.replica.stored("d/k");
+    let stored = gateway.node.stored("d/k").await;
     let plain = &body[MIB..MIB + 32];
     assert!(!stored.windows(32).any(|window| window == plain));
 }

@@ -88,7 +88,7 @@ async fn objects_are_encrypted_and_report_their_key() {
     let expected = ["aws:kms", "alias/second", "true"];
     assert_eq!((reported(&put), put.header(CONTEXT.0)), (expected, CONTEXT.1));
     assert_eq!(put.header("etag"), format!("\"{}\"", md5(&body)));
-    assert!(!gateway.replica.stored("d/k").windows(24).any(|window| window == &body[..24]));
+    assert!(!gateway.node.stored("d/k").await.windows(24).any(|window| window == &body[..24]));
     let get = gateway.as_root("GET", "/bucket/d/k", &[], "").await;
     assert_eq!((reported(&get), get.header(CONTEXT.0)), (expected, ""));
     assert!(get.body == body);
@@ -109,7 +109,7 @@ async fn objects_are_encrypted_and_report_their_key() {
 async fn only_metadata_is_available_without_the_permission() {
     let (gateway, _) = start().await;
     assert_eq!(gateway.put("d/k", &[KMS], "x").await.status, StatusCode::FORBIDDEN);
-    assert!(gateway.replica.keys().is_empty());
+    assert!(gateway.node.keys().await.is_empty());
     let id = gateway.send("POST", "/bucket/d/parts?uploads", &[], "").await.element("UploadId");
     let part = format!("/bucket/d/parts?partNumber=1&uploadId={id}");
     for len in [0, 10, 2 * MIB] {
@@ -176,7 +176,7 @@ async fn a_copy_has_its_own_encryption() {
             assert_eq!(copy.header(CONTEXT.0) == CONTEXT.1, target.contains(&CONTEXT));
             let get = gateway.as_root("GET", "/bucket/d/copy", &[], "").await;
             assert!(reported(&get) == expected && get.body == body, "{source:?} to {target:?}");
-            let kept = gateway.replica.stored("d/copy") == gateway.replica.stored("d/k");
+            let kept = gateway.node.stored("d/copy").await == gateway.node.stored("d/k").await;
             assert_eq!(kept, source.is_empty() == target.is_empty(), "{source:?} to {target:?}");
         }
     }
@@ -210,7 +210,7 @@ async fn parts_use_the_key_of_their_upload() {
     let completed = gateway.as_root("POST", &path, &[], document).await;
     assert_eq!([&copied, &sent].map(reported), [expected; 2]);
     assert_eq!(reported(&completed), expected);
-    assert!(!gateway.replica.stored("d/parts").starts_with(&first[..24]));
+    assert!(!gateway.node.stored("d/parts").await.starts_with(&first[..24]));
     assert!(gateway.as_root("GET", "/bucket/d/parts", &[], "").await.body == [&first[..], &b"end"[..]].concat());
 }
 
@@ -235,7 +235,7 @@ async fn an_unavailable_kms_fails_only_requests_that_need_a_key() {
         gateway.as_root("PUT", "/bucket/d/k", &[method], pattern(2 * MIB)).await;
         assert_eq!(gateway.as_root("GET", "/bucket/d/k", &[], "").await.status, StatusCode::OK);
         kms.down.store(true, Ordering::Relaxed);
-        let writes = gateway.replica.writes();
+        let writes = gateway.node.writes();
         for reply in [
             gateway.as_root("GET", "/bucket/d/k", &[], "").await,
             gateway.as_root("PUT", "/bucket/d/new", &[method], pattern(MIB)).await,
@@ -245,7 +245,7 @@ async fn an_unavailable_kms_fails_only_requests_that_need_a_key() {
             assert_eq!((reply.status, reply.header("retry-after")), (StatusCode::SERVICE_UNAVAILABLE, "1"));
             assert!(reply.text().contains("KMS") && !reply.text().contains("vault.internal"), "{}", reply.text());
         }
-        assert_eq!(gateway.replica.writes(), writes);
+        assert_eq!(gateway.node.writes(), writes);
         assert_eq!(gateway.as_root("HEAD", "/bucket/d/k", &[], "").await.header(METHOD), method.1);
         assert_eq!(gateway.put("d/plain", &[], "x").await.status, StatusCode::OK);
         assert_eq!(gateway.get("d/plain", &[]).await.text(), "x");

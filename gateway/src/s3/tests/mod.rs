@@ -1,4 +1,4 @@
-//! Tests operations as HTTP requests through s3s, against an in-memory replica.
+//! Tests operations as HTTP requests through s3s, against a real node in memory.
 
 mod cached;
 mod forms;
@@ -14,44 +14,35 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_cluster::membership::{Dial, Membership};
-use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway_protocol::checksum::{encode, of};
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::encryption::KeyRing;
-use holdfast_wire::handshake::ClusterSecret;
+use holdfast_test_node::{OWNER, TestNode};
 use holdfast_wire::object::ChecksumAlgorithm;
-use holdfast_wire::seam::Seams;
-use holdfast_wire::service::Service;
-use holdfast_wire::transport::PeerTarget;
+use holdfast_wire::seam::{MemoryNet, Seams};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt;
 use s3s::service::{S3Service as Protocol, S3ServiceBuilder};
-use tokio_util::task::TaskTracker;
 
-use super::replica::{OWNER, Replica};
-use super::{ResponseDocument, ResponseStatus, S3Config, S3Service};
+use super::{ResponseDocument, ResponseStatus, S3Config};
+use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
+use crate::auth::AccessChecker;
 use crate::auth::keys::RootKey;
-use crate::auth::{AccessChecker, Keyring};
 use crate::call::{Call, CallerIdentity, ClientOrigin, Intent, ObjectName, SignedHead};
 use crate::guard::request_id::RequestIds;
+use crate::http::GatewayConfig;
 
 const MIB: usize = 1 << 20;
 /// A version ID in a format that only Amazon S3 issues.
 const AMAZONS_VERSION: &str = "3sL4kqtJlcpXroDTDmJ.rmSpXd3_IbrH";
 
-impl Dial for Replica {
-    fn dial(&self, _: PeerTarget) -> Arc<dyn Service> {
-        Arc::new(self.clone())
-    }
-}
-
+/// Requests go directly to the operations, past the listener and its authentication.
 struct Gateway {
     protocol: Protocol,
-    replica: Replica,
-    tasks: TaskTracker,
+    node: TestNode,
+    parts: AssembledGateway,
 }
 
 struct Reply {
@@ -89,19 +80,23 @@ impl Gateway {
     }
 
     async fn start_cached(change: impl FnOnce(&mut S3Config), cache: Option<Arc<BodyCache>>) -> Self {
-        let replica = Replica::default();
+        Self::start_on(TestNode::start().await, change, cache).await
+    }
+
+    async fn start_on(node: TestNode, change: impl FnOnce(&mut S3Config), cache: Option<Arc<BodyCache>>) -> Self {
         let seams = Seams::real();
-        let local: Arc<dyn Service> = Arc::new(replica.clone());
-        let membership = Membership::start_with(Arc::new(replica.clone()), Some(local), Vec::new(), seams.clone());
-        let router = Router::new(membership, seams.clone(), RouterOptions::default());
-        let mut config = S3Config::new(OWNER.to_owned());
+        let mut s3 = S3Config::new(OWNER.to_owned());
         let ring = KeyRing::parse(&format!("test:{}", KeyRing::draw_key(seams.random.as_ref()))).unwrap();
-        config.keys = Some(Arc::new(ring));
-        config.customer_keys_over_http = true;
-        change(&mut config);
-        let s3 = S3Service::new(router, seams.random, config).with_cache(cache);
-        let tasks = s3.tasks().clone();
-        Self { protocol: S3ServiceBuilder::new(s3).build(), replica, tasks }
+        s3.keys = Some(Arc::new(ring));
+        s3.customer_keys_over_http = true;
+        change(&mut s3);
+        let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
+        let listener = GatewayConfig::new("127.0.0.1:0", root);
+        // Remotes are on an empty in-memory network.
+        let isolated = Seams { net: MemoryNet::default().host("gateway"), ..seams.clone() };
+        let settings = GatewaySettings { s3, cache, ..GatewaySettings::new(listener, &isolated) };
+        let parts = assemble(settings, node.router(), seams).await.unwrap();
+        Self { protocol: S3ServiceBuilder::new(parts.service.clone()).build(), node, parts }
     }
 
     async fn send(&self, method: &str, path: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> Reply {
@@ -116,10 +111,8 @@ impl Gateway {
         // For a local bucket, the operation and the intent only decide whether the request is forwarded.
         let call = Call::new(id, Operation::PutObject, origin, SignedHead::of(&parts));
         let intent = Intent { target: ObjectName::new("bucket", "d/k"), ..Intent::default() };
-        let root = RootKey::new("AKROOT", SigningSecret::new("root-secret")).unwrap();
-        let keyring = Keyring::new(root, &ClusterSecret::new(""), Seams::real().clock, None);
         call.identify(CallerIdentity::Root { access_key: "AKROOT".into() });
-        AccessChecker::new(Arc::new(keyring), None, String::new()).authorize(&call, intent).await.unwrap();
+        AccessChecker::new(self.parts.keyring.clone(), None, String::new()).authorize(&call, intent).await.unwrap();
         parts.extensions.insert(Arc::new(call));
         self.reply(Request::from_parts(parts, body)).await
     }
@@ -137,11 +130,12 @@ impl Gateway {
         self.send("PUT", &format!("/bucket/{key}"), headers, body).await
     }
 
-    /// The number of uncommitted blobs after all background tasks have finished.
-    async fn uncommitted(&self) -> usize {
-        self.tasks.close();
-        self.tasks.wait().await;
-        self.replica.0.lock().blobs.len()
+    /// The number of blobs on the node after all background tasks have finished.
+    async fn blobs(&self) -> usize {
+        let tasks = self.parts.service.tasks();
+        tasks.close();
+        tasks.wait().await;
+        self.node.blobs()
     }
 
     async fn get(&self, key: &str, headers: &[(&str, &str)]) -> Reply {
@@ -180,7 +174,8 @@ async fn objects_come_back_with_all_that_was_set() {
         ("x-amz-tagging", "k=v"),
         ("x-holdfast-ack", "majority"),
     ];
-    for len in [0, 1, 64 << 10, (64 << 10) + 1, 3 * MIB] {
+    // A replaced object keeps its blob, so that it can be restored.
+    for (len, blobs) in [(0, 0), (1, 0), (64 << 10, 0), ((64 << 10) + 1, 1), (3 * MIB, 2)] {
         let body = pattern(len);
         let put = gateway.put("d/k", &headers, body.clone()).await;
         assert_eq!(put.status, StatusCode::OK, "{}", put.text());
@@ -197,7 +192,7 @@ async fn objects_come_back_with_all_that_was_set() {
         assert_eq!(got.header("x-amz-tagging-count"), "1");
         assert_eq!(got.header("x-amz-checksum-crc64nvme"), put.header("x-amz-checksum-crc64nvme"));
         assert!(got.header("x-holdfast-seq").contains('-'));
-        assert!(gateway.replica.0.lock().blobs.is_empty());
+        assert_eq!(gateway.node.blobs(), blobs);
     }
     let head = gateway.send("HEAD", "/bucket/d/k?response-content-type=a/b", &[], "").await;
     assert_eq!((head.status, head.header("content-length")), (StatusCode::OK, "3145728"));
@@ -250,18 +245,18 @@ async fn bodies_that_do_not_hold_are_refused_and_nothing_is_stored() {
             let put = gateway.put("k", &[headers], pattern(len)).await;
             assert_eq!(put.element("Code"), code, "{headers:?} {}", put.text());
             assert_eq!(gateway.get("k", &[]).await.status, StatusCode::NOT_FOUND);
-            assert_eq!(gateway.uncommitted().await, 0);
+            assert_eq!(gateway.blobs().await, 0);
         }
         let refused = gateway.put("k", &[("if-match", "\"x\"")], pattern(len)).await;
         assert_eq!(refused.status, StatusCode::NOT_FOUND);
-        assert_eq!(gateway.uncommitted().await, 0, "a blob that was not committed is reclaimed");
+        assert_eq!(gateway.blobs().await, 0, "a blob that was not committed is reclaimed");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_client_waits_until_what_it_uploaded_in_vain_is_reclaimed() {
     let gateway = Gateway::start().await;
-    gateway.replica.0.lock().keeps_blobs = true;
+    gateway.node.stall_blob_drops();
     let began = tokio::time::Instant::now();
     let digest = ("content-md5", "AAAAAAAAAAAAAAAAAAAAAA==");
     for (header, code) in [(digest, "BadDigest"), (("if-match", "\"x\""), "NoSuchKey")] {
@@ -269,8 +264,8 @@ async fn no_client_waits_until_what_it_uploaded_in_vain_is_reclaimed() {
         assert_eq!(put.element("Code"), code, "{}", put.text());
     }
     assert!(began.elapsed() < Duration::from_secs(1), "{:?}", began.elapsed());
-    // This replica consumes a blob with the write that references it, even if the write is rejected.
-    assert_eq!(gateway.uncommitted().await, 1, "the collector's");
+    // A wrong digest aborts the upload, so only the rejected write has a blob.
+    assert_eq!(gateway.blobs().await, 1, "it is left to garbage collection");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-use holdfast_wire::remote::{Remote, RemoteBucket, RemoteSetting};
+use holdfast_test_node::{store, webhook};
 
 use super::*;
 
@@ -14,10 +14,7 @@ fn configuration(arn: &str, event: &str) -> String {
 async fn start() -> Gateway {
     let gateway = Gateway::start().await;
     for (name, buckets) in [("ours", "buck*"), ("theirs", "other")] {
-        let settings = [(RemoteSetting::Kind, "webhook".to_owned()), (RemoteSetting::Buckets, buckets.to_owned())];
-        let (endpoint, region, access_key) = ("http://hook.test".to_owned(), String::new(), String::new());
-        let remote = Remote { endpoint, region, access_key, sealed: Vec::new(), settings: settings.into() };
-        gateway.replica.0.lock().remotes.stores.insert(name.to_owned(), remote);
+        gateway.node.set_remote(name, webhook(buckets)).await;
     }
     gateway
 }
@@ -27,7 +24,7 @@ async fn a_configuration_is_returned_as_it_was_put_and_can_be_removed() {
     let (gateway, arn) = (start().await, "arn:minio:sqs::ours:webhook");
     let empty = "<NotificationConfiguration></NotificationConfiguration>";
     assert_eq!(gateway.send("PUT", PATH, &[], empty).await.status, 200);
-    assert_eq!(gateway.replica.0.lock().changes, 0, "an empty configuration must not change the bucket");
+    assert_eq!(gateway.node.requests().root_changes, 0, "an empty configuration must not change the bucket");
     assert_eq!(gateway.send("PUT", PATH, UNTESTED, configuration(arn, "s3:ObjectCreated:*")).await.status, 200);
     let stored = gateway.send("GET", PATH, &[], "").await;
     assert_eq!(["Queue", "Event", "Value"].map(|name| stored.element(name)), [arn, "s3:ObjectCreated:*", "a+b"]);
@@ -49,10 +46,10 @@ async fn a_rejected_configuration_changes_nothing_and_reveals_no_target() {
     let (status, message) = put("arn:minio:sqs::ours:redis", "s3:ObjectCreated:*").await;
     assert!(status == 400 && message.contains("ours:webhook"), "{message}");
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectRestore:*").await.0, 501);
-    let remote = RemoteBucket { remote: "old".to_owned(), bucket: "bucket".to_owned() };
-    gateway.replica.0.lock().configuration.relations.remote = Some(remote);
+    gateway.node.set_remote("old", store()).await;
+    gateway.node.make_bucket_remote("old", "bucket").await;
     assert_eq!(put("arn:aws:sqs:::ours", "s3:ObjectCreated:*").await.0, 501);
-    assert_eq!(gateway.replica.0.lock().changes, 0);
+    assert_eq!(gateway.node.requests().root_changes, 0);
 }
 
 /// The first attempt may have reached the root group but not the shards, which would then go on with the old settings.
@@ -65,6 +62,6 @@ async fn a_request_that_changes_nothing_still_waits_for_the_shards() {
     for setting in settings {
         assert_eq!(gateway.send("DELETE", &format!("/bucket?{setting}"), &[], "").await.status, 204, "{setting}");
     }
-    let tables = gateway.replica.0.lock();
-    assert_eq!((tables.changes, tables.confirmations), (1, 1 + settings.len() as u64));
+    let requests = gateway.node.requests();
+    assert_eq!((requests.root_changes, requests.confirmations), (1, 1 + settings.len() as u64));
 }

@@ -28,8 +28,8 @@ fn borrowed<'a>(headers: &'a [(&'static str, String)]) -> Vec<(&'a str, &'a str)
 }
 
 /// Whether the bytes that the replica stores under this key contain a run of the plaintext.
-fn leaks(gateway: &Gateway, key: &str, plain: &[u8]) -> bool {
-    let stored = gateway.replica.stored(key);
+async fn leaks(gateway: &Gateway, key: &str, plain: &[u8]) -> bool {
+    let stored = gateway.node.stored(key).await;
     let probe = &plain[..plain.len().min(24)];
     stored.windows(probe.len()).any(|window| window == probe)
 }
@@ -42,7 +42,7 @@ async fn the_replica_sees_no_plain_bytes_and_ranges_come_back() {
         let put = gateway.put("d/k", &[SSE], body.clone()).await;
         assert_eq!((put.status, put.header(SSE.0)), (StatusCode::OK, "AES256"), "{}", put.text());
         assert_eq!(put.header("etag"), format!("\"{}\"", md5(&body)));
-        assert!(len < 24 || !leaks(&gateway, "d/k", &body));
+        assert!(len < 24 || !leaks(&gateway, "d/k", &body).await);
         let get = gateway.get("d/k", &[]).await;
         assert_eq!((get.status, get.header(SSE.0)), (StatusCode::OK, "AES256"));
         assert_eq!(get.header("content-length"), len.to_string());
@@ -69,7 +69,7 @@ async fn a_customers_key_is_needed_and_hides_the_tag() {
     let put = gateway.put("d/k", &borrowed(&mine), body.clone()).await;
     assert_eq!((put.status, put.header(KEY_A[0].0)), (StatusCode::OK, "AES256"), "{}", put.text());
     assert_eq!(put.header(KEY_A[2].0), mine[2].1);
-    assert!(put.header(SSE.0).is_empty() && !leaks(&gateway, "d/k", &body));
+    assert!(put.header(SSE.0).is_empty() && !leaks(&gateway, "d/k", &body).await);
     assert_ne!(put.header("etag"), format!("\"{}\"", md5(&body)));
     assert_eq!(put.header("etag").len(), 34);
     let get = gateway.get("d/k", &borrowed(&mine)).await;
@@ -139,12 +139,12 @@ async fn a_buckets_default_encrypts_and_can_block_customers_keys() {
     assert_eq!(gateway.send("GET", "/bucket?encryption", &[], "").await.element("SSEAlgorithm"), "AES256");
     let put = gateway.put("d/k", &[], pattern(100)).await;
     assert_eq!(put.header(SSE.0), "AES256");
-    assert!(!leaks(&gateway, "d/k", &pattern(100)));
+    assert!(!leaks(&gateway, "d/k", &pattern(100)).await);
     assert!(gateway.get("d/before", &[]).await.header(SSE.0).is_empty());
     // A copy is a new object.
     let copy = gateway.put("d/copy", &[("x-amz-copy-source", "/bucket/d/before")], "").await;
     assert_eq!((copy.status, copy.header(SSE.0)), (StatusCode::OK, "AES256"), "{}", copy.text());
-    assert!(!leaks(&gateway, "d/copy", b"plain"));
+    assert!(!leaks(&gateway, "d/copy", b"plain").await);
     assert_eq!(gateway.get("d/copy", &[]).await.text(), "plain");
 
     let blocked = DEFAULT.replace(
@@ -169,10 +169,10 @@ async fn copies_take_other_keys() {
     let body = pattern(150_000);
     gateway.put("d/sse", &[SSE], body.clone()).await;
     let from_sse = ("x-amz-copy-source", "/bucket/d/sse");
-    let before = gateway.replica.stored("d/sse");
+    let before = gateway.node.stored("d/sse").await;
     let copy = gateway.put("d/sse2", &[from_sse, SSE], "").await;
     assert_eq!(copy.header(SSE.0), "AES256", "{}", copy.text());
-    assert!(gateway.replica.stored("d/sse2") == before, "wrapped anew, and no byte moved");
+    assert!(gateway.node.stored("d/sse2").await == before, "wrapped anew, and no byte moved");
     assert!(gateway.get("d/sse2", &[]).await.body == body);
     let plain = gateway.put("d/plain", &[from_sse], "").await;
     assert!(plain.status == StatusCode::OK && plain.header(SSE.0).is_empty());
@@ -220,7 +220,7 @@ async fn parts_are_encrypted_each_for_itself() {
         let done = gateway.send("POST", &format!("/bucket/d/k?uploadId={id}"), &[], document).await;
         assert_eq!(done.status, StatusCode::OK, "{}", done.text());
         let all = bodies.concat();
-        assert!(!leaks(&gateway, "d/k", &all));
+        assert!(!leaks(&gateway, "d/k", &all).await);
         assert!(gateway.get("d/k", &part).await.body == all);
         let (first, last) = (5 * MIB - 10, 10 * MIB + 80);
         let mut headers = part.clone();

@@ -325,7 +325,7 @@ pub async fn tried(stand: &Stand) -> Vec<String> {
         let good = Upload::new(&stand.host(), kind);
         let refused = stand.accepts(way, &good.request()).await;
         if refused.is_none() {
-            assert_eq!(stand.replica.stored("chunked"), body(), "{way}");
+            assert_eq!(stand.node.stored("chunked").await, body(), "{way}");
         }
         wrong.extend(refused);
         for (name, change, expected) in tables.iter().copied().flatten() {

@@ -217,7 +217,7 @@ pub async fn tried(stand: &Stand) -> Vec<String> {
     let good = Form::new(&stand.host());
     let mut wrong: Vec<String> = stand.accepts("form", &good.request()).await.into_iter().collect();
     if wrong.is_empty() {
-        assert_eq!(stand.replica.stored("form/one"), "hello");
+        assert_eq!(stand.node.stored("form/one").await, "hello");
     }
     for (name, change, expected) in MUTATIONS {
         let mut form = good.clone();

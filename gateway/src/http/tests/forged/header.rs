@@ -123,7 +123,7 @@ pub async fn tried(stand: &Stand) -> Vec<String> {
     for operation in OPERATIONS {
         let way = format!("header: {} {}", operation.0, operation.1);
         wrong.extend(stand.accepts(&way, &request(&stand.host(), operation).sign()).await);
-        stand.replica.set("key", "hello");
+        stand.node.put("key", "hello").await;
         let bodies = BODIES.iter().filter(|_| !operation.2.is_empty());
         for mutation in MUTATIONS.iter().chain(bodies) {
             let mut made = request(&stand.host(), operation);

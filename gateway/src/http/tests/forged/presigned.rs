@@ -87,7 +87,7 @@ pub async fn tried(stand: &Stand) -> Vec<String> {
         let way = format!("presigned: {method}");
         let made = || Request::new(method, target, &stand.host()).body(body);
         wrong.extend(stand.accepts(&way, &made().presign(60)).await);
-        stand.replica.set("key", "hello");
+        stand.node.put("key", "hello").await;
         for mutation in MUTATIONS {
             let mut request = made();
             if mutation.signed {

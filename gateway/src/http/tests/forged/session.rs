@@ -69,7 +69,7 @@ pub async fn tried(stand: &Stand) -> Vec<String> {
     {
         let way = format!("session: {method}");
         wrong.extend(stand.accepts(&way, &made(method, target, body, &own).sign()).await);
-        stand.replica.set("key", "hello");
+        stand.node.put("key", "hello").await;
         for (name, signed, change, expected) in MUTATIONS {
             let mut request = made(method, target, body, &own);
             if *signed {

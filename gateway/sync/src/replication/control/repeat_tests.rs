@@ -12,7 +12,7 @@ use holdfast_cluster::membership::{Dial, Membership};
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_store::local::LocalStore;
-use holdfast_gateway_store::remote::{RemoteNets, RemoteRegistry, RemoteShared};
+use holdfast_gateway_store::remote::{PlainNets, RemoteRegistry, RemoteShared};
 use holdfast_gateway_store::{RemoteError, Stores};
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::encryption::secrets::Seal;
@@ -28,7 +28,7 @@ use holdfast_wire::replication::{
     Era, READER, RecordPage, ReplicationChange, ReplicationLink, SiteId, SiteReport, SiteRole,
 };
 use holdfast_wire::request::{Read, ReadRequest, Request, Response, RootRequest};
-use holdfast_wire::seam::{Listener, MemoryNet, Net, OsRandom, Seams};
+use holdfast_wire::seam::{Listener, MemoryNet, OsRandom, Seams};
 use holdfast_wire::service::{Body, Service, ServiceResponse};
 use holdfast_wire::transport::PeerTarget;
 use http_body_util::{BodyExt, Full};
@@ -183,18 +183,6 @@ impl Dial for FakeNode {
     }
 }
 
-struct PlainNet(Arc<dyn Net>);
-
-impl RemoteNets for PlainNet {
-    fn plain(&self) -> Arc<dyn Net> {
-        self.0.clone()
-    }
-
-    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
-        Err("not in this test".to_owned())
-    }
-}
-
 /// A gateway with one paired bucket, whose partner is empty and on the in-memory network.
 struct Site {
     replicator: Replicator,
@@ -224,7 +212,7 @@ impl Site {
         let membership = Membership::start_with(Arc::new(node), Some(local), Vec::new(), seams.clone());
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
 
-        let nets = Arc::new(PlainNet(net.host("gateway")));
+        let nets = Arc::new(PlainNets(net.host("gateway")));
         let shared = RemoteShared::new(nets, seams.clock.clone(), seams.turns.clone(), Limits::default());
         let registry = RemoteRegistry::new(Arc::new(router.clone()), &ClusterSecret::new(""), Arc::new(shared));
         let (random, tasks) = (seams.random.clone(), TaskTracker::new());

@@ -9,31 +9,19 @@ use std::sync::Arc;
 
 use holdfast_gateway_protocol::fixtures::{bucket, change};
 use holdfast_gateway_protocol::limits::Limits;
-use holdfast_gateway_store::remote::{RemoteNets, RemoteShared};
+use holdfast_gateway_store::remote::{PlainNets, RemoteShared};
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::feed::target::TargetKind;
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::seam::{Connection, Listener, MemoryNet, Net, Seams};
+use holdfast_wire::seam::{Connection, Listener, MemoryNet, Seams};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::{Target, TargetConfig, TargetInput};
 use crate::feed::event::{Event, EventFormat, EventSource};
 
-struct PlainNets(MemoryNet);
-
-impl RemoteNets for PlainNets {
-    fn plain(&self) -> Arc<dyn Net> {
-        self.0.host("gateway")
-    }
-
-    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
-        Err("not in this test".to_owned())
-    }
-}
-
 fn shared(net: &MemoryNet) -> RemoteShared {
     let seams = Seams::real();
-    RemoteShared::new(Arc::new(PlainNets(net.clone())), seams.clock, seams.turns, Limits::default())
+    RemoteShared::new(Arc::new(PlainNets(net.host("gateway"))), seams.clock, seams.turns, Limits::default())
 }
 
 fn input(kind: TargetKind, url: &str) -> TargetInput {

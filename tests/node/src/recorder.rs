@@ -1,0 +1,83 @@
+//! Records the requests that a gateway sends to the node.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures::future::{BoxFuture, pending};
+use futures::stream::BoxStream;
+use holdfast_wire::feed::Actor;
+use holdfast_wire::heartbeat::Heartbeat;
+use holdfast_wire::request::{Request, RootRequest};
+use holdfast_wire::service::{Body, Service, ServiceResponse};
+use parking_lot::Mutex;
+
+/// Requests count even if the node rejects them.
+#[derive(Clone, Default)]
+pub struct RecordedRequests {
+    pub shard_writes: u64,
+    /// The client that the latest of those writes named.
+    pub last_actor: Option<Arc<Actor>>,
+    /// Requests to change a bucket, or other state of the root group.
+    pub root_changes: u64,
+    /// Requests to confirm that every shard has a bucket's settings.
+    pub confirmations: u64,
+}
+
+impl RecordedRequests {
+    fn record(&mut self, request: &Request) {
+        match request {
+            Request::Write(write) => {
+                self.shard_writes += 1;
+                self.last_actor.clone_from(&write.actor.0);
+            }
+            Request::Root(request) | Request::AnonymousRoot(request) => match request {
+                RootRequest::ConfirmBucket { .. } => self.confirmations += 1,
+                RootRequest::Bucket { .. }
+                | RootRequest::KnownBucket { .. }
+                | RootRequest::Buckets
+                | RootRequest::Identities { .. }
+                | RootRequest::Remotes { .. }
+                | RootRequest::Moves(_)
+                | RootRequest::Replications(_)
+                | RootRequest::Erasure => {}
+                _ => self.root_changes += 1,
+            },
+            _ => {}
+        }
+    }
+}
+
+/// Passes requests on to the node.
+pub(crate) struct Recorder {
+    node: Arc<dyn Service>,
+    requests: Mutex<RecordedRequests>,
+    stalls_blob_drops: AtomicBool,
+}
+
+impl Recorder {
+    pub fn new(node: Arc<dyn Service>) -> Self {
+        Self { node, requests: Mutex::default(), stalls_blob_drops: AtomicBool::new(false) }
+    }
+
+    pub fn requests(&self) -> RecordedRequests {
+        self.requests.lock().clone()
+    }
+
+    pub fn stall_blob_drops(&self) {
+        self.stalls_blob_drops.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Service for Recorder {
+    fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
+        self.requests.lock().record(&request);
+        if matches!(request, Request::DropBlob { .. }) && self.stalls_blob_drops.load(Ordering::Relaxed) {
+            return Box::pin(pending());
+        }
+        self.node.call(request, body)
+    }
+
+    fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {
+        self.node.heartbeats()
+    }
+}
