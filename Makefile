@@ -1,5 +1,7 @@
 # make dev               build and run a whole cluster in one process, with S3 on http://127.0.0.1:9000
-# make test              install the test tools, then run all checks and tests
+# make test              install the test tools; check formatting, types and manifests; run the quick tests
+# make test-slow         run clippy and all other tests: real faults, the browser, the walkthrough, simulations
+# make test-times        list the slowest tests (requires cargo-nextest); ARGS is a filter
 # make test-long         run the ignored tests that take minutes and inject no faults
 # make measure           run optimized microbenchmarks of the log, index, blobs and gateway
 # make search            run CI's extra checks: a model, Compose, the Dockerfile, and seeds, suites or fuzz targets that vary by commit
@@ -55,19 +57,14 @@ STANDARDWEBHOOKS := 1.4.2
 CONFLUENT_KAFKA := 2.16.2
 # Tests use the same allocator as packages and images, with flags that compile it in a third of the time.
 AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
-build-tests clippy: export EXTRA_CFLAGS := -O1 -g0
-# Tests with real processes spend much of their time waiting, so use more threads than cores.
-TEST_THREADS ?= $(shell echo $$(($$(nproc) < 6 ? $$(nproc) + 2 : 8)))
-# These tests limit pauses and election times under faults, which load would inflate. They run last, two at a time.
-TIMED := network:: packets:: power:: images:: life:: hosts::scarce faults::leaders faults::followers \
-  syscalls::a_node_whose syscalls::a_slow fault_api::a_leader
+build-tests build-slow-tests clippy check-tests test-slow test-times: export EXTRA_CFLAGS := -O1 -g0
 CARGO_DENY := 0.20.2
 CARGO_CYCLONEDX := 0.5.9
 CARGO_MUTANTS := 27.1.0
 KUBERNETES_VALIDATE := 1.37.0
 HELM := 3.17.3.post1
 
-.PHONY: test-long measure growth fuzz fuzz-corpus parsers flood mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
+.PHONY: test-slow test-times build-slow-tests test-long measure growth fuzz fuzz-corpus parsers flood mutants golden compat manifests manifests-check manifests-tools compose-test sbom help dev test verify fix prove search bench toolchain tools fmt types clippy deny build-tests check-tests
 
 help:
 	@sed -n 's/^# make/make/p' Makefile
@@ -81,8 +78,18 @@ dev: toolchain
 
 # Download the tools while the compiler runs.
 test: toolchain fmt
-	$(MAKE) --no-print-directory tools types manifests-check & $(MAKE) --no-print-directory clippy build-tests || failed=1; wait $$! && [ -z "$${failed:-}" ]
+	$(MAKE) --no-print-directory tools types manifests-check & $(MAKE) --no-print-directory build-tests || failed=1; wait $$! && [ -z "$${failed:-}" ]
 	$(MAKE) --no-print-directory check-tests
+
+# The second build replaces the programs of the first in the target directory, so their order matters.
+test-slow: toolchain tools
+	$(MAKE) --no-print-directory clippy build-tests
+	$(MAKE) --no-print-directory build-slow-tests
+	.ci/count .ci/tests slow $(AS_PACKAGED)
+
+test-times: toolchain tools build-tests
+	cargo nextest run --workspace --locked --cargo-profile dev $(AS_PACKAGED) --no-fail-fast --status-level pass $(ARGS) 2>&1 \
+	  | awk -F '[][]' '/^ +(PASS|FAIL)/ { print $$2, $$3 }' | sort -rn | awk 'NR <= 50'
 
 verify: toolchain fmt types clippy deny check-tests
 
@@ -103,7 +110,7 @@ compat: toolchain tools
 
 prove: toolchain tools
 	cargo build --profile prove --workspace --locked --features holdfast-tests/planted-faults --bins --example prove --example sim
-	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
+	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --bins --examples --test e2e
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
 # Runs two targets at a time. Requires the tools that `make tools` installs.
@@ -116,9 +123,9 @@ fuzz-corpus: toolchain
 	.ci/fuzz corpus $(SECONDS)
 
 parsers: toolchain
-	cargo test --workspace --locked --lib -- --exact --nocapture costs::time_and_memory_are_linear
+	cargo test --profile dev --workspace --locked --lib -- --exact --nocapture costs::time_and_memory_are_linear
 
-flood: toolchain build-tests
+flood: toolchain build-slow-tests
 	python3 -B tests/front/flood.py "$$CARGO_TARGET_DIR/debug/holdfast" $(ARGS)
 
 mutants: toolchain
@@ -131,11 +138,11 @@ bench: toolchain
 	cargo build --profile dist --locked -p holdfast -p holdfast-tests --features holdfast/jemalloc --bin holdfast --example bench
 	PATH="$$PATH$(if $(wildcard $(TOOLS)/interop/bin),:$(TOOLS)/interop/bin)" exec $(BENCH_NETWORK) "$$CARGO_TARGET_DIR/dist/examples/bench" $(ARGS)
 
-growth: toolchain tools build-tests
+growth: toolchain tools build-slow-tests
 	PLOT="$(CURDIR)/docs/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
 
 .PHONY: console-pictures
-console-pictures: toolchain tools build-tests
+console-pictures: toolchain tools build-slow-tests
 	"$(TOOLS)/clients/bin/python" -B tests/console/pictures.py --binary "$$CARGO_TARGET_DIR/debug/holdfast" --into docs $(ARGS)
 
 manifests: manifests-tools
@@ -151,7 +158,7 @@ manifests-tools:
 # A released directory never changes, so this fails if the directory exists. For a change that an older binary could not
 # read, raise NEWEST in replica/src/format.rs first.
 golden: toolchain
-	cargo build --profile test --locked --workspace --all-targets
+	cargo build --profile test --locked --workspace --bins --examples --test e2e
 	cargo test --locked --workspace --test e2e -- --ignored --exact golden::make --nocapture
 
 .PHONY: package image
@@ -163,7 +170,7 @@ image: toolchain
 	@echo "$$(($$(docker save holdfast:dev | gzip | wc -c) / 1000000)) MB to pull"
 
 .PHONY: interop
-interop: toolchain tools build-tests
+interop: toolchain tools build-slow-tests
 	[ -x "$(TOOLS)/interop/bin/garage" ] && [ -x "$(TOOLS)/interop/bin/vault" ] || \
 	  micromamba $$([ -d "$(TOOLS)/interop/conda-meta" ] && echo install || echo create) --yes --quiet --prefix "$(TOOLS)/interop" \
 	  --override-channels --channel conda-forge minio-server minio-client seaweedfs garage vault
@@ -213,14 +220,17 @@ deny:
 
 # Builds the tests and the binaries they run in one invocation, so features are unified and nothing is built twice.
 build-tests:
-	cargo build --profile test --workspace --all-targets --locked $(AS_PACKAGED)
+	cargo build --workspace --all-targets --locked $(AS_PACKAGED)
+
+# The profile `test` optimizes the replica. Its unit tests would take seven CPU minutes to compile that way.
+build-slow-tests:
+	cargo build --profile test --workspace --bins --examples --test e2e --test rules --locked $(AS_PACKAGED)
 
 # Ends with a summary of skipped tests and the number passed and failed.
 check-tests: build-tests
-	.ci/count bash -c '"$$@" --test-threads $(TEST_THREADS) $(TIMED:%=--skip %); first=$$?; "$$@" --test-threads 2 $(TIMED) && exit $$first' - \
-	  cargo test --workspace --tests --locked --no-fail-fast $(AS_PACKAGED) --
+	.ci/count .ci/tests quick $(AS_PACKAGED)
 
-test-long: toolchain tools build-tests
+test-long: toolchain tools build-slow-tests
 	.ci/count cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- --ignored --exact --nocapture --test-threads 1 \
 	  console::first_rows_of_100_000_keys_come_at_once \
 	  erasure::nodes::a_node_is_drained_and_three_voters_become_six_under_load \

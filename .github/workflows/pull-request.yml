@@ -1,4 +1,4 @@
-# Checks every pull request: all fast tests, licences and advisories, the Dockerfile, and the chart on a kind cluster.
+# Checks every pull request: the quick and the slow tests, licences and advisories, the Dockerfile, and the chart on a kind cluster.
 name: pull request
 on:
   pull_request:
@@ -19,6 +19,7 @@ jobs:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
       - run: make test
+      - run: make test-slow
 
   deny:
     runs-on: ubuntu-24.04

@@ -9,6 +9,7 @@ mod checkers;
 mod condition_keys;
 mod docs;
 mod document_limits;
+mod fixed_seeds;
 mod layers;
 mod page_cache;
 mod policy_differential;

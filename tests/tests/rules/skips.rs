@@ -41,6 +41,23 @@ fn is_run(makefile: &str, attribute: &str, path: &Path, name: &str) -> bool {
     words.contains(&"--ignored") && words.iter().any(|word| word.ends_with(&format!("::{name}")))
 }
 
+/// `.ci/tests` names the test programs, so it would overlook a new one.
+#[test]
+fn every_test_program_is_run() {
+    let script = fs::read_to_string(root().join(".ci/tests")).unwrap();
+    let manifest = root().join("Cargo.toml");
+    let arguments = ["metadata", "--no-deps", "--format-version=1", "--offline", "--manifest-path"];
+    let metadata = Command::new(env!("CARGO")).args(arguments).arg(manifest).output().unwrap();
+    let metadata: serde_json::Value = serde_json::from_slice(&metadata.stdout).unwrap();
+    let targets = metadata["packages"].as_array().unwrap().iter().flat_map(|it| it["targets"].as_array().unwrap());
+    let programs: Vec<_> =
+        targets.filter(|it| it["kind"][0] == "test").map(|it| it["name"].as_str().unwrap()).collect();
+    assert!(programs.contains(&"rules"), "{programs:?}");
+    for program in programs {
+        assert!(script.contains(&format!("--test {program} ")), ".ci/tests does not run {program}");
+    }
+}
+
 #[test]
 fn a_make_target_runs_every_ignored_test() {
     let makefile = fs::read_to_string(root().join("Makefile")).unwrap();
