@@ -349,7 +349,9 @@ async fn listings_are_paged_in_order_and_per_group() {
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     rig.store.remove(GROUP, ids[3]).await.unwrap();
     assert!(!rig.store.holds(GROUP, ids[3]).await.unwrap());
-    rig.store.delete(super::DeletionProof::directory(GROUP)).await.unwrap();
+    #[expect(clippy::disallowed_methods, reason = "the store is tested without custody")]
+    let proof = super::DeletionProof::directory(GROUP);
+    rig.store.delete(proof).await.unwrap();
     assert_eq!(rig.store.list(GROUP, None, 99).await.unwrap(), []);
     assert!(rig.store.holds(holdfast_wire::id::GroupId(2), A).await.unwrap());
     rig.put(A, &Bytes::from_static(b"again")).await;

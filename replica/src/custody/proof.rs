@@ -1,4 +1,5 @@
 //! The proofs that a node needs to delete blob files.
+#![expect(clippy::disallowed_methods, reason = "this module makes the proofs")]
 
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
