@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
 use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
 use holdfast_wire::balance::{BALANCE, Balance};
 use holdfast_wire::id::GroupId;
@@ -20,14 +21,15 @@ const STORAGE_INTERVAL: Duration = Duration::from_secs(10);
 const REMOTES_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Cluster {
-    /// Starts the workers that keep the [`status`](Self::status) up to date.
-    pub fn spawn_samplers(&self, workers: &Workers) {
-        workers.spawn(ProblemSampler { cluster: self.clone(), was_at_rest: false });
-        workers.spawn(ZoneSampler(self.clone()));
-        workers.spawn(StorageSampler(self.clone()));
-        if self.remotes.is_some() {
-            workers.spawn(RemoteSampler(self.clone()));
-        }
+    /// Registers the workers that keep the [`status`](Self::status) up to date, and returns the futures that run them.
+    pub fn samplers(&self, workers: &Workers) -> Vec<BoxFuture<'static, ()>> {
+        let mut samplers = vec![
+            workers.run(ProblemSampler { cluster: self.clone(), was_at_rest: false }).boxed(),
+            workers.run(ZoneSampler(self.clone())).boxed(),
+            workers.run(StorageSampler(self.clone())).boxed(),
+        ];
+        samplers.extend(self.remotes.is_some().then(|| workers.run(RemoteSampler(self.clone())).boxed()));
+        samplers
     }
 }
 

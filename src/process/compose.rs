@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{join_all, select_all};
+use futures::future::{BoxFuture, join_all, select_all};
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_cluster::worker::Workers;
@@ -24,6 +24,7 @@ use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
 use holdfast_wire::metrics::MetricsRegistry;
 use holdfast_wire::seam::{OutsideNet, Seams};
 use holdfast_wire::transport::Client;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -78,7 +79,8 @@ pub struct Process {
     nodes: Vec<Node>,
     membership: Arc<Membership>,
     gateway: Option<S3Components>,
-    workers: Workers,
+    /// The workers that [`supervise`](Self::supervise) runs, until it takes them.
+    supervised: Mutex<Vec<BoxFuture<'static, ()>>>,
     /// The tasks of the workers that must finish before the process is ready.
     initial_tasks: TaskTracker,
     /// The tasks of all other workers.
@@ -89,7 +91,6 @@ pub struct Process {
     startup: Option<Startup>,
     ops: Arc<Ops>,
     servers: Vec<Front>,
-    tls: Arc<Tls>,
 }
 
 /// The components that serve S3.
@@ -221,7 +222,8 @@ impl Process {
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
-        cluster.spawn_samplers(&workers);
+        let mut supervised = cluster.samplers(&workers);
+        supervised.push(workers.run(certificates.clone().reloader()).boxed());
         let reporter = gateway.is_some().then(|| {
             let (own, name, listen) = (master_keys.clone(), gateway::name(&config, &*files), config.s3_listen.clone());
             let websites = config.website.is_served();
@@ -235,7 +237,7 @@ impl Process {
             GatewayReporter::new(cluster.clone(), workers.clone(), current, listed)
         });
         let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
-        workers.spawn(replication.clone());
+        supervised.push(workers.run(replication.clone()).boxed());
         registry.register(move |page| replication.collect(page));
         let startup = (config.role != CommandRole::Dev).then(|| {
             let others = config.peers.iter().filter(|peer| peer.name != config.name);
@@ -252,7 +254,7 @@ impl Process {
         });
         let activity =
             Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), client, gateway::name(&config, &*files)));
-        workers.spawn(AuditForwarder(activity.clone()));
+        supervised.push(workers.run(AuditForwarder(activity.clone())).boxed());
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason);
         let waiting = waiting.chain(startup.iter().map(|startup| Box::new(startup.waiting()) as WaitReason)).collect();
@@ -335,7 +337,7 @@ impl Process {
             nodes,
             membership,
             gateway,
-            workers,
+            supervised: Mutex::new(supervised),
             initial_tasks,
             worker_tasks,
             stop,
@@ -343,7 +345,6 @@ impl Process {
             startup,
             ops,
             servers,
-            tls: certificates,
         })
     }
 
@@ -372,11 +373,12 @@ impl Process {
         }
     }
 
-    /// Runs forever: announces addresses, and reloads rotated certificates. The latter blocks on files, so it runs on the
-    /// caller's thread instead of one that serves requests.
+    /// Runs forever: announces addresses, samples the status, forwards audit records and reloads certificates. This
+    /// happens on the caller's thread, so it delays no request when it blocks, and a panic ends the process.
     pub async fn supervise(&self) {
         let announcing = join_all(self.startup.iter().map(Startup::run));
-        tokio::join!(announcing, self.workers.run(self.tls.clone().reloader()));
+        let workers = std::mem::take(&mut *self.supervised.lock());
+        tokio::join!(announcing, join_all(workers));
     }
 
     /// Resolves with the reason when a replica fails fatally. The process must then exit immediately.

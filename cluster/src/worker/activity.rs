@@ -78,6 +78,9 @@ impl Activity {
 
 impl Drop for Busy {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.failed("the worker panicked; restart the process");
+        }
         let mut state = self.0.0.lock();
         state.running -= 1;
         state.last_run = Some(Instant::now());

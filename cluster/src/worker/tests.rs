@@ -99,3 +99,25 @@ async fn a_scope_is_listed_with_its_parent_and_stops_separately() {
     assert_eq!((lasting(), scoped()), (vec![200, 400], vec![200]));
     assert_eq!(workers.statuses().len(), 2);
 }
+
+#[tokio::test]
+async fn a_worker_that_has_panicked_does_not_look_idle() {
+    struct Panicking;
+
+    impl Worker for Panicking {
+        const NAME: &'static str = "panicking";
+        const RUNS_AT_START: bool = true;
+
+        fn interval(&self) -> Option<Duration> {
+            None
+        }
+
+        async fn work(&mut self, _: &Activity) -> Next {
+            panic!("on purpose")
+        }
+    }
+
+    let workers = Workers::default();
+    assert!(tokio::spawn(workers.run(Panicking)).await.unwrap_err().is_panic());
+    assert!(workers.statuses().remove(0).last_error.unwrap().message.contains("panicked"));
+}
