@@ -85,7 +85,7 @@ impl Remote {
     }
 
     /// The oldest format version that has all of the remote's settings.
-    pub fn form(&self) -> u8 {
+    pub fn format(&self) -> u8 {
         if self.settings.keys().any(|setting| *setting >= RemoteSetting::Kind) { FEED_FORMAT } else { REMOTES_FORMAT }
     }
 }

@@ -12,16 +12,16 @@ use super::{RequestModes, RouteError, Router};
 
 impl Router {
     /// The latest migration of `bucket` or, without one, all unfinished migrations.
-    pub async fn moves(&self, bucket: Option<BucketId>) -> Result<Vec<Migration>, RouteError> {
-        match self.core.ask_root(RootRequest::Moves(bucket), self.core.deadline()).await? {
-            Response::Moves(moves) => Ok(moves),
+    pub async fn migrations(&self, bucket: Option<BucketId>) -> Result<Vec<Migration>, RouteError> {
+        match self.core.ask_root(RootRequest::Migrations(bucket), self.core.deadline()).await? {
+            Response::Migrations(all) => Ok(all),
             other => Err(self.core.unexpected_response(&other)),
         }
     }
 
     /// Changes a migration and returns the updated bucket.
-    pub async fn change_move(&self, change: MigrationChange) -> Result<Arc<Bucket>, RouteError> {
-        self.core.changed_bucket(RootRequest::ChangeMove(change)).await
+    pub async fn change_migration(&self, change: MigrationChange) -> Result<Arc<Bucket>, RouteError> {
+        self.core.changed_bucket(RootRequest::ChangeMigration(change)).await
     }
 
     /// The migration states of `keys`. The bucket counts as migrating only if it does in every queried shard.

@@ -38,7 +38,7 @@ impl Drop for RegisteredWrite {
     fn drop(&mut self) {
         let (router, end) = (self.router.clone(), MigrationChange::EndWrite(self.bucket, self.write));
         self.tasks.spawn(async move {
-            if let Err(error) = router.change_move(end).await {
+            if let Err(error) = router.change_migration(end).await {
                 tracing::warn!(%error, "failed to unregister a write; it may prevent the cutover of a migration");
             }
         });
@@ -73,7 +73,7 @@ impl Stores {
         let (bucket, write) = (bucket.id, self.local.random.next_u64());
         let registered =
             RegisteredWrite { router: self.local.router.clone(), tasks: self.local.tasks.clone(), bucket, write };
-        self.local.router.change_move(MigrationChange::BeginWrite(bucket, write)).await?;
+        self.local.router.change_migration(MigrationChange::BeginWrite(bucket, write)).await?;
         Ok(registered)
     }
 

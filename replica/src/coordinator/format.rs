@@ -63,7 +63,7 @@ pub async fn raise_shard(
     format: u8,
     deadline: Instant,
 ) -> Result<Option<String>, CallError> {
-    match raise(coordinator, format, RootRequest::RaiseFormat { form: format }, deadline).await? {
+    match raise(coordinator, format, RootRequest::RaiseFormat { format }, deadline).await? {
         None => propose_raise(shard, format, deadline).await.map(|()| None),
         blocked => Ok(blocked),
     }

@@ -143,7 +143,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             Ok(Response::Remotes(newer))
         }
         RootRequest::ChangeRemote { request, expect, name, remote } => {
-            if let Some(refused) = refuse_before_upgrade(coordinator, remote.as_ref().map_or(2, Remote::form))? {
+            if let Some(refused) = refuse_before_upgrade(coordinator, remote.as_ref().map_or(2, Remote::format))? {
                 return Ok(refused);
             }
             let command = RootCommand::ChangeRemote { expect, name, remote };
@@ -159,7 +159,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             }
             respond(coordinator, outcome)
         }
-        RootRequest::Moves(bucket) => {
+        RootRequest::Migrations(bucket) => {
             fresh(coordinator, deadline).await?;
             coordinator
                 .member
@@ -167,10 +167,10 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
                 .index()
                 .reader()
                 .migrations(bucket)
-                .map(Response::Moves)
+                .map(Response::Migrations)
                 .map_err(CallError::unavailable)
         }
-        RootRequest::ChangeMove(change) => {
+        RootRequest::ChangeMigration(change) => {
             let concerns_shards = matches!(change, MigrationChange::Save(_));
             let outcome = propose(&coordinator.member, None, RootCommand::ChangeMigration(change), deadline).await?;
             if let (CommandOutcome::Bucket(bucket), true) = (&outcome, concerns_shards) {
@@ -197,7 +197,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         RootRequest::RaiseKmsFormat => {
             respond(coordinator, propose(&coordinator.member, None, RootCommand::RaiseKmsFormat, deadline).await?)
         }
-        RootRequest::RaiseFormat { form: format } => match upgrade_needed(coordinator, format)? {
+        RootRequest::RaiseFormat { format } => match upgrade_needed(coordinator, format)? {
             Some(blocked) => Ok(Response::RootRefused(RootRefusal::KmsTooEarly(blocked.to_string()))),
             None => {
                 let root = coordinator.member.group(GroupId::ROOT)?;

@@ -65,7 +65,7 @@ fn of_write(write: &Write) -> u8 {
         | Write::CompleteUpload(_)
         | Write::AbortUpload { .. }
         | Write::Undelete(_) => 1,
-        Write::Bring(_) => 2,
+        Write::Ingest(_) => 2,
         Write::Replicate(step) if step.is_move() => 4,
         Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => 3,
     };
@@ -79,7 +79,7 @@ fn of_root(command: &RootCommand) -> u8 {
             documents.fold(of_placement(placement), u8::max)
         }
         RootCommand::ChangeBucket { change, .. } => of_bucket_change(change),
-        RootCommand::ChangeRemote { remote, .. } => remote.as_ref().map_or(2, Remote::form),
+        RootCommand::ChangeRemote { remote, .. } => remote.as_ref().map_or(2, Remote::format),
         RootCommand::ChangeMigration(change) => of_kms(change.needs_kms_format()).max(2),
         RootCommand::ChangeReplication { change, .. } => of_replication_change(change),
         RootCommand::Genesis { .. }

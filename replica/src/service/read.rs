@@ -194,7 +194,7 @@ async fn get_object(
             return Err(moved(group));
         }
         // This reader is newer than `home`: an abort may have begun to remove the copies.
-        if home.and_then(MigrationStage::of).is_some_and(MigrationStage::is_moving)
+        if home.and_then(MigrationStage::of).is_some_and(MigrationStage::is_migrating)
             && reader.standing(get.bucket).map_err(CallError::unavailable)? == ShardBucketState::Away
         {
             return not_read(NotRead::Remote);

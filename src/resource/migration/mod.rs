@@ -267,8 +267,8 @@ pub async fn abort(admin: &Admin, name: &str, spec: &AbortMigrationRequest) -> R
 }
 
 async fn last(admin: &Admin, bucket: &Bucket) -> Result<Option<Migration>, AdminError> {
-    match admin.cluster.root(RootRequest::Moves(Some(bucket.id))).await? {
-        Response::Moves(mut moves) => Ok(moves.pop()),
+    match admin.cluster.root(RootRequest::Migrations(Some(bucket.id))).await? {
+        Response::Migrations(mut moves) => Ok(moves.pop()),
         _ => Err(OperationError::UnexpectedResponse.into()),
     }
 }
@@ -295,7 +295,10 @@ async fn update(
             changes: MigrationFindings::default(),
             ..next
         };
-        match admin.bucket_request(name, RootRequest::ChangeMove(MigrationChange::Save(Box::new(next.clone())))).await {
+        match admin
+            .bucket_request(name, RootRequest::ChangeMigration(MigrationChange::Save(Box::new(next.clone()))))
+            .await
+        {
             Err(AdminError::Operation(OperationError::Refused(RootRefusal::Changed))) => {}
             saved => return saved.map(|_| next.into()),
         }

@@ -83,11 +83,11 @@ pub fn step<'a>(entry: &'a BucketEntry, bucket: &Bucket) -> ReplicationStep<'a> 
             (Some(to), _) => ReplicationStep::Start(to),
         };
     };
-    let is_elsewhere = to.is_some_and(|to| to != link.other.remote)
+    let is_remote = to.is_some_and(|to| to != link.other.remote)
         || primary.is_some_and(|primary| primary != link.other.to_string());
     match (link.role, entry.standby_key.as_deref()) {
         _ if to.is_none() && primary.is_none() => ReplicationStep::Nothing,
-        _ if is_elsewhere => skip(&format!("stays linked with {}; `holdfast replicate stop` ends that", link.other)),
+        _ if is_remote => skip(&format!("stays linked with {}; `holdfast replicate stop` ends that", link.other)),
         (SiteRole::Suspended, _) => skip("stays suspended until `holdfast replicate start`"),
         (SiteRole::Fenced, _) => skip("stays fenced until `holdfast replicate demote` or `promote`"),
         (SiteRole::Standby, Some(key)) if key != link.key => ReplicationStep::Allow(key),

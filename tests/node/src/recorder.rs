@@ -37,7 +37,7 @@ impl RecordedRequests {
                 | RootRequest::Buckets
                 | RootRequest::Identities { .. }
                 | RootRequest::Remotes { .. }
-                | RootRequest::Moves(_)
+                | RootRequest::Migrations(_)
                 | RootRequest::Replications(_)
                 | RootRequest::Erasure => {}
                 _ => self.root_changes += 1,

@@ -18,7 +18,7 @@ impl Write {
             Self::Put(put) => put.attributes.seal.as_ref(),
             Self::Copy(copy) => copy.attributes.seal.as_ref(),
             Self::CreateUpload { upload, .. } => upload.attributes.seal.as_ref(),
-            Self::Bring(bring) => bring.version.as_ref().and_then(|(object, _)| object.detail.seal.as_ref()),
+            Self::Ingest(bring) => bring.version.as_ref().and_then(|(object, _)| object.detail.seal.as_ref()),
             Self::Replicate(replica) => replica.version().and_then(|version| version.object.detail.seal.as_ref()),
             Self::Delete { .. } | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::PutPart(_) => None,
             Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) | Self::Differs(_) => None,
@@ -52,7 +52,7 @@ impl RootRequest {
             }
             Self::ChangeBucket { change, .. } => change.needs_kms_format(),
             Self::ReplaceDocument { kind, to, .. } => is_kms_default(*kind, to.as_deref()),
-            Self::ChangeMove(change) => change.needs_kms_format(),
+            Self::ChangeMigration(change) => change.needs_kms_format(),
             Self::RaiseKmsFormat => true,
             _ => false,
         }

@@ -93,7 +93,7 @@ impl ShardBucketState {
     /// Derives it from a shard's copy of the bucket record.
     pub fn of(bucket: &Bucket) -> Self {
         match MigrationOrigin::of(bucket) {
-            Some(origin) if origin.stage.is_moving() || origin.stage == MigrationStage::Opening => {
+            Some(origin) if origin.stage.is_migrating() || origin.stage == MigrationStage::Opening => {
                 Self::Migrating(origin.id)
             }
             _ if bucket.is_remote() => Self::Away,

@@ -83,7 +83,7 @@ impl MigrationStage {
     }
 
     /// Whether gateways send requests to the remote store.
-    pub fn is_elsewhere(self) -> bool {
+    pub fn is_remote(self) -> bool {
         matches!(self, Self::Announced | Self::Draining | Self::Opening | Self::Closing | Self::Aborted)
     }
 
@@ -93,8 +93,8 @@ impl MigrationStage {
     }
 
     /// Whether gateways present a merged view of source and target.
-    pub fn is_moving(self) -> bool {
-        !self.is_elsewhere() && !self.has_ended()
+    pub fn is_migrating(self) -> bool {
+        !self.is_remote() && !self.has_ended()
     }
 }
 
@@ -114,8 +114,9 @@ impl RemoteBucket {
     /// Returns the remote location that a bucket depends on, as a remote bucket or as the source of a running
     /// migration.
     pub fn needed_by(bucket: &Bucket) -> Option<Self> {
-        Self::of(bucket)
-            .or_else(|| MigrationOrigin::of(bucket).filter(|origin| origin.stage.is_moving()).map(|origin| origin.at))
+        Self::of(bucket).or_else(|| {
+            MigrationOrigin::of(bucket).filter(|origin| origin.stage.is_migrating()).map(|origin| origin.at)
+        })
     }
 }
 

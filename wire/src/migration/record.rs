@@ -92,7 +92,7 @@ impl Migration {
     /// Resets the copy progress. After a restore or a salvage, the root group may count objects as copied that the
     /// shards lack.
     pub fn start_over(&mut self) {
-        if self.origin.stage.is_moving() {
+        if self.origin.stage.is_migrating() {
             self.begin_pass(MigrationStage::Copying);
             (self.copied, self.worker) = (MigrationCursor::Start, None);
         }

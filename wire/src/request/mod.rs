@@ -175,8 +175,8 @@ pub enum Response {
     Deleted(Box<DeletedPage>),
     /// To [`RootRequest::Remotes`]; `None` if the caller's version is current.
     Remotes(Option<Box<Remotes>>),
-    /// To [`RootRequest::Moves`].
-    Moves(Vec<Migration>),
+    /// To [`RootRequest::Migrations`].
+    Migrations(Vec<Migration>),
     /// To [`Read::KeyStates`].
     KeyStates(KeyStates),
     /// To [`Request::Handover`].

@@ -134,9 +134,9 @@ pub enum RootRequest {
         remote: Option<Remote>,
     },
     /// Reads a bucket's most recent migration, or all unfinished migrations (linearizable).
-    Moves(Option<BucketId>),
+    Migrations(Option<BucketId>),
     /// Changes a migration record. Fails with [`RootRefusal::Changed`] if the record is not in the expected state.
-    ChangeMove(MigrationChange),
+    ChangeMigration(MigrationChange),
     /// Reads the progress of replicated buckets (linearizable).
     Replications(ProgressSelection),
     /// Changes a bucket's replication. Returns once every shard has the change.
@@ -167,7 +167,7 @@ pub enum RootRequest {
     /// before the shards follow it, so a caller that finds nothing to change must send this before it reports success.
     ConfirmBucket { name: BucketName },
     /// Like [`RaiseKmsFormat`](Self::RaiseKmsFormat), for a format version from 4 on.
-    RaiseFormat { form: u8 },
+    RaiseFormat { format: u8 },
 }
 
 /// The reason why the root group rejects a request.

@@ -73,7 +73,7 @@ pub enum Write {
     /// Restores a removed object that is still retained.
     Undelete(Undelete),
     /// Ingests a version from the source of a migration.
-    Bring(Box<IngestVersion>),
+    Ingest(Box<IngestVersion>),
     /// Stores or removes a version in a standby. The outcome is `Stored`, or `Deleted` if more remains to be removed.
     Replicate(Box<ReplicaWrite>),
     /// Records the findings of a replication pass.
@@ -97,7 +97,7 @@ impl Write {
             Self::PutPart(part) => part.bucket,
             Self::CompleteUpload(complete) => complete.bucket,
             Self::Undelete(undelete) => undelete.bucket,
-            Self::Bring(bring) => bring.bucket,
+            Self::Ingest(bring) => bring.bucket,
             Self::Replicate(replica) => replica.bucket,
             Self::Differs(differences) => differences.bucket,
             Self::Rewrap(rewrap) => rewrap.bucket,
@@ -114,7 +114,7 @@ impl Write {
             Self::PutPart(part) => Some(&part.key),
             Self::CompleteUpload(complete) => Some(&complete.key),
             Self::Undelete(undelete) => Some(&undelete.key),
-            Self::Bring(bring) => Some(&bring.key),
+            Self::Ingest(bring) => Some(&bring.key),
             Self::Replicate(replica) => replica.version().map(|_| &replica.key),
             Self::Differs(_) | Self::Rewrap(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
@@ -126,7 +126,7 @@ impl Write {
         match self {
             Self::Put(put) => Some(&put.body),
             Self::PutPart(part) => Some(&part.body),
-            Self::Bring(bring) => bring.body(),
+            Self::Ingest(bring) => bring.body(),
             Self::Replicate(replica) => replica.body(),
             Self::Differs(_) | Self::Rewrap(_) => None,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::CompleteUpload(_) | Self::Undelete(_) => None,
@@ -142,7 +142,7 @@ impl Write {
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
             Self::Replicate(_) | Self::Differs(_) | Self::Rewrap(_) => true,
-            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Bring(_) => true,
+            Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Ingest(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }
     }

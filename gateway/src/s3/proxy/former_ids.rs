@@ -18,7 +18,7 @@ use crate::s3::list::untoken;
 
 /// Whether a migration of the bucket has ever begun.
 async fn was_migrating(s3: &S3Service, bucket: BucketId) -> S3Result<bool> {
-    Ok(!s3.router.moves(Some(bucket)).await.map_err(of_route)?.is_empty())
+    Ok(!s3.router.migrations(Some(bucket)).await.map_err(of_route)?.is_empty())
 }
 
 /// Translates a version ID of a key in the bucket `local`, which the remote calls `bucket`.

@@ -237,7 +237,8 @@ impl MigratingBucket {
         let bring =
             IngestVersion { bucket: self.bucket.id, key: key.clone(), id: self.origin.id, history, rank, version };
         // If the shard rejects the write, it reclaims the blob.
-        match self.local.router.write(&self.bucket, key, RequestModes::default(), Write::Bring(Box::new(bring))).await {
+        match self.local.router.write(&self.bucket, key, RequestModes::default(), Write::Ingest(Box::new(bring))).await
+        {
             // This concerns the staging upload, which the client knows nothing about.
             Err(RouteError::Refused(Refusal::NoSuchUpload)) => Err(RouteError::Refused(Refusal::NotAwaited).into()),
             written => Ok(written?.outcome),

@@ -77,7 +77,7 @@ impl Job for MigrationJob {
     }
 
     async fn pending(&self) -> Result<Vec<Migration>, RouteError> {
-        let all = self.stores.local.router.moves(None).await?;
+        let all = self.stores.local.router.migrations(None).await?;
         // A finished migration keeps its cursor, because a cached record of its bucket may still show it as running.
         self.stores
             .migrations
@@ -91,10 +91,10 @@ impl Job for MigrationJob {
     async fn save(&self, record: &Migration, saved: Option<&Migration>) -> Result<Arc<Bucket>, RouteError> {
         let (router, stage, next) = (&self.stores.local.router, record.origin.stage, Box::new(record.clone()));
         if saved.is_some_and(|saved| saved.origin.stage == stage) {
-            return router.change_move(MigrationChange::Progress(next)).await;
+            return router.change_migration(MigrationChange::Progress(next)).await;
         }
         // No step of a stage begins before every shard knows the stage.
-        let bucket = router.change_move(MigrationChange::Save(next)).await?;
+        let bucket = router.change_migration(MigrationChange::Save(next)).await?;
         tracing::info!(bucket = %record.name, stage = stage.as_str(), "a migration has entered or resumed a stage");
         Ok(bucket)
     }
@@ -162,7 +162,7 @@ impl Migrator {
             return Ok(());
         }
         loop {
-            let now = self.local.router.moves(Some(record.bucket)).await.map_err(MigrationError::from)?;
+            let now = self.local.router.migrations(Some(record.bucket)).await.map_err(MigrationError::from)?;
             match now.first().ok_or(MigrationError::Stale)?.writes.len() {
                 0 => break,
                 writes if began.elapsed() > DRAIN_TIMEOUT => return Err(MigrationStartError::Writes(writes)),

@@ -156,7 +156,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::CompleteUpload(complete) => multipart::complete(draft, &bucket, complete),
         Write::AbortUpload { key, upload, .. } => multipart::abort(draft, &bucket, &key, upload),
         Write::Undelete(wish) => undelete::undelete(draft, &bucket, wish),
-        Write::Bring(version) => migration::store_version(draft, &bucket, *version),
+        Write::Ingest(version) => migration::store_version(draft, &bucket, *version),
         Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
         Write::Differs(differences) => replication::differs(draft, &bucket, differences),
         Write::Rewrap(_) => unreachable!("a rewrap is applied before the checks for client writes"),

@@ -196,7 +196,7 @@ fn change_bucket(
 
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
     let is_remote = bucket.is_remote();
-    let is_migrating = MigrationStage::of(bucket).is_some_and(MigrationStage::is_moving);
+    let is_migrating = MigrationStage::of(bucket).is_some_and(MigrationStage::is_migrating);
     let follows = SiteRole::of(bucket).is_some_and(|role| !role.takes_writes());
     let configuration = &mut bucket.configuration;
     match change {

@@ -48,7 +48,7 @@ impl Side {
             versioned: true,
             at: RemoteBucket { remote: "old".into(), bucket: "b".into() },
         };
-        self.bucket.configuration.relations.remote = stage.is_elsewhere().then(|| origin.at.clone());
+        self.bucket.configuration.relations.remote = stage.is_remote().then(|| origin.at.clone());
         self.bucket.configuration.relations.origin = Some(origin.clone());
         self.install();
         assert_eq!(MigrationOrigin::of(&self.bucket), Some(origin));
@@ -90,7 +90,7 @@ impl Side {
         });
         let rank = VersionRank::Behind { place: place as u32, of: history.len() as u32 };
         let migrated = IngestVersion { bucket: BucketId(1), key: key(name), id: 1, history: 7, rank, version };
-        self.apply(Command::Write(Write::Bring(Box::new(migrated))))
+        self.apply(Command::Write(Write::Ingest(Box::new(migrated))))
     }
 
     fn migrate_all(&mut self, name: &str, history: &[Summary]) {
@@ -264,7 +264,7 @@ fn an_upload_that_was_completed_there_covers_no_later_write() {
         let version = Some((object, IngestContent::Body(inline("x"))));
         let rank = VersionRank::Newest { condition: Default::default(), writes: 0 };
         let migrated = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
-        side.apply(Command::Write(Write::Bring(Box::new(migrated))));
+        side.apply(Command::Write(Write::Ingest(Box::new(migrated))));
         assert_eq!(side.current("a"), left, "{meanwhile:?}");
     }
 }
@@ -281,7 +281,7 @@ fn an_upload_that_was_completed_there_is_recorded_as_completed() {
     let version = Some((object, IngestContent::Body(inline("x"))));
     let rank = VersionRank::Newest { condition: Default::default(), writes: 0 };
     let migrated = IngestVersion { bucket: BucketId(1), key: key("a"), id: 1, history: 8, rank, version };
-    side.apply(Command::Write(Write::Bring(Box::new(migrated))));
+    side.apply(Command::Write(Write::Ingest(Box::new(migrated))));
     let changes = pull_all(&side.index, BucketId(1), before);
     assert_eq!(changes.iter().map(|change| change.kind).collect::<Vec<_>>(), [ChangeKind::Completed]);
 }

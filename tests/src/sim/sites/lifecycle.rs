@@ -30,7 +30,7 @@ impl SitesOperator {
         let context = &self.context;
         for side in SimSide::BOTH.into_iter().filter(|_| context.plan.versioning != Versioning::Off) {
             let raise = || async {
-                let request = Request::Root(RootRequest::RaiseFormat { form: LIFECYCLE_FORMAT });
+                let request = Request::Root(RootRequest::RaiseFormat { format: LIFECYCLE_FORMAT });
                 let (site, deadline) = (context.site(side), Instant::now() + Duration::from_secs(3));
                 match site.router.ask_leader(GroupId::ROOT, &request, deadline).await.map_err(text)? {
                     Response::Done => Ok(()),

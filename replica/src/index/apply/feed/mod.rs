@@ -143,7 +143,7 @@ pub fn may_record(write: &Write) -> bool {
         Write::Replicate(step) if step.is_move() => false,
         // Each swap that records a change checks the feed itself.
         Write::Rewrap(_) => false,
-        Write::Bring(bring) => matches!(bring.rank, VersionRank::Newest { .. }),
+        Write::Ingest(bring) => matches!(bring.rank, VersionRank::Newest { .. }),
         Write::Put(_) | Write::Delete { .. } | Write::Copy(_) | Write::Rename(_) | Write::Amend(_) => true,
         Write::CompleteUpload(_) | Write::Undelete(_) | Write::Replicate(_) => true,
     }

@@ -135,7 +135,7 @@ pub fn touched(bucket: &Bucket, write: &Write) -> Vec<(ObjectKey, Touch)> {
             Amendment::Tags(_) | Amendment::Acl(_) => vec![(amend.key.clone(), Touch::Version)],
             Amendment::Retention { .. } | Amendment::LegalHold(_) => vec![(amend.key.clone(), Touch::Lock)],
         },
-        Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } | Write::Bring(_) => Vec::new(),
+        Write::PutPart(_) | Write::CopyPart(_) | Write::AbortUpload { .. } | Write::Ingest(_) => Vec::new(),
         Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => Vec::new(),
     }
 }

@@ -56,7 +56,7 @@ pub fn change(draft: &mut Draft<'_>, change: MigrationChange) -> Result<CommandO
 
 fn configure(configuration: &mut Configuration, Migration { origin, settings, .. }: &Migration) {
     configuration.relations.origin = (origin.stage != MigrationStage::Aborted).then(|| origin.clone());
-    configuration.relations.remote = origin.stage.is_elsewhere().then(|| origin.at.clone());
+    configuration.relations.remote = origin.stage.is_remote().then(|| origin.at.clone());
     let SourceSettings { versioning, lock, encryption } = match origin.stage {
         MigrationStage::Opening => settings.clone(),
         MigrationStage::Closing => SourceSettings::default(),
