@@ -5,7 +5,7 @@
 # make test-long         run the ignored tests that take minutes and inject no faults
 # make measure           run optimized microbenchmarks of the log, index, blobs and gateway
 # make search            run CI's extra checks: a model, Compose, the Dockerfile, and seeds, suites or fuzz targets that vary by commit
-# make verify            check formatting, clippy, licences and sources, and run the tests; changes no files
+# make verify            check formatting, clippy, licences and sources, and run the quick tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
 # make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage and Vault (requires micromamba)
 #                        ARGS=outage counts the events that MinIO and Holdfast deliver after crashes
@@ -73,7 +73,7 @@ help:
 dev: toolchain
 	@[ -x "$$CARGO_TARGET_DIR/debug/holdfast" ] || echo 'Building Holdfast for the first time: about six minutes on two cores. The next build takes seconds.'
 	cargo build --locked -p holdfast
-	@echo 'This is an unoptimized development build. For an optimized one (about eight minutes), run: cargo install --locked --path . && holdfast dev'
+	@echo 'This is an unoptimized development build. For an optimized one (about a quarter of an hour), run: cargo install --locked --path . && holdfast dev'
 	exec "$$CARGO_TARGET_DIR/debug/holdfast" dev $(ARGS)
 
 # Download the tools while the compiler runs.
@@ -110,7 +110,7 @@ compat: toolchain tools
 
 prove: toolchain tools
 	cargo build --profile prove --workspace --locked --features holdfast-tests/planted-faults --bins --example prove --example sim
-	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --bins --examples --test e2e
+	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
 # Runs two targets at a time. Requires the tools that `make tools` installs.

@@ -154,9 +154,9 @@ impl Salvage {
         }
         let room = DiskRoom::measure(&*self.files, &self.blobs, &self.config.data, growth + overlap);
         let room = room.map_err(|source| SalvageError::Data { path: self.config.data.clone(), source })?;
-        let is_remote = |group: &GroupId| self.others.iter().any(|other| other.directories().contains(group));
+        let is_elsewhere = |group: &GroupId| self.others.iter().any(|other| other.directories().contains(group));
         let absent = groups.iter().filter(|held| held.copy.is_none()).map(|held| held.group);
-        Ok(RebuildPreview { blobs, room, lost_blobs, lost, elsewhere: absent.filter(is_remote).collect() })
+        Ok(RebuildPreview { blobs, room, lost_blobs, lost, elsewhere: absent.filter(is_elsewhere).collect() })
     }
 
     /// Bootstraps the new cluster. Returns the objects that are lost although this node had a copy of their group.

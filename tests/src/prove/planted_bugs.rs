@@ -90,7 +90,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
             Finder::Test("node::tests::handover::a_parents_file_goes_only_when_the_child_has_its_link")
         }
         PlantedBug::VotesOnly => Finder::Test(
-            "cluster::decommission::tests::a_silent_node_without_votes_is_not_drained_until_the_leaders_confirm_it",
+            "resource::node::tests::a_silent_node_without_votes_is_not_drained_until_the_leaders_confirm_it",
         ),
         PlantedBug::TrailerUnsigned => Finder::Seeds(Scenario::Calm),
         PlantedBug::SyncRetried => Finder::Seeds(Scenario::Disk),

@@ -41,6 +41,26 @@ fn is_run(makefile: &str, attribute: &str, path: &Path, name: &str) -> bool {
     words.contains(&"--ignored") && words.iter().any(|word| word.ends_with(&format!("::{name}")))
 }
 
+/// `make prove` would stop at a test that has been moved or renamed.
+#[test]
+fn the_tests_that_find_planted_bugs_exist() {
+    let (table, sources) = (fs::read_to_string(root().join("tests/src/prove/planted_bugs.rs")).unwrap(), sources());
+    let quoted = table.split("Finder::Test(").filter_map(|rest| rest.trim_start().strip_prefix('"')?.split('"').next());
+    let tests: Vec<&str> = quoted.collect();
+    assert!(tests.len() > 5, "only {tests:?} were found");
+    for test in tests {
+        let (module, name) = test.rsplit_once("::").unwrap();
+        let file = format!("src/{}", module.replace("::", "/"));
+        let is_module = |path: &Path| {
+            let path = path.with_extension("");
+            let path = if path.ends_with("mod") { path.parent().unwrap() } else { &path };
+            path.ends_with(&file) || path.join("tests").ends_with(&file)
+        };
+        let exists = sources.iter().any(|(path, text)| is_module(path) && text.contains(&format!("fn {name}(")));
+        assert!(exists, "there is no test {test}");
+    }
+}
+
 /// `.ci/tests` names the test programs, so it would overlook a new one.
 #[test]
 fn every_test_program_is_run() {

@@ -63,11 +63,11 @@ impl Worker for DirectoryCleaner {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let hosted = &self.0;
-        for shard in hosted.custody.blobs.directories().into_iter().filter(|shard| hosted.is_remote(*shard)) {
+        for shard in hosted.custody.blobs.directories().into_iter().filter(|shard| hosted.is_elsewhere(*shard)) {
             activity.progress(format!("group {shard}"));
             let Ok(proof) = proof::handed_over(&hosted.custody, shard).await else { continue };
             let mut leaving = hosted.changing.lock().await;
-            if !(hosted.is_remote(shard) && leaving.swept.insert(shard)) {
+            if !(hosted.is_elsewhere(shard) && leaving.swept.insert(shard)) {
                 continue;
             }
             drop(leaving);
@@ -83,7 +83,7 @@ impl Worker for DirectoryCleaner {
 
 impl HostedGroups {
     /// Whether the map assigns a shard to other nodes, and this node neither has it nor is about to split it off.
-    fn is_remote(&self, shard: GroupId) -> bool {
+    fn is_elsewhere(&self, shard: GroupId) -> bool {
         self.member.layout().map.group(shard).is_some_and(|place| {
             self.member.group(shard).is_err()
                 && !place.voters.contains(&self.member.id())
