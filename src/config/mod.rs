@@ -82,6 +82,8 @@ pub struct Config {
     /// This node's name; empty for a gateway.
     pub name: String,
     pub data: PathBuf,
+    /// The directory of blob files, if it is outside `data`.
+    pub blobs: Option<PathBuf>,
     /// The initial nodes of the cluster.
     pub peers: Vec<ConfiguredPeer>,
     /// Whether this node may create a new cluster.
@@ -103,6 +105,8 @@ pub struct Config {
     pub replicas: u8,
     /// Failure domain of this node.
     pub zone: String,
+    /// The machine of this node; empty if it shares none with other nodes.
+    pub machine: String,
     /// Capacity relative to other nodes, in percent.
     pub weight: u32,
     /// Cooldown between two moves of a shard, in seconds.
@@ -296,6 +300,7 @@ impl Config {
             role,
             name,
             data: PathBuf::from(from.text("data")),
+            blobs: from.path("blobs"),
             peers,
             peer_listen,
             peer_address,
@@ -309,6 +314,7 @@ impl Config {
             shards: from.number("shards", 1, 256)? as u32,
             replicas: from.number("replicas", 1, 7)? as u8,
             zone: from.text("zone"),
+            machine: from.text("machine"),
             weight: from.number("weight", 1, 1000)? as u32,
             rebalance_rest: from.number("rebalance-rest-seconds", 1, 86_400)?,
             replace_after: from.duration("replace-after")?,

@@ -17,6 +17,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
     NodeConfig {
         name: config.name.clone(),
         data: config.data.clone(),
+        blobs: config.blobs.clone(),
         peers: config.peers.iter().map(|peer| (peer.name.clone(), peer.address.clone())).collect(),
         bootstrap: config.bootstrap,
         bootstrap_wait: config.bootstrap_wait,
@@ -40,6 +41,7 @@ pub fn node_config(config: &Config) -> NodeConfig {
         // A gateway gives up on its client within two timeouts.
         upload_silence: 2 * config.limits.upload_timeout + Duration::from_secs(10),
         zone: config.zone.clone(),
+        machine: config.machine.clone(),
         weight: config.weight,
         cpu_millis: std::thread::available_parallelism().map_or(0, |cores| cores.get() as u32 * 1000),
         memory_limit: MemoryLimit::read(&host::read).lowest,

@@ -33,6 +33,14 @@ pub const KEYS: &[ConfigKey] = &[
     key!(usual "name", "NAME", "", NAMED, "Node name, unique in the cluster. Default for a single node: `n1`."),
     key!(usual "data", "DIR", "holdfast-data", REPLICA, "Data directory of this node."),
     key!(
+        "blobs",
+        "DIR",
+        "",
+        NAMED,
+        "Directory for the files of large objects, on another disk than the log and the index. Default: `blobs` in the \
+         data directory."
+    ),
+    key!(
         usual "peers",
         "NAME=HOST:PORT,…",
         "",
@@ -218,6 +226,14 @@ pub const KEYS: &[ConfigKey] = &[
         NAMED,
         "Failure domain of this node, such as a rack or availability zone. Copies of a shard are placed in different \
          zones. Default: each node is its own zone."
+    ),
+    key!(
+        "machine",
+        "NAME",
+        "",
+        NAMED,
+        "Name of the machine that holds this node's disk. Copies of a shard are placed on different machines. Default: \
+         each node is its own machine."
     ),
     key!(
         "weight",

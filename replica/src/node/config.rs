@@ -28,6 +28,8 @@ pub struct NodeConfig {
     pub name: String,
     /// The data directory.
     pub data: PathBuf,
+    /// The directory of blob files, if it is outside `data`.
+    pub blobs: Option<PathBuf>,
     /// The name and address of every initial node, including this one. Empty for a single-node cluster.
     pub peers: Vec<(String, String)>,
     /// Whether the node may create a new cluster.
@@ -75,6 +77,8 @@ pub struct NodeConfig {
     pub erasure_delay: Duration,
     /// The node's failure domain; empty if it shares none with other nodes.
     pub zone: String,
+    /// The machine within the zone; empty if the node shares none with other nodes.
+    pub machine: String,
     /// The node's share of the cluster, relative to the other nodes' weights.
     pub weight: u32,
     /// The CPU limit in millicores; 0 if unknown.
@@ -93,11 +97,19 @@ pub struct NodeConfig {
     pub faults: Option<Arc<FaultInjector>>,
 }
 
+impl NodeConfig {
+    /// The directory that holds the node's blob files.
+    pub fn blob_dir(&self) -> PathBuf {
+        self.blobs.clone().unwrap_or_else(|| self.data.join("blobs"))
+    }
+}
+
 impl Default for NodeConfig {
     fn default() -> Self {
         Self {
             name: "n1".to_owned(),
             data: PathBuf::from("holdfast-data"),
+            blobs: None,
             peers: Vec::new(),
             bootstrap: Bootstrap::Auto,
             bootstrap_wait: Duration::from_secs(3),
@@ -122,6 +134,7 @@ impl Default for NodeConfig {
             scrub_bytes_per_second: 20 << 20,
             erasure_delay: Duration::from_secs(60),
             zone: String::new(),
+            machine: String::new(),
             weight: 100,
             cpu_millis: 0,
             memory_limit: None,

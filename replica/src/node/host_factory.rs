@@ -27,7 +27,7 @@ pub(super) async fn open(
 ) -> Result<(Log, BlobStore), NodeError> {
     let log = Log::open(files.clone(), config.data.join("log"), config.log).await?;
     let options = BlobOptions { silence: config.upload_silence, ..BlobOptions::default() };
-    let blobs = BlobStore::open_with(files.clone(), config.data.join("blobs"), seams.clock.clone(), options).await?;
+    let blobs = BlobStore::open_with(files.clone(), config.blob_dir(), seams.clock.clone(), options).await?;
     Ok((log, blobs))
 }
 

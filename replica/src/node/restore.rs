@@ -98,7 +98,7 @@ impl Restore {
         if !log.groups().is_empty() {
             return Err(RestoreError::Taken(config.data.clone()));
         }
-        let blobs = BlobStore::open(files.clone(), config.data.join("blobs"), seams.clock.clone()).await?;
+        let blobs = BlobStore::open(files.clone(), config.blob_dir(), seams.clock.clone()).await?;
         let cluster = ClusterId(seams.random.next_u128());
         let format = Format::open(files.clone(), config.data.clone(), config.secret.clone())?;
         Ok(Self {
