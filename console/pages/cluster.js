@@ -15,7 +15,7 @@ const LAG_INTERVAL = 10_000;
 /** Samples in a plot: five minutes. */
 const KEPT = 150;
 
-/** @typedef {{in_flight: number, cpu_millis: number, sync_us: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number}} Load */
+/** @typedef {{in_flight: number, cpu_millis: number, sync_us: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number, index_disk_free_bytes: number | null}} Load */
 /** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number, members: {lost_blobs?: number}[]}} Group */
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
@@ -83,7 +83,7 @@ function row({ name, alive, draining, not_ready, version, load }, leads) {
   return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]} · ${version}`)),
     el("td", {}, load && alive ? [plot(seen.get(name) ?? []), `${(load.cpu_millis / 1000).toFixed(1)} cores`] : "–"),
     el("td", { class: "minor number" }, load && alive ? size(load.memory_bytes) : "–"),
-    el("td", {}, load && load.disk_total_bytes ? [el("meter", { min: 0, max: load.disk_total_bytes, high: 0.85 * load.disk_total_bytes, optimum: 0, value: used, "aria-label": `${size(used)} of ${size(load.disk_total_bytes)} used` }), `${size(load.disk_free_bytes)} free`] : "–"),
+    el("td", {}, load && load.disk_total_bytes ? [el("meter", { min: 0, max: load.disk_total_bytes, high: 0.85 * load.disk_total_bytes, optimum: 0, value: used, "aria-label": `${size(used)} of ${size(load.disk_total_bytes)} used` }), `${size(load.disk_free_bytes)} free`, load.index_disk_free_bytes == null ? "" : `, index disk ${size(load.index_disk_free_bytes)} free`] : "–"),
     el("td", { class: "minor number" }, leads));
 }
 

@@ -871,6 +871,11 @@ data:
          "refId": "A",
          "expr": "max by (node) (holdfast_node_disk_free_bytes)",
          "legendFormat": "{{node}}"
+        },
+        {
+         "refId": "B",
+         "expr": "max by (node) (holdfast_node_index_disk_free_bytes)",
+         "legendFormat": "{{node}}, index disk"
         }
        ]
       },
@@ -1867,25 +1872,25 @@ spec:
             summary: 'The last scrub of node {{ $labels.node }} found damaged log or index files.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdamaged
         - alert: HoldfastDiskFilling
-          expr: min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.15
+          expr: min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.15 or min by (node) (holdfast_node_index_disk_free_bytes / holdfast_node_index_disk_size_bytes) < 0.15
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: 'The disk of node {{ $labels.node }} has less than 15% free space.'
+            summary: 'A disk of node {{ $labels.node }} has less than 15% free space.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfilling
         - alert: HoldfastDiskFull
-          expr: max by (node) (holdfast_node_full) == 1 or min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.05
+          expr: max by (node) (holdfast_node_full) == 1 or min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes) < 0.05 or min by (node) (holdfast_node_index_disk_free_bytes / holdfast_node_index_disk_size_bytes) < 0.05
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: 'The disk of node {{ $labels.node }} is nearly full. New objects are rejected with 503.'
+            summary: 'A disk of node {{ $labels.node }} is nearly full. New objects are rejected with 503.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
         - alert: HoldfastSlowDisk
-          expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m]))) > 0.1
+          expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m]))) > 0.1 or histogram_quantile(0.5, sum by (le, node) (rate(holdfast_blob_sync_duration_seconds_bucket[5m]))) > 1
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: 'The p99 log sync latency of node {{ $labels.node }} is above 100 ms.'
+            summary: 'The p99 log sync latency of node {{ $labels.node }} is above 100 ms, or its median blob sync above 1 s.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastslowdisk
         - alert: HoldfastDiskStalls
           expr: sum by (node) (increase(holdfast_disk_slow_handovers_total[1h])) > 0 or max by (node) (min_over_time(holdfast_disk_slow_microseconds[5m])) > 0

@@ -798,6 +798,11 @@ data:
          "refId": "A",
          "expr": "max by (node) (holdfast_node_disk_free_bytes)",
          "legendFormat": "{{node}}"
+        },
+        {
+         "refId": "B",
+         "expr": "max by (node) (holdfast_node_index_disk_free_bytes)",
+         "legendFormat": "{{node}}, index disk"
         }
        ]
       },
@@ -1853,8 +1858,9 @@ spec:
     - alert: HoldfastDiskFilling
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfilling
-        summary: The disk of node {{ $labels.node }} has less than 15% free space.
+        summary: A disk of node {{ $labels.node }} has less than 15% free space.
       expr: min by (node) (holdfast_node_disk_free_bytes / holdfast_node_disk_size_bytes)
+        < 0.15 or min by (node) (holdfast_node_index_disk_free_bytes / holdfast_node_index_disk_size_bytes)
         < 0.15
       for: 10m
       labels:
@@ -1862,10 +1868,11 @@ spec:
     - alert: HoldfastDiskFull
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfull
-        summary: The disk of node {{ $labels.node }} is nearly full. New objects are
+        summary: A disk of node {{ $labels.node }} is nearly full. New objects are
           rejected with 503.
       expr: max by (node) (holdfast_node_full) == 1 or min by (node) (holdfast_node_disk_free_bytes
-        / holdfast_node_disk_size_bytes) < 0.05
+        / holdfast_node_disk_size_bytes) < 0.05 or min by (node) (holdfast_node_index_disk_free_bytes
+        / holdfast_node_index_disk_size_bytes) < 0.05
       for: 1m
       labels:
         severity: critical
@@ -1873,9 +1880,10 @@ spec:
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastslowdisk
         summary: The p99 log sync latency of node {{ $labels.node }} is above 100
-          ms.
+          ms, or its median blob sync above 1 s.
       expr: histogram_quantile(0.99, sum by (le, node) (rate(holdfast_log_sync_duration_seconds_bucket[5m])))
-        > 0.1
+        > 0.1 or histogram_quantile(0.5, sum by (le, node) (rate(holdfast_blob_sync_duration_seconds_bucket[5m])))
+        > 1
       for: 10m
       labels:
         severity: warning

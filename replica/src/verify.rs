@@ -18,6 +18,7 @@ use crate::index::engine::Engine;
 use crate::index::{BlobRow, Index};
 use crate::log::{Log, LogEntry, LogOptions};
 use crate::node::NodeIdentity;
+use crate::node::blob_dir::{self, BlobDirError, BlobDirState};
 use crate::position::Position;
 
 /// The number of blobs looked up per batch.
@@ -52,10 +53,21 @@ pub struct ReplicaDigest {
     pub hash: u64,
 }
 
-/// Checks the directory `data` with the index in `engine`.
+/// Checks the directory `data` with the index in `engine`, and the blobs where it has recorded them.
 pub async fn verify(
     files: Arc<dyn Files>,
     data: &Path,
+    engine: Arc<dyn Engine>,
+    clock: Arc<dyn Clock>,
+) -> VerifyReport {
+    verify_with(files, data, None, engine, clock).await
+}
+
+/// As [`verify`], with the setting `blobs`.
+pub async fn verify_with(
+    files: Arc<dyn Files>,
+    data: &Path,
+    blobs: Option<&Path>,
     engine: Arc<dyn Engine>,
     clock: Arc<dyn Clock>,
 ) -> VerifyReport {
@@ -76,7 +88,7 @@ pub async fn verify(
         }
     };
     let node = NodeIdentity::owner_of(&*files, data);
-    let blobs = match BlobStore::open(files, data.join("blobs"), clock).await {
+    let blobs = match open_blobs(files, data, blobs, clock).await {
         Ok(blobs) => blobs,
         Err(error) => {
             report.problems.push(format!("failed to open the blob store: {error}"));
@@ -109,6 +121,20 @@ pub async fn verify(
     }
     log.close().await;
     report
+}
+
+async fn open_blobs(
+    files: Arc<dyn Files>,
+    data: &Path,
+    blobs: Option<&Path>,
+    clock: Arc<dyn Clock>,
+) -> Result<BlobStore, BlobDirError> {
+    let separate = blob_dir::locate(&*files, data, blobs)?;
+    let dir = blob_dir::path(data, separate.as_deref());
+    match blob_dir::inspect(&*files, data, separate.as_deref())? {
+        BlobDirState::Inside | BlobDirState::Paired => Ok(BlobStore::open(files, dir, clock).await?),
+        BlobDirState::New | BlobDirState::Emptied => Err(BlobDirError::Emptied { blobs: dir, data: data.to_owned() }),
+    }
 }
 
 /// A summary of a group's log on disk.

@@ -57,7 +57,7 @@ pub async fn restore(
             .cloned()
             .ok_or_else(|| BackupError::Empty(store.url().to_owned()))?,
     };
-    let _lock = DataLock::take(&*files, &config.data)?;
+    let _lock = DataLock::for_node(&*files, &config.data, config.blobs.as_deref())?;
     let path = config.data.join("index");
     let engine = Lsm::open(&path, LsmOptions::default()).map_err(|source| BackupError::Index { path, source })?;
     let replicas = config.replicas;

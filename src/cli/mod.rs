@@ -65,6 +65,7 @@ commands! {
         Cluster(resource::cluster::command::ClusterCommand),
         Health(resource::health::command::HealthCommand),
         Scrub(resource::scrub::command::ScrubArgs),
+        MoveBlobs(resource::data_dir::move_blobs::MoveBlobsCommand),
     }
     "Connect to other S3 stores and to notification targets" {
         Import(import::command::ImportCommand),

@@ -37,8 +37,8 @@ pub const KEYS: &[ConfigKey] = &[
         "DIR",
         "",
         NAMED,
-        "Directory for the files of large objects, on another disk than the log and the index. Default: `blobs` in the \
-         data directory."
+        "Directory for the files of large objects, on a disk of its own (docs/several-disks.md). Default: `blobs` in \
+         the data directory."
     ),
     key!(
         usual "peers",
@@ -472,8 +472,8 @@ pub const KEYS: &[ConfigKey] = &[
         "SIZE",
         "",
         REPLICA,
-        "Space for change feeds and undelivered events on each node (docs/events.md). Default: 10 % of the disk, or \
-         256MiB with a Redis index."
+        "Space for change feeds and undelivered events on each node (docs/events.md). Default: 10 % of the disk, 1 % \
+         of the data directory's disk with `blobs`, or 256MiB with a Redis index."
     ),
     key!(
         "background",

@@ -1,9 +1,10 @@
-//! An exclusive lock on the data directory, released when the process exits.
+//! An exclusive lock on the data directory and a separate blobs directory, released when the process exits.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_replica::file::Files;
+use holdfast_replica::node::blob_dir::{self, BlobDirError};
 
 use crate::data_dir::unusable;
 
@@ -21,6 +22,12 @@ pub enum LockError {
     },
     #[error("data directory {}: in use by another process", path.display())]
     Taken { path: PathBuf },
+    #[error("blobs directory {}: in use by another process", path.display())]
+    BlobsTaken { path: PathBuf },
+    #[error("blobs directory {}: {why}", path.display())]
+    BlobsUnusable { path: PathBuf, why: String },
+    #[error(transparent)]
+    Blobs(#[from] BlobDirError),
     #[error(
         "data directory {}: it holds MinIO's data (.minio.sys), which Holdfast cannot read; start with an empty volume, \
          and migrate the objects from a running MinIO: {MIGRATION_GUIDE}",
@@ -58,9 +65,46 @@ fn check_unused(directory: &Path) -> Result<(), LockError> {
     clippy::disallowed_types,
     reason = "the file seam knows no locks, and a simulation has one process a directory"
 )]
-pub struct DataLock(#[expect(dead_code, reason = "held, never read")] std::fs::File);
+pub struct DataLock(Vec<std::fs::File>);
 
 impl DataLock {
+    /// Locks the directories of a node that is to run or to be restored. Writes nothing unless they belong together.
+    pub fn for_node(files: &dyn Files, data: &Path, blobs: Option<&Path>) -> Result<DataLock, LockError> {
+        let Some(dir) = blobs else { return Self::take(files, data) };
+        // The markers of a running node are not read, because they change.
+        let mut held = Self::of_blobs(dir)?;
+        blob_dir::inspect(files, data, blobs)?;
+        if held.0.is_empty() {
+            files.create_dir_all(dir).map_err(|error| blobs_unusable(dir, &error))?;
+            held = Self::of_blobs(dir)?;
+        }
+        held.0.extend(Self::take(files, data)?.0);
+        Ok(held)
+    }
+
+    /// Locks `data` and its blobs directory, whatever their state, for a command that examines or repairs them.
+    pub fn as_found(files: &dyn Files, data: &Path, blobs: Option<&Path>) -> Result<DataLock, LockError> {
+        let mut held = Self::take(files, data)?;
+        if let Some(dir) = blob_dir::locate(files, data, blobs)? {
+            held.0.extend(Self::of_blobs(&dir)?.0);
+        }
+        Ok(held)
+    }
+
+    /// Locks the directory itself, if it exists: a lock file would be a write to a disk that may be the wrong one.
+    #[expect(clippy::disallowed_types, reason = "as above")]
+    fn of_blobs(dir: &Path) -> Result<DataLock, LockError> {
+        let file = match std::fs::File::open(dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(DataLock(Vec::new())),
+            opened => opened.map_err(|error| blobs_unusable(dir, &error))?,
+        };
+        match file.try_lock() {
+            Ok(()) => Ok(DataLock(vec![file])),
+            Err(std::fs::TryLockError::WouldBlock) => Err(LockError::BlobsTaken { path: dir.to_owned() }),
+            Err(std::fs::TryLockError::Error(error)) => Err(blobs_unusable(dir, &error)),
+        }
+    }
+
     /// Creates the directory if necessary and locks it. Writes nothing to a directory that MinIO has used.
     #[expect(clippy::disallowed_types, reason = "as above")]
     pub fn take(files: &dyn Files, directory: &Path) -> Result<DataLock, LockError> {
@@ -74,11 +118,15 @@ impl DataLock {
         let file = std::fs::File::options().create(true).append(true).open(&path);
         let file = file.map_err(|error| unusable(&path, error))?;
         match file.try_lock() {
-            Ok(()) => Ok(DataLock(file)),
+            Ok(()) => Ok(DataLock(vec![file])),
             Err(std::fs::TryLockError::WouldBlock) => Err(LockError::Taken { path: directory.to_owned() }),
             Err(std::fs::TryLockError::Error(error)) => Err(unusable(&path, error)),
         }
     }
+}
+
+fn blobs_unusable(dir: &Path, error: &io::Error) -> LockError {
+    LockError::BlobsUnusable { path: dir.to_owned(), why: unusable::explain(dir, dir, error) }
 }
 
 #[cfg(test)]

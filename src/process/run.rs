@@ -157,7 +157,8 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         Err(error) => return print_error(USAGE_ERROR, &error),
     };
     let starting = async {
-        let lock = config.role.has_replica().then(|| DataLock::take(&RealFiles, &config.data)).transpose()?;
+        let lock = || DataLock::for_node(&RealFiles, &config.data, config.blobs.as_deref());
+        let lock = config.role.has_replica().then(lock).transpose()?;
         let plan = plan(config, nodes).await?;
         let (config, nodes) = (plan.config.clone(), plan.nodes.len());
         let process = Process::start(plan, seams, Arc::new(RealFiles)).await?;

@@ -26,3 +26,5 @@ pub const LOCKED_MOVE_FORMAT: u8 = 4;
 pub const PIN_FORMAT: u8 = 4;
 /// A bucket gets another owner.
 pub const OWNER_FORMAT: u8 = 4;
+/// The blobs of a data directory are on another disk. An older release would take them for lost.
+pub const SEPARATE_BLOBS_FORMAT: u8 = 4;

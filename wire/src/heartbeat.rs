@@ -61,12 +61,22 @@ pub struct Load {
     pub read_us: u32,
     /// Resident memory, bytes.
     pub memory: u64,
-    /// Free bytes of the file system with the data.
+    /// Free bytes of the file system with the blobs.
     pub disk_free: u64,
     /// Total bytes of that file system.
     pub disk_total: u64,
     /// Moving average of the log sync latency in µs, or the 99th percentile if the node's disk is slow.
     pub sync_us: u32,
+    /// The file system with the log and the index, if the node has the setting `blobs`. Sent in a heartbeat's trailer.
+    #[serde(skip)]
+    pub index_disk: Option<IndexDisk>,
+}
+
+/// The space of a file system that holds a node's log and index but not its blobs, in bytes. Nodes may share one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IndexDisk {
+    pub free: u64,
+    pub total: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -84,6 +84,8 @@ pub enum PlantedBug {
     BroughtNewest,
     /// An empty node ignores the calls of cluster members and bootstraps a second cluster.
     Deaf,
+    /// A node runs with a blobs directory whose marker is foreign, older or newer than that of its data directory.
+    MarkerIgnored,
     /// A change is stored in another batch than the write that made it.
     ChangeApart,
     /// A cursor passes changes that the target has not confirmed.
@@ -152,7 +154,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 72] = [
+    pub const ALL: [(&'static str, Self); 73] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -193,6 +195,7 @@ impl PlantedBug {
         ("drop-forgotten", Self::DropForgotten),
         ("brought-newest", Self::BroughtNewest),
         ("deaf", Self::Deaf),
+        ("marker-ignored", Self::MarkerIgnored),
         ("change-apart", Self::ChangeApart),
         ("advance-early", Self::AdvanceEarly),
         ("child-cursor-ahead", Self::ChildCursorAhead),

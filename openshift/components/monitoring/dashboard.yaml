@@ -771,6 +771,11 @@ data:
          "refId": "A",
          "expr": "max by (node) (holdfast_node_disk_free_bytes)",
          "legendFormat": "{{node}}"
+        },
+        {
+         "refId": "B",
+         "expr": "max by (node) (holdfast_node_index_disk_free_bytes)",
+         "legendFormat": "{{node}}, index disk"
         }
        ]
       },

@@ -54,6 +54,13 @@ impl BlobStore {
     /// affected. Deletions of single files are not synced: a power failure may bring one back, and garbage collection
     /// then finds it again.
     pub async fn delete(&self, proof: DeletionProof) -> Result<(), BlobError> {
+        // An index from before the proof still references the files, and the disk may no longer be this node's. A full
+        // disk must be able to free space regardless.
+        if proof.blobs().is_none_or(|blobs| !blobs.is_empty()) {
+            self.checkpoint()
+                .await
+                .or_else(|error| if matches!(error, BlobError::NoSpace) { Ok(()) } else { Err(error) })?;
+        }
         let group = proof.group();
         let Some(blobs) = proof.blobs() else { return self.delete_directory(group).await };
         for blob in blobs {

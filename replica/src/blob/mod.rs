@@ -10,7 +10,8 @@
 //!
 //! From the bottom up: [`format`] (the file of a copy), [`fragment`] (the file of a fragment), [`store`] (file names,
 //! [`writer`], [`reader`]), [`peer`] (node-to-node transfers), [`fanout`] (the receiver's side of an upload). The store
-//! only keeps fragments. `erasure` decides which one a node needs, and assembles blobs from them.
+//! only keeps fragments. `erasure` decides which one a node needs, and assembles blobs from them. [`marker`] and
+//! [`DiskPair`] tie a store on a disk of its own to its data directory.
 
 mod buffer;
 mod claim;
@@ -26,9 +27,11 @@ pub mod fanout;
 pub mod format;
 pub mod fragment;
 mod lanes;
+pub mod marker;
 #[cfg(test)]
 mod measure;
 mod offline;
+mod pair;
 pub mod peer;
 mod pins;
 pub mod reader;
@@ -48,6 +51,7 @@ pub use delete::DeletionProof;
 pub use error::{BlobError, Damage};
 pub use fragment::FragmentFooter;
 pub use fragment::reader::FragmentReader;
+pub use pair::DiskPair;
 pub use pins::DeletionGuard;
 pub use reader::BlobReader;
 pub use stats::BlobStats;

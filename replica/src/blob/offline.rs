@@ -15,7 +15,7 @@ impl BlobStore {
     /// Opens the store in `dir` without writing anything, so it may be on a read-only mount. Use it only for reading.
     pub(crate) fn open_for_reading(files: Arc<dyn Files>, dir: PathBuf, clock: Arc<dyn Clock>) -> io::Result<Self> {
         let options = BlobOptions { write_lanes: 1, sync_lanes: 1, ..BlobOptions::default() };
-        let shared = BlobStoreShared::new(files, dir, clock, options);
+        let shared = BlobStoreShared::new(files, dir, None, clock, options);
         let groups = shared.files.read_dir(&shared.dir)?.into_iter().filter_map(|entry| entry.name.parse().ok());
         shared.directories.lock().extend(groups.map(GroupId));
         Ok(Self(shared))

@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 use futures::FutureExt;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
+use tokio::time::Instant;
 
 use super::buffer::BufferBatch;
 use super::error::BlobError;
@@ -100,7 +101,9 @@ impl StagedFile {
         count(&shared.counters.syncs, 1);
         let unsynced = self.purpose == StagingPurpose::Fragment && PlantedBug::FragmentUnsynced.is_planted();
         if !unsynced && !PlantedBug::BlobUnsynced.is_planted() {
+            let began = Instant::now();
             synced(shared, file.sync_data())?;
+            shared.counters.sync_times.record(began.elapsed());
         }
 
         synced(shared, shared.prepare(group))?;

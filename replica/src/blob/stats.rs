@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use holdfast_wire::histogram::Histogram;
+
 /// Counters since the store was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlobStats {
@@ -42,6 +44,7 @@ pub(super) struct Counters {
     pub followers_dropped: AtomicU64,
     pub fragment_uploads: AtomicU64,
     pub fragment_fallbacks: AtomicU64,
+    pub sync_times: Histogram,
 }
 
 pub(super) fn count(counter: &AtomicU64, by: u64) {

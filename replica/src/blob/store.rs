@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/<group>/<2 hex>/<32 hex>   finished blobs, by group and the first digits of the id
 //! DIR/staging/<name>.part        blobs being written; removed when the store is opened
+//! DIR/marker                     only with the setting `blobs`
 //! ```
 //!
 //! A split moves no file. The new shard finds its blobs in the directories of older shards, which have lower ids, until
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use holdfast_wire::histogram::HistogramCounts;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
@@ -23,12 +25,13 @@ use tokio::sync::{Notify, OnceCell};
 use super::buffer::Buffers;
 use super::error::{BlobError, Damage};
 use super::lanes::Lanes;
+use super::pair::DiskPair;
 use super::pins::BlobPins;
 use super::reader::InheritedLookup;
 use super::staged::{self, StagingPurpose};
 use super::stats::{BlobStats, Counters, count};
 use super::writer::BlobWriter;
-use crate::file::{File, Files, OpenMode};
+use crate::file::{File, Files, NodeSpace, OpenMode};
 
 /// The blob store's settings.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +47,13 @@ pub struct BlobOptions {
     pub sync_lanes: usize,
     /// An upload whose sender is silent for this long is abandoned.
     pub silence: Duration,
+}
+
+impl BlobOptions {
+    /// How many bytes must stay free on a file system of `total` bytes.
+    pub fn reserve_of(&self, total: u64) -> u64 {
+        self.reserve.min(total / 20)
+    }
 }
 
 impl Default for BlobOptions {
@@ -70,6 +80,8 @@ pub(super) struct BlobStoreShared {
     pub files: Arc<dyn Files>,
     pub clock: Arc<dyn Clock>,
     pub dir: PathBuf,
+    /// Set if `dir` is separate from the data directory.
+    pub pair: Option<Arc<DiskPair>>,
     pub options: BlobOptions,
     pub reading: Lanes,
     pub writing: Lanes,
@@ -114,7 +126,20 @@ impl BlobStore {
         clock: Arc<dyn Clock>,
         options: BlobOptions,
     ) -> Result<Self, BlobError> {
-        let shared = BlobStoreShared::new(files, dir, clock, options);
+        Self::start(BlobStoreShared::new(files, dir, None, clock, options)).await
+    }
+
+    /// As [`open_with`](Self::open_with), for blobs that are separate from their data directory.
+    pub async fn open_paired(
+        files: Arc<dyn Files>,
+        pair: DiskPair,
+        clock: Arc<dyn Clock>,
+        options: BlobOptions,
+    ) -> Result<Self, BlobError> {
+        Self::start(BlobStoreShared::new(files, pair.blobs.clone(), Some(pair), clock, options)).await
+    }
+
+    async fn start(shared: Arc<BlobStoreShared>) -> Result<Self, BlobError> {
         let on_lane = shared.clone();
         shared
             .writing
@@ -189,14 +214,19 @@ impl BlobStore {
         self.0.check_space()
     }
 
-    /// The size of the file system in bytes; 0 if it is unknown.
-    pub fn disk_total(&self) -> u64 {
-        self.0.files.space(&self.0.dir).map_or(0, |space| space.total)
+    /// The space of the node's file systems.
+    pub fn space(&self) -> io::Result<NodeSpace> {
+        NodeSpace::measure(&*self.0.files, &self.0.dir, self.0.pair.as_ref().map(|pair| pair.data.as_path()))
+    }
+
+    /// How long the syncs of finished files have taken.
+    pub fn sync_times(&self) -> HistogramCounts {
+        self.0.counters.sync_times.counts()
     }
 
     /// How many bytes must stay free on a file system of `total` bytes.
     pub fn reserve(&self, total: u64) -> u64 {
-        self.0.options.reserve.min(total / 20)
+        self.0.options.reserve_of(total)
     }
 
     /// Lists up to `limit` blobs of a group with ids above `after`, in id order. An empty page is the last one.
@@ -243,7 +273,13 @@ impl BlobStore {
 }
 
 impl BlobStoreShared {
-    pub fn new(files: Arc<dyn Files>, dir: PathBuf, clock: Arc<dyn Clock>, options: BlobOptions) -> Arc<Self> {
+    pub fn new(
+        files: Arc<dyn Files>,
+        dir: PathBuf,
+        pair: Option<DiskPair>,
+        clock: Arc<dyn Clock>,
+        options: BlobOptions,
+    ) -> Arc<Self> {
         Arc::new(Self {
             reading: Lanes::new(&*files, "blob-read", options.read_lanes),
             writing: Lanes::new(&*files, "blob-write", options.write_lanes),
@@ -253,6 +289,7 @@ impl BlobStoreShared {
             files,
             clock,
             dir,
+            pair: pair.map(Arc::new),
             options,
             counters: Counters::default(),
             serial: AtomicU64::new(0),
@@ -289,8 +326,12 @@ impl BlobStoreShared {
 
     fn clean_up(&self) -> io::Result<()> {
         self.files.create_dir_all(&self.staging())?;
-        // A process that crashed may have created the directory without syncing its parent.
-        self.sync_dir(self.dir.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))?;
+        // A process that crashed may have created the directory without syncing its parent. The parent of a mount point
+        // is on another file system, which may not allow that.
+        if self.pair.is_none() || self.files.mount_point(&self.dir)? != self.dir {
+            let parent = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+            self.sync_dir(parent.unwrap_or(Path::new(".")))?;
+        }
         for entry in self.files.read_dir(&self.staging())? {
             self.files.remove_file(&self.staging().join(entry.name))?;
         }
@@ -375,7 +416,7 @@ impl BlobStoreShared {
 
     fn check_free(&self, reserve_divisor: u64) -> Result<(), BlobError> {
         let space = self.files.space(&self.dir).map_err(|e| BlobError::write("checking free space", e))?;
-        if space.free < self.options.reserve.min(space.total / 20) / reserve_divisor {
+        if space.free < self.options.reserve_of(space.total) / reserve_divisor {
             return Err(BlobError::NoSpace);
         }
         Ok(())

@@ -34,6 +34,13 @@ pub struct NeedsOldVolume {
     groups: String,
 }
 
+impl NeedsOldVolume {
+    /// The reason without the advice, which is for an empty data directory.
+    pub fn summary(&self) -> String {
+        format!("without node {} there is no quorum in {}", self.node, self.groups)
+    }
+}
+
 /// Refuses `node` if it would replace a member that a group needs for its quorum. Only the root leader decides.
 pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Result<(), CallError> {
     let root = member.group(GroupId::ROOT)?;

@@ -5,7 +5,6 @@
 pub mod bound;
 pub mod leases;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
@@ -16,13 +15,16 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use self::leases::Leases;
-use crate::file::Files;
+use crate::blob::BlobStore;
+use crate::file::NodeSpace;
 use crate::group::RaftGroup;
 use crate::index::feed::Feed;
 use crate::member::Member;
 
 /// Without a setting, feeds may take one part in this many of the disk.
 const DISK_FRACTION: u64 = 10;
+/// The same for an index disk, which a dozen nodes may share.
+const INDEX_DISK_FRACTION: u64 = 100;
 
 /// The feeds of the shards that this node leads.
 pub struct Feeds {
@@ -32,13 +34,12 @@ pub struct Feeds {
     pub unclaimed: Notify,
     /// `changes-max` in bytes, if it is set.
     changes_max: Option<u64>,
-    files: Arc<dyn Files>,
-    data: PathBuf,
+    blobs: BlobStore,
 }
 
 impl Feeds {
-    pub fn new(member: Arc<Member>, changes_max: Option<u64>, files: Arc<dyn Files>, data: PathBuf) -> Self {
-        Self { member, leases: Mutex::default(), unclaimed: Notify::new(), changes_max, files, data }
+    pub fn new(member: Arc<Member>, changes_max: Option<u64>, blobs: BlobStore) -> Self {
+        Self { member, leases: Mutex::default(), unclaimed: Notify::new(), changes_max, blobs }
     }
 
     /// The shards that this node leads and that have a feed.
@@ -48,7 +49,10 @@ impl Feeds {
 
     /// The space for the feeds of one shard, in bytes. Nothing is dropped because the disk's size is unknown.
     pub fn limit(&self) -> u64 {
-        let of_disk = || self.files.space(&self.data).map_or(u64::MAX, |space| space.total / DISK_FRACTION);
+        let part = |NodeSpace { blobs, index }| {
+            index.map_or(blobs.total / DISK_FRACTION, |index| index.total / INDEX_DISK_FRACTION)
+        };
+        let of_disk = || self.blobs.space().map_or(u64::MAX, part);
         let shards = self.member.groups().iter().filter(|group| group.id() != GroupId::ROOT).count();
         self.changes_max.unwrap_or_else(of_disk) / shards.max(1) as u64
     }

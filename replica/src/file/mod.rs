@@ -7,15 +7,17 @@ mod lane;
 mod real;
 mod simulated;
 mod slow;
+mod space;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use lane::{Lane, LaneJob};
 pub use real::RealFiles;
 pub use simulated::{IoFault, PowerCut, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};
+pub use space::NodeSpace;
 
 /// The alignment of the memory, offset and length of a direct write. No common device has larger sectors.
 pub const ALIGNED: usize = 4 << 10;
@@ -90,12 +92,28 @@ pub trait Files: Send + Sync + 'static {
     }
     /// The capacity of the file system that holds `path`.
     fn space(&self, path: &Path) -> io::Result<DiskSpace>;
+    /// Where the file system is mounted that holds `path`, or would hold it once it is created. A bind mount counts.
+    fn mount_point(&self, _path: &Path) -> io::Result<PathBuf> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// The path without symbolic links.
+    fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
+        Ok(path.to_owned())
+    }
     /// A lane on which blocking work of one kind runs in order.
     fn lane(&self, name: &str) -> Lane;
     /// A lane whose work gets the CPU after that of requests, where the system allows it.
     fn background_lane(&self, name: &str) -> Lane {
         self.lane(name)
     }
+}
+
+/// Calls `look` with `path`, or with its nearest ancestor that exists.
+fn on_existing_ancestor<T>(path: &Path, look: impl Fn(&Path) -> io::Result<T>) -> io::Result<T> {
+    let mut results =
+        path.ancestors().map(|path| look(if path.as_os_str().is_empty() { Path::new(".") } else { path }));
+    let found = results.find(|result| !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound));
+    found.unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()))
 }
 
 fn write_each(file: &(impl File + ?Sized), runs: &[&[u8]], offset: u64) -> io::Result<()> {
@@ -172,15 +190,20 @@ pub fn replace(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
 
 /// Like [`replace`], with the temporary file `beside`, which must be in the same directory.
 pub fn replace_via(files: &dyn Files, beside: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    match files.remove_file(beside) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
+    remove(files, beside)?;
     let file = files.open(beside, OpenMode::Create)?;
     file.write_all_at(bytes, 0)?;
     file.sync_data()?;
     files.rename(beside, path)?;
     files.sync_dir(path.parent().unwrap_or(Path::new(".")))
+}
+
+/// Removes the file at `path`, if there is one.
+pub fn remove(files: &dyn Files, path: &Path) -> io::Result<()> {
+    match files.remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
 /// The whole file at `path`, or `None` if there is none.

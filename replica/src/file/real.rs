@@ -3,8 +3,8 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
-use std::path::Path;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -131,6 +131,21 @@ impl Files for RealFiles {
         Ok(DiskSpace { total: about.f_blocks * about.f_frsize, free })
     }
 
+    fn mount_point(&self, path: &Path) -> io::Result<PathBuf> {
+        let mut path = super::on_existing_ancestor(path, |path| path.canonicalize())?;
+        while let Some(parent) = path.parent()
+            && !is_mount_root(&path)
+            && path.metadata()?.dev() == parent.metadata()?.dev()
+        {
+            path.pop();
+        }
+        Ok(path)
+    }
+
+    fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
+        path.canonicalize()
+    }
+
     fn lane(&self, name: &str) -> Lane {
         Lane::threaded(name)
     }
@@ -144,6 +159,19 @@ impl Files for RealFiles {
         let _: Option<bool> = lane.run(|| rustix::process::nice(BACKGROUND_NICE).is_ok()).now_or_never();
         lane
     }
+}
+
+/// Finds a bind mount too, which has the device of its source. Kernels before 5.8 do not report it.
+#[cfg(target_os = "linux")]
+fn is_mount_root(path: &Path) -> bool {
+    use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
+    let about = statx(CWD, path, AtFlags::empty(), StatxFlags::empty());
+    about.is_ok_and(|about| about.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn is_mount_root(_: &Path) -> bool {
+    false
 }
 
 /// Such a thread still gets a tenth of a busy core, so requests cannot starve it.

@@ -1,7 +1,7 @@
 //! Fault injection that delays syncs, to simulate a worn or overloaded disk.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -89,6 +89,14 @@ impl Files for SlowFiles {
 
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         self.inner.space(path)
+    }
+
+    fn mount_point(&self, path: &Path) -> io::Result<PathBuf> {
+        self.inner.mount_point(path)
+    }
+
+    fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
+        self.inner.real_path(path)
     }
 
     fn lane(&self, name: &str) -> Lane {

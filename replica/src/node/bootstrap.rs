@@ -40,7 +40,7 @@ pub const BEGIN: &str = "/begin";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout of a join. The root leader may have to query every shard before it responds.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
+pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(4);
 /// A node logs what it is waiting for this long after a bootstrap could have finished, and then at doubling intervals.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 
@@ -282,6 +282,21 @@ async fn finish_bootstrap(
     Ok(())
 }
 
+/// The request for a new id under this node's name.
+pub(super) fn join_request(config: &NodeConfig, files: &dyn Files, request: RequestId) -> Request {
+    let node = NodeInfo {
+        id: NodeId(0),
+        name: config.name.clone(),
+        address: config.address.clone(),
+        version: config.version.clone(),
+    };
+    let space = config.space(files).ok();
+    let (disk_total, disk_free) = space.map_or((0, 0), |space| (space.blobs.total, space.blobs.free));
+    let index_disk = TrailingField(space.and_then(|space| space.index_disk()));
+    let report = TrailingField(Some(JoinReport { zone: config.zone.clone(), disk_total, disk_free, index_disk }));
+    Request::Root(RootRequest::Join { request, node, report })
+}
+
 /// Requests an identity from the root leader. The nodes at `through` have reported that a cluster exists; they need not
 /// be members of the root group.
 async fn join(
@@ -293,15 +308,7 @@ async fn join(
     request: RequestId,
 ) -> Result<(), IdentityError> {
     through.iter().for_each(|address| router.membership().listen_to(address));
-    let node = NodeInfo {
-        id: NodeId(0),
-        name: config.name.clone(),
-        address: config.address.clone(),
-        version: config.version.clone(),
-    };
-    let (disk_total, disk_free) = files.space(&config.data).map_or((0, 0), |space| (space.total, space.free));
-    let report = TrailingField(Some(JoinReport { zone: config.zone.clone(), disk_total, disk_free }));
-    let join = Request::Root(RootRequest::Join { request, node, report });
+    let join = join_request(config, files, request);
     match router.ask_leader(GroupId::ROOT, &join, Instant::now() + JOIN_TIMEOUT).await {
         Ok(Response::Joined { cluster, node }) => {
             tracing::info!(%cluster, %node, name = config.name, "joined the cluster as a new node");

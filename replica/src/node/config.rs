@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_wire::handshake::ClusterSecret;
 
 use super::faults::FaultInjector;
+use crate::file::{Files, NodeSpace};
 use crate::group::{Guards, Timings};
 use crate::log::LogOptions;
 use crate::plan::Cooldowns;
@@ -100,7 +101,12 @@ pub struct NodeConfig {
 impl NodeConfig {
     /// The directory that holds the node's blob files.
     pub fn blob_dir(&self) -> PathBuf {
-        self.blobs.clone().unwrap_or_else(|| self.data.join("blobs"))
+        super::blob_dir::path(&self.data, self.blobs.as_deref())
+    }
+
+    /// The space of the node's file systems. Its directories need not exist yet.
+    pub fn space(&self, files: &dyn Files) -> std::io::Result<NodeSpace> {
+        NodeSpace::measure(files, &self.blob_dir(), self.blobs.as_ref().map(|_| self.data.as_path()))
     }
 }
 

@@ -12,22 +12,33 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::frozen::FrozenGroups;
-use super::{Host, NodeConfig, NodeError, NodeInner, bootstrap, faults};
+use super::{Host, NodeConfig, NodeError, NodeIdentity, NodeInner, blob_dir, bootstrap, faults};
 use crate::blob::{BlobOptions, BlobStore};
-use crate::file::Files;
+use crate::file::{Files, NodeSpace};
 use crate::format::Format;
 use crate::index::engine::Engine;
-use crate::log::Log;
+use crate::log::{Log, LogOptions};
+
+/// What a node starts with.
+pub(super) enum Storage {
+    Open((Log, BlobStore)),
+    /// The blobs of this node are gone, so its log must not be opened.
+    Replaced(NodeIdentity),
+}
 
 /// Opens the log and the blob store for one run of the node.
 pub(super) async fn open(
     config: &NodeConfig,
     seams: &Seams,
     files: &Arc<dyn Files>,
+    format: &Format,
 ) -> Result<(Log, BlobStore), NodeError> {
-    let log = Log::open(files.clone(), config.data.join("log"), config.log).await?;
     let options = BlobOptions { silence: config.upload_silence, ..BlobOptions::default() };
-    let blobs = BlobStore::open_with(files.clone(), config.blob_dir(), seams.clock.clone(), options).await?;
+    let blobs = blob_dir::open(config, seams, files, format, options).await?;
+    // Without blobs on its disk, the log has no reserve but its own.
+    let index_disk = blobs.space().ok().and_then(|space| space.index);
+    let reserve_bytes = config.log.reserve_bytes.max(index_disk.map_or(0, |disk| NodeSpace::index_reserve(disk.total)));
+    let log = Log::open(files.clone(), config.data.join("log"), LogOptions { reserve_bytes, ..config.log }).await?;
     Ok((log, blobs))
 }
 
@@ -46,12 +57,26 @@ pub(super) struct HostFactory {
 }
 
 impl HostFactory {
-    pub async fn run(self, mut log: Log, mut blobs: BlobStore, stop: CancellationToken) {
+    pub async fn run(self, storage: Storage, stop: CancellationToken) {
+        if let Err(error) = self.run_lives(storage, stop).await {
+            self.inner.failed.send_replace(Some(error.to_string()));
+        }
+    }
+
+    async fn run_lives(&self, storage: Storage, stop: CancellationToken) -> Result<(), NodeError> {
+        let reopen = || open(&self.config, &self.seams, &self.files, &self.format);
+        let (mut log, mut blobs) = match storage {
+            Storage::Open(opened) => opened,
+            Storage::Replaced(old) => {
+                Box::pin(self.replace(&old)).await?;
+                reopen().await?
+            }
+        };
         loop {
             let life = stop.child_token();
             let Some(faults) = self.config.faults.clone() else { return self.live(log, blobs, life).await };
             tokio::select! {
-                () = self.live(log.clone(), blobs, life.clone()) => return,
+                ended = self.live(log.clone(), blobs, life.clone()) => return ended,
                 () = faults.crash_ordered() => {}
             }
             life.cancel();
@@ -66,44 +91,26 @@ impl HostFactory {
                 log.close().await;
             }
             faults.stay_down(frozen).await;
-            (log, blobs) = match open(&self.config, &self.seams, &self.files).await {
-                Ok(opened) => opened,
-                Err(error) => {
-                    self.inner.failed.send_replace(Some(error.to_string()));
-                    return;
-                }
-            };
+            (log, blobs) = reopen().await?;
             faults.up();
         }
     }
 
-    async fn live(&self, log: Log, blobs: BlobStore, life: CancellationToken) {
-        let Self { inner, config, seams, client, router, .. } = self;
-        let identity = match bootstrap::settle(
-            &inner.stamp,
-            config,
-            client,
-            router,
-            &*seams.random,
-            &*self.files,
-            log.groups().is_empty(),
-        )
-        .await
-        {
-            Ok(identity) => identity,
-            Err(error) => {
-                inner.failed.send_replace(Some(error.to_string()));
-                return;
-            }
-        };
+    async fn live(&self, log: Log, blobs: BlobStore, life: CancellationToken) -> Result<(), NodeError> {
+        let Self { inner, config, seams, client, router, files, .. } = self;
+        let holds_nothing = log.groups().is_empty();
+        let identity =
+            bootstrap::settle(&inner.stamp, config, client, router, &*seams.random, &**files, holds_nothing).await?;
+        if let Err(error) = blobs.set_owner(identity.cluster, identity.node).await {
+            tracing::warn!(%error, "failed to record this node in its blobs directory; will retry at the next start");
+        }
         let host = Arc::new(Host::new(self, identity, log, blobs, life));
         *inner.host.write() = Some(host.clone());
-        if let Err(error) =
-            router.membership().hear(host.reporter().heartbeat(), HeartbeatSource::Local, Instant::now())
-        {
-            return host.handler.health.fail(error.to_string());
+        match router.membership().hear(host.reporter().heartbeat(), HeartbeatSource::Local, Instant::now()) {
+            Ok(()) => host.run().await,
+            Err(error) => host.handler.health.fail(error.to_string()),
         }
-        host.run().await;
+        Ok(())
     }
 }
 

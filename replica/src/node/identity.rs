@@ -104,6 +104,11 @@ impl NodeIdentity {
         bytes.map(|bytes| Self::decode(&bytes).ok_or(IdentityError::Unreadable(path))).transpose()
     }
 
+    /// Whether `data` has an identity, readable or not.
+    pub(super) fn exists(files: &dyn Files, data: &Path) -> std::io::Result<bool> {
+        file::read(files, &Self::path(data)).map(|bytes| bytes.is_some())
+    }
+
     /// The id of the node that owns `data`; `None` if its identity is missing or cannot be read.
     pub(crate) fn owner_of(files: &dyn Files, data: &Path) -> Option<NodeId> {
         Self::decode(&file::read(files, &Self::path(data)).ok()??).map(|identity| identity.node)

@@ -1,6 +1,7 @@
 //! A storage node: its data directory, its Raft groups, and the workers that maintain them.
 
 mod audit;
+pub mod blob_dir;
 mod bootstrap;
 mod cluster_mismatch;
 mod config;
@@ -10,6 +11,7 @@ mod host;
 mod host_factory;
 mod identity;
 mod log_start;
+mod replacement;
 mod restore;
 mod rollback;
 mod room;
@@ -45,7 +47,6 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::blob::BlobError;
 use crate::file::{self, Files};
 use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
@@ -62,11 +63,12 @@ pub use room::{DiskRoom, NoDiskRoom};
 pub use salvage::{LostObject, RebuildPreview, Salvage, SalvageError, SurvivingData, SurvivingGroup};
 pub use stamp::Hello;
 
+use blob_dir::{BlobDirError, BlobDirState};
 use bootstrap::{BEGIN, BOOTSTRAP_PATH, HELLO};
 use faults::FaultInjector;
 use format::{Format, FormatError};
 use host::Host;
-use host_factory::{HostFactory, open};
+use host_factory::{HostFactory, Storage, open};
 use stamp::IdentityStamp;
 
 /// The interval between the heartbeats of a node with an injected crash.
@@ -94,7 +96,10 @@ pub enum NodeError {
     #[error(transparent)]
     Log(#[from] LogError),
     #[error(transparent)]
-    Blobs(#[from] BlobError),
+    Blobs(#[from] BlobDirError),
+    /// The old blob disk was mounted again while the node was waiting to be replaced.
+    #[error("blobs directory {0}: the node's own disk is mounted again; restart the node")]
+    BlobsReturned(PathBuf),
 }
 
 /// A running node. [`stop`](Self::stop) shuts it down gracefully, and dropping it cancels its tasks.
@@ -146,9 +151,15 @@ impl Node {
             );
             (seams.net, files) = (faults.net(seams.net), faults.files(files));
         }
+        let blob_dir = blob_dir::inspect(&*files, &config.data, config.blobs.as_deref())?;
         files.create_dir_all(&config.data).map_err(data_error)?;
         let format = Arc::new(Format::open(files.clone(), config.data.clone(), config.secret.clone())?);
         let stamp = Arc::new(IdentityStamp::load(files.clone(), &config)?);
+        let replaced = stamp.identity().filter(|_| blob_dir == BlobDirState::Emptied);
+        if replaced.is_some() {
+            blob_dir::check_writable(&*files, &config.blob_dir())?;
+            stamp.forget();
+        }
         if let Some(identity) = stamp.identity()
             && let Some(reason) = rollback::recorded(&*files, &config.data, &identity).map_err(data_error)?
         {
@@ -156,7 +167,10 @@ impl Node {
         }
         let salt = log_salt(&*files, &config, &seams).map_err(data_error)?;
         let config = NodeConfig { log: LogOptions { salt, ..config.log }, ..config };
-        let (log, blobs) = open(&config, &seams, &files).await?;
+        let storage = match replaced {
+            Some(old) => Storage::Replaced(old),
+            None => Storage::Open(open(&config, &seams, &files, &format).await?),
+        };
         let listener = seams
             .net
             .listen(&config.listen)
@@ -204,7 +218,7 @@ impl Node {
             client,
             tasks: tasks.clone(),
         };
-        let (running, stopped) = (factory.run(log, blobs, stop.clone()), stop.clone());
+        let (running, stopped) = (factory.run(storage, stop.clone()), stop.clone());
         tasks.spawn(async move { stopped.run_until_cancelled_owned(running).await });
         Ok(Self { inner, membership, tasks, stop, serving, local_address })
     }

@@ -13,8 +13,8 @@ use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::seam::Seams;
 
-use super::{DiskRoom, IdentityError, NoDiskRoom, NodeConfig, NodeIdentity, log_salt, log_start};
-use crate::blob::{BlobError, BlobStore, BlobWriter, format};
+use super::{DiskRoom, IdentityError, NoDiskRoom, NodeConfig, NodeIdentity, blob_dir, log_salt, log_start};
+use crate::blob::{BlobError, BlobOptions, BlobStore, BlobWriter, format};
 use crate::file::Files;
 use crate::format::{Format, FormatError};
 use crate::index::engine::Engine;
@@ -49,6 +49,8 @@ pub enum RestoreError {
     Rows { group: GroupId, source: IndexError },
     #[error(transparent)]
     Blob(#[from] BlobError),
+    #[error(transparent)]
+    BlobDir(#[from] blob_dir::BlobDirError),
     #[error(transparent)]
     Room(#[from] NoDiskRoom),
     /// The root group must come first in the backup.
@@ -98,9 +100,9 @@ impl Restore {
         if !log.groups().is_empty() {
             return Err(RestoreError::Taken(config.data.clone()));
         }
-        let blobs = BlobStore::open(files.clone(), config.blob_dir(), seams.clock.clone()).await?;
         let cluster = ClusterId(seams.random.next_u128());
         let format = Format::open(files.clone(), config.data.clone(), config.secret.clone())?;
+        let blobs = blob_dir::open(&config, seams, &files, &format, BlobOptions::default()).await?;
         Ok(Self {
             config,
             seams: seams.clone(),
@@ -121,8 +123,7 @@ impl Restore {
     /// Call it before the first group, while the directory can still be used for another attempt.
     pub fn check_room(&self, rows_bytes: u64, blobs: u64, blob_bytes: u64) -> Result<(), RestoreError> {
         let footers = format::footer_len(blob_bytes).saturating_add(blobs.saturating_mul(format::footer_len(1)));
-        let needed = rows_bytes.saturating_add(blob_bytes).saturating_add(footers);
-        let room = DiskRoom::measure(&*self.files, &self.blobs, &self.config.data, needed);
+        let room = DiskRoom::measure(&self.blobs, blob_bytes.saturating_add(footers), rows_bytes);
         Ok(room.map_err(|source| RestoreError::Data { path: self.config.data.clone(), source })?.check()?)
     }
 
@@ -203,6 +204,7 @@ impl Restore {
         let (root, shards) = indexes.split_first().ok_or(RestoreError::NoRoot)?;
         reconcile_buckets(root, shards, self.seams.clock.unix_millis())
             .map_err(|source| RestoreError::Rows { group: GroupId::ROOT, source })?;
+        self.blobs.checkpoint().await?;
         self.log.close().await;
         let identity = NodeIdentity::joined(self.cluster, node, self.config.name.clone());
         identity.save(&*self.files, &self.config.data)?;

@@ -12,11 +12,12 @@
 //! From the first change until the new identity is written, a marker file prevents a node from starting. An interrupted
 //! salvage must be repeated, and every step is idempotent.
 
+mod directories;
 mod rebuild;
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_wire::id::{ClusterId, GroupId};
@@ -27,7 +28,7 @@ use holdfast_wire::split::Split;
 
 use super::identity::salvage_mark;
 use super::restore::settle;
-use super::{DiskRoom, NodeConfig, NodeIdentity, cluster_mismatch, log_salt, log_start};
+use super::{DiskRoom, NodeConfig, NodeIdentity, blob_dir, cluster_mismatch, log_salt, log_start};
 use crate::blob::BlobStore;
 use crate::file::{self, Files};
 use crate::index::command::{Command, CommandOutcome, Envelope};
@@ -58,6 +59,8 @@ pub struct Salvage {
     /// The blobs of other nodes, which are only read.
     others: Vec<BlobStore>,
     before: NodeIdentity,
+    /// Why a node would not start on these directories.
+    warning: Option<String>,
 }
 
 /// The preview changes no file.
@@ -68,7 +71,7 @@ enum SalvageMode {
 }
 
 impl Salvage {
-    /// The directory in the data directory that keeps this node's fragments of the blobs that could not be rebuilt.
+    /// The name of the directory that keeps this node's fragments of the blobs that could not be rebuilt.
     pub const LOST_FRAGMENTS: &str = "lost-fragments";
 
     /// Opens the directory that `config` names as a start would, and changes nothing that a start would not.
@@ -78,23 +81,35 @@ impl Salvage {
         files: Arc<dyn Files>,
         engine: Arc<dyn Engine>,
     ) -> Result<Self, SalvageError> {
+        let config = NodeConfig { blobs: blob_dir::locate(&*files, &config.data, config.blobs.as_deref())?, ..config };
         let data_error = |source| SalvageError::Data { path: config.data.clone(), source };
         let nobodys = || SalvageError::Nobodys(config.data.clone());
         let before = NodeIdentity::stamped(&*files, &config.data, &config.name)?.ok_or_else(nobodys)?;
+        let warning = directories::check_own(&*files, &config)?;
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
         let log = Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?;
-        let blobs = BlobStore::open(files.clone(), config.data.join("blobs"), seams.clock.clone()).await?;
-        Ok(Self { config, seams: seams.clone(), files, engine, log, blobs, others: Vec::new(), before })
+        let blobs = BlobStore::open(files.clone(), config.blob_dir(), seams.clock.clone()).await?;
+        Ok(Self { config, seams: seams.clone(), files, engine, log, blobs, others: Vec::new(), before, warning })
     }
 
-    /// Adds the data directory of another node of the same cluster as a source of blobs. Nothing is written to it.
+    /// What is wrong with a separate blobs directory, although the salvage can go on.
+    pub fn warning(&self) -> Option<&str> {
+        self.warning.as_deref()
+    }
+
+    /// Where the fragments of lost blobs are kept: on the disk of the blobs, since they are links.
+    pub fn lost_fragments(&self) -> PathBuf {
+        self.config.blobs.as_ref().unwrap_or(&self.config.data).join(Self::LOST_FRAGMENTS)
+    }
+
+    /// Adds the data directory of another node of the same cluster, or its separate blobs directory, as a source of
+    /// blobs. Nothing is written to it.
     pub fn add_directory(&mut self, files: Arc<dyn Files>, data: &Path) -> Result<(), SalvageError> {
-        let identity = NodeIdentity::read(&*files, data)?.ok_or_else(|| SalvageError::Nobodys(data.to_owned()))?;
-        let (found, wanted) = (identity.cluster, self.before.cluster);
+        let ((found, dir), wanted) = (directories::find_other(&*files, data)?, self.before.cluster);
         if !self.mark()?.contains(&mark_line(found)) {
             return Err(SalvageError::OtherCluster { path: data.to_owned(), found, wanted });
         }
-        let blobs = BlobStore::open_for_reading(files, data.join("blobs"), self.seams.clock.clone());
+        let blobs = BlobStore::open_for_reading(files, dir, self.seams.clock.clone());
         self.others.push(blobs.map_err(|source| SalvageError::Data { path: data.to_owned(), source })?);
         Ok(())
     }
@@ -152,7 +167,7 @@ impl Salvage {
                 lost_blobs += absent.coded.len() as u64;
             }
         }
-        let room = DiskRoom::measure(&*self.files, &self.blobs, &self.config.data, growth + overlap);
+        let room = DiskRoom::measure(&self.blobs, growth + overlap, 0);
         let room = room.map_err(|source| SalvageError::Data { path: self.config.data.clone(), source })?;
         let is_elsewhere = |group: &GroupId| self.others.iter().any(|other| other.directories().contains(group));
         let absent = groups.iter().filter(|held| held.copy.is_none()).map(|held| held.group);
@@ -166,6 +181,8 @@ impl Salvage {
         let data = &self.config.data;
         let data_error = |source| SalvageError::Data { path: data.clone(), source };
         file::replace(&*self.files, &salvage_mark(data), self.mark()?.as_bytes()).map_err(data_error)?;
+        let pair = || blob_dir::pair_as_found(&*self.files, &self.config, &*self.seams.random);
+        pair()?;
 
         let root = self.applied(GroupId::ROOT, true)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
@@ -229,6 +246,8 @@ impl Salvage {
             let saved = log.save_ballot(Ballot { term, node, committed: false }).await;
             saved.map_err(|source| SalvageError::Entries { group, source })?;
         }
+        // Again, so that a copy of the blobs from before they were rebuilt is refused.
+        pair()?;
         self.log.close().await;
         NodeIdentity::joined(cluster, node, self.config.name.clone()).save(&*self.files, data)?;
         self.files.remove_file(&salvage_mark(data)).map_err(data_error)?;
@@ -315,7 +334,7 @@ impl Salvage {
             return Ok(Vec::new());
         }
         for blob in coded {
-            self.blobs.keep_in(&self.config.data.join(Self::LOST_FRAGMENTS), group, blob).await?;
+            self.blobs.keep_in(&self.lost_fragments(), group, blob).await?;
         }
         let mut lost = Vec::new();
         let is_missing = |piece: &Piece| matches!(piece.source, PieceSource::Blob(blob) if missing.contains(&blob));

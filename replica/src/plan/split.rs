@@ -36,7 +36,7 @@ pub struct ShardSize {
     pub index: u64,
     /// The size in bytes of the smallest disk among its voters.
     pub disk: u64,
-    /// The free bytes on the fullest of those disks. The two halves coexist with the shard for a while.
+    /// The free bytes on the fullest disk that holds a voter's index. The two halves coexist with the shard for a while.
     pub free: u64,
 }
 

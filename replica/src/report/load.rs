@@ -7,6 +7,7 @@ use holdfast_wire::heartbeat::Load;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::blob::BlobStore;
 use crate::file::{Files, OpenMode};
 
 /// Kernel clock ticks per second in `/proc/PID/stat` (`USER_HZ`, 100 on every Linux port in use).
@@ -49,7 +50,7 @@ impl LoadMeter {
     }
 
     /// The current load. Memory, CPU and disk are sampled at most once a second.
-    pub fn load(&self, files: &dyn Files, data: &Path, sync_us: u32) -> Load {
+    pub fn load(&self, files: &dyn Files, blobs: &BlobStore, sync_us: u32) -> Load {
         let mut sampled = self.sampled.lock();
         let now = Instant::now();
         let fresh = sampled.as_ref().is_some_and(|sample| (now - sample.at).as_millis() < 1000);
@@ -60,11 +61,12 @@ impl LoadMeter {
                 let millis = (now - last.at).as_millis().max(1) as u64;
                 (ticks * 1000 * 1000 / TICKS_PER_SECOND / millis) as u32
             });
-            let space = files.space(data).ok();
+            let space = blobs.space().ok();
             let load = Load {
                 memory: kib_field(files, "/proc/self/status", "VmRSS:").unwrap_or(0),
-                disk_free: space.map_or(0, |space| space.free),
-                disk_total: space.map_or(0, |space| space.total),
+                disk_free: space.map_or(0, |space| space.blobs.free),
+                disk_total: space.map_or(0, |space| space.blobs.total),
+                index_disk: space.and_then(|space| space.index_disk()),
                 ..Load::default()
             };
             *sampled = Some(Sample { at: now, cpu_ticks, cpu_millis, load });

@@ -2,7 +2,6 @@
 
 mod load;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::blob::BlobStore;
 use crate::custody::unreduced::UnreducedCopies;
 use crate::custody::wanted::Repair;
 use crate::erasure::state::CodingState;
@@ -48,6 +48,7 @@ pub struct Reporter {
     pub coding: Arc<CodingState>,
     pub format: Arc<Format>,
     pub log: Log,
+    pub blobs: BlobStore,
     pub engine: Arc<dyn Engine>,
     pub files: Arc<dyn Files>,
     /// The node's own wall clock.
@@ -63,8 +64,6 @@ pub struct Reporter {
 
 /// The settings that reports depend on.
 pub struct ReportedSettings {
-    /// The data directory, whose free space is reported.
-    pub data: PathBuf,
     /// Whether `bootstrap` is `auto`.
     pub bootstraps: bool,
     pub commit: Option<String>,
@@ -115,7 +114,7 @@ impl Reporter {
             node: self.member.info().clone(),
             clock_ms: self.clock.unix_millis(),
             not_ready: self.not_ready(),
-            load: self.load.load(&*self.files, &self.settings.data, self.sync_us()),
+            load: self.load.load(&*self.files, &self.blobs, self.sync_us()),
             groups: statuses,
             full: self.health.is_disk_full(),
             custody: true,

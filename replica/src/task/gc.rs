@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use super::hold::BackupHolds;
 use super::leader_transfer::is_full;
 use super::orphans::{OrphanAges, Orphans};
+use super::undelete_budget;
 use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
 use crate::index::IndexError;
@@ -39,8 +40,6 @@ const FULL_STATE_TTL: Duration = Duration::from_secs(30);
 const ROUNDS_PER_RESCAN: u64 = 240;
 /// The number of trash rows per batch.
 const PAGE: usize = 1000;
-/// Deleted objects may take the disk's size divided by this. Beyond that, the oldest are purged early.
-const UNDELETE_DISK_DIVISOR: u64 = 20;
 const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(20));
 /// How long one round may propose commands of one kind in one group.
 const PURGE_TIME_BUDGET: Duration = Duration::from_secs(10);
@@ -174,8 +173,9 @@ impl GarbageCollector {
     }
 
     /// The bytes that the deleted objects of one group may take.
-    fn undelete_limit(&self) -> u64 {
-        self.custody.blobs.disk_total() / UNDELETE_DISK_DIVISOR / self.custody.member.running().count().max(1) as u64
+    fn undelete_limit(&self, group: &RaftGroup) -> u64 {
+        let groups = self.custody.member.running().count();
+        self.custody.blobs.space().map_or(0, |space| undelete_budget::of_group(space, groups, group.index().kept()))
     }
 
     /// Whether the group's index has work for a round at the cluster time `at_ms`, provided that no disk is full.
@@ -185,7 +185,7 @@ impl GarbageCollector {
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads()
-                && (index.kept().bytes > self.undelete_limit()
+                && (index.kept().bytes > self.undelete_limit(group)
                     || index.reader().forget_batch(before(self.settings.undelete))?.is_some()
                     || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
@@ -217,7 +217,7 @@ impl GarbageCollector {
         let full = full || self.a_voter_is_full(group);
         let grace = if full { 0 } else { self.settings.undelete.as_millis() as u64 };
         let overdue_ms = self.custody.member.now_ms().saturating_sub(grace);
-        let limit = self.undelete_limit();
+        let limit = self.undelete_limit(group);
         let until = Instant::now() + PURGE_TIME_BUDGET;
         while Instant::now() < until {
             let (kept, reader) = (group.index().kept(), group.index().reader());

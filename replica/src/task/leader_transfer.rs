@@ -9,6 +9,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use tokio::time::{Instant, timeout};
 
 use crate::blob::BlobStore;
+use crate::file::NodeSpace;
 use crate::group::RaftGroup;
 use crate::member::Member;
 
@@ -41,9 +42,10 @@ pub fn candidates(member: &Member, blobs: &BlobStore, group: &RaftGroup) -> Vec<
     fit.collect()
 }
 
-/// Whether a node's reported free space is below the blob store's reserve.
+/// Whether a node's reported free space is below the reserve, on either of its disks.
 pub fn is_full(blobs: &BlobStore, load: &Load) -> bool {
     load.disk_total > 0 && load.disk_free < blobs.reserve(load.disk_total)
+        || load.index_disk.is_some_and(|disk| disk.free < NodeSpace::index_reserve(disk.total))
 }
 
 /// Transfers all leaderships of this node, and logs `why`.

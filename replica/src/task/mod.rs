@@ -2,6 +2,7 @@
 //!
 //! | Module | What it maintains |
 //! |---|---|
+//! | `blob_disk` | A node whose separate blob disk has failed or gone does not run. |
 //! | `disk_full` | A node whose disk is full leads no group. |
 //! | `divergence` | A replica does not follow a leader that lacks committed entries. |
 //! | `engine` | A node that cannot read its index leads no group. |
@@ -25,6 +26,7 @@
 //! in `erasure`.
 
 pub(crate) mod balancing;
+pub(crate) mod blob_disk;
 pub(crate) mod disk_full;
 pub(crate) mod divergence;
 pub(crate) mod engine;
@@ -46,3 +48,4 @@ pub(crate) mod slow_disk;
 pub(crate) mod split;
 pub(crate) mod sweep;
 pub(crate) mod trim;
+mod undelete_budget;

@@ -263,7 +263,8 @@ impl PlannerHistory {
             let read = held().map(|held| held.reads).sum();
             let disks = nodes.iter().filter(|(heartbeat, _)| seen.led.voters.contains(&heartbeat.node.id));
             let least = |bytes: fn(&Load) -> u64| disks.clone().map(|(heartbeat, _)| bytes(&heartbeat.load)).min();
-            let (disk, free) = (least(|load| load.disk_total), least(|load| load.disk_free));
+            let disk = least(|load| load.disk_total);
+            let free = least(|load| load.index_disk.map_or(load.disk_free, |index| index.free));
             let (disk, free) = (disk.unwrap_or_default(), free.unwrap_or_default());
             let index = disks.map(|(_, figures)| figures.index_bytes.0.unwrap_or(u64::MAX)).max().unwrap_or(u64::MAX);
             self.sizes.push(ShardSize { group: seen.group, rows, bytes, index, disk, free });

@@ -3,7 +3,8 @@
 //!
 //! The node evaluates its log syncs of the last few seconds. While they are slow, `sync_us` in its heartbeats is the
 //! 99th percentile instead of the mean, and no leadership is transferred to it. That state lasts for a while, so that
-//! leaderships do not flap. If all disks are slow, nothing is transferred.
+//! leaderships do not flap. If all disks are slow, nothing is transferred. A separate blob disk is evaluated in the same
+//! way, by the syncs of blob files and with a limit that a busy hard disk stays below.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,6 +28,8 @@ const WINDOW_SAMPLES: usize = 5;
 const SYNCS_MIN: u64 = 5;
 /// A disk is slow if its mean sync time exceeds this many microseconds, and [`SLOW_P99_US`] is exceeded too.
 pub const SLOW_MEAN_US: u64 = 50_000;
+/// A separate blob disk is slow if its mean sync time exceeds this many microseconds.
+const SLOW_BLOB_MEAN_US: u64 = 1_000_000;
 /// A disk is treated as slow for this long after it last was.
 const SLOW_STATE_TTL: Duration = Duration::from_secs(60);
 /// The new leader's disk must be this many times faster.
@@ -56,7 +59,17 @@ fn is_slow((mean, p99): (u64, u64)) -> bool {
     mean > SLOW_MEAN_US && p99 > SLOW_P99_US
 }
 
-/// Monitors the latency of log syncs.
+/// The syncs of the log, and of the blob files if they have a disk of their own.
+type SyncSample = (HistogramCounts, Option<HistogramCounts>);
+
+/// The disk that has been slow between two samples, with its mean and 99th percentile.
+fn slow_disk(before: &SyncSample, now: &SyncSample) -> Option<(&'static str, (u64, u64))> {
+    let log = recent(&before.0, &now.0).filter(|found| is_slow(*found));
+    let blobs = || recent(&before.1?, &now.1?).filter(|(mean, _)| *mean > SLOW_BLOB_MEAN_US);
+    log.map(|found| ("data", found)).or_else(|| Some(("blobs", blobs()?)))
+}
+
+/// Monitors the latency of syncs.
 pub(crate) struct SlowDiskMonitor {
     member: Arc<Member>,
     health: Arc<NodeHealth>,
@@ -64,7 +77,7 @@ pub(crate) struct SlowDiskMonitor {
     blobs: BlobStore,
     /// Counts the leaderships that were transferred.
     transfers: Arc<AtomicU64>,
-    samples: VecDeque<HistogramCounts>,
+    samples: VecDeque<SyncSample>,
     slow_until: Option<Instant>,
     handoff: LeadershipHandoff,
 }
@@ -91,16 +104,16 @@ impl Worker for SlowDiskMonitor {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let Self { member, health, log, blobs, transfers, samples, slow_until, handoff } = self;
-        let sample = log.stats().took;
-        let found = samples.front().and_then(|before| recent(before, &sample));
+        let sample = (log.stats().took, blobs.separate_dir().map(|_| blobs.sync_times()));
+        let found = samples.front().and_then(|before| slow_disk(before, &sample));
         samples.push_back(sample);
         if samples.len() > WINDOW_SAMPLES {
             samples.pop_front();
         }
         let now = Instant::now();
-        if let Some((mean_us, p99_us)) = found.filter(|found| is_slow(*found)) {
+        if let Some((disk, (mean_us, p99_us))) = found {
             if slow_until.is_none() {
-                tracing::warn!(mean_us, p99_us, "this node's disk is slow; transferring its leaderships");
+                tracing::warn!(disk, mean_us, p99_us, "this node's disk is slow; transferring its leaderships");
                 activity.failed(format_args!("the disk is slow: a sync takes {} ms on average", mean_us / 1000));
             }
             *slow_until = Some(now + SLOW_STATE_TTL);
@@ -150,6 +163,15 @@ mod tests {
         assert_eq!(recent(&now, &counts(&[(1000, 900), (16, 240_000)])), None, "too few");
         let stall = recent(&before, &counts(&[(1900, 900), (2, 400_000)])).unwrap();
         assert!(!is_slow(stall), "an occasional stall does not count: {stall:?}");
+    }
+
+    #[test]
+    fn a_blob_disk_may_be_far_slower_than_the_log() {
+        let start = (counts(&[]), Some(counts(&[])));
+        let slow = |log_us, blob_us| {
+            slow_disk(&start, &(counts(&[(9, log_us)]), Some(counts(&[(9, blob_us)])))).map(|(disk, _)| disk)
+        };
+        assert_eq!([slow(900, 240_000), slow(240_000, 900), slow(900, 2_000_000)], [None, Some("data"), Some("blobs")]);
     }
 
     #[test]

@@ -37,8 +37,8 @@ impl GroupWorker for LogTrimmer {
     }
 
     async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
-        if self.blobs.has_failed() {
-            return self.health.fail("a sync of the blob store has failed".to_owned());
+        if let Some(reason) = self.blobs.failure() {
+            return self.health.fail(reason);
         }
         let Some(upto) = purge_point(group, &self.retention()) else { return };
         activity.progress(format!("group {}: purging up to entry {upto}", group.id()));

@@ -16,6 +16,17 @@ const AMPLE_DISK_BYTES: u64 = 512 << 20;
 /// The fsync latency from which a node considers its disk slow.
 const SLOW_SYNC_US: u32 = holdfast_replica::log::SLOW_P99_US as u32;
 
+const INDEX_DISK: &str = "index disk";
+
+/// The name of each of a node's disks in a message, and its free and total bytes.
+fn disks_of(load: &NodeLoad) -> Vec<(&'static str, u64, u64)> {
+    let (free, total) = (load.disk_free_bytes, load.disk_total_bytes);
+    match load.index_disk_free_bytes.zip(load.index_disk_total_bytes) {
+        Some((index_free, index_total)) => vec![("blob disk", free, total), (INDEX_DISK, index_free, index_total)],
+        None => vec![("disk", free, total)],
+    }
+}
+
 impl ClusterStatus {
     /// Fills in `health`, `problems`, `doing` and `todo`.
     pub fn diagnose(&mut self) {
@@ -100,15 +111,12 @@ impl ClusterStatus {
             ));
             self.todo(format!("check whether the disk of {short} is failing or shared with another workload"));
         }
-        if let Some(load) = &node.load
-            && load.disk_total_bytes > 0
-            && load.disk_free_bytes < load.disk_total_bytes / DISK_PART
+        for (disk, free, _) in node.load.iter().flat_map(disks_of).filter(|(_, free, total)| *free < total / DISK_PART)
         {
-            let free = load.disk_free_bytes >> 20;
-            let inodes = if load.disk_free_bytes == 0 { ", or has run out of inodes (`df -i`)" } else { "" };
-            self.problem(Health::Degraded, format!("node {name} has only {free} MiB of disk left{inodes}"));
+            let inodes = if free == 0 { ", or has run out of inodes (`df -i`)" } else { "" };
+            self.problem(Health::Degraded, format!("node {name} has only {} MiB of {disk} left{inodes}", free >> 20));
             self.todo(format!(
-                "expand the disk of {}, delete objects, or add nodes; a full disk rejects writes",
+                "expand the {disk} of {}, delete objects, or add nodes; a full disk rejects writes",
                 node.name
             ));
         }
@@ -144,8 +152,11 @@ impl ClusterStatus {
         let narrow = shards.iter().any(|group| room(group) <= group.voters.len() / 2);
         // The log reserves more space than blobs do, so small objects, which are stored in the log, are rejected first.
         let crammed = |node: &&NodeView| {
-            let room = |load: &NodeLoad| load.disk_free_bytes < AMPLE_DISK_BYTES.min(load.disk_total_bytes / DISK_PART);
-            node.load.as_ref().is_some_and(room)
+            let mut each = node.load.iter().flat_map(disks_of);
+            // Every write needs a separate index disk.
+            each.any(|(disk, free, total)| {
+                disk == INDEX_DISK && free < total / DISK_PART || free < AMPLE_DISK_BYTES.min(total / DISK_PART)
+            })
         };
         let what = match 2 * full.iter().filter(crammed).count() > full.len() {
             true => "disks are full: writes are rejected",

@@ -10,9 +10,19 @@ use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive};
 
 impl From<Load> for NodeLoad {
     fn from(load: Load) -> Self {
-        let Load { in_flight, cpu_millis, read_us, memory, disk_free, disk_total, sync_us } = load;
+        let Load { in_flight, cpu_millis, read_us, memory, disk_free, disk_total, sync_us, index_disk } = load;
         let (memory_bytes, disk_free_bytes, disk_total_bytes) = (memory, disk_free, disk_total);
-        Self { in_flight, cpu_millis, read_us, sync_us, memory_bytes, disk_free_bytes, disk_total_bytes }
+        Self {
+            in_flight,
+            cpu_millis,
+            read_us,
+            sync_us,
+            memory_bytes,
+            disk_free_bytes,
+            disk_total_bytes,
+            index_disk_free_bytes: index_disk.map(|disk| disk.free),
+            index_disk_total_bytes: index_disk.map(|disk| disk.total),
+        }
     }
 }
 

@@ -140,8 +140,14 @@ pub struct NodeLoad {
     pub read_us: u32,
     pub sync_us: u32,
     pub memory_bytes: u64,
+    /// The disk of its blobs.
     pub disk_free_bytes: u64,
     pub disk_total_bytes: u64,
+    /// The disk of its log and index, or absent if that is the disk of its blobs.
+    #[serde(default)]
+    pub index_disk_free_bytes: Option<u64>,
+    #[serde(default)]
+    pub index_disk_total_bytes: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -357,3 +357,16 @@ fn clock_skew_is_attributed_to_the_right_node() {
     view.heartbeats[0].0.clock_ms -= 6_000;
     assert!(ClusterStatus::of(&view).problems[0].ends_with("is 6 s behind the other nodes"));
 }
+
+#[test]
+fn a_full_index_disk_is_told_from_a_full_blob_disk() {
+    let mut view = healthy();
+    let index_disk = |free| Some(holdfast_wire::heartbeat::IndexDisk { free, total: 10 << 30 });
+    view.heartbeats[0].0.load.index_disk = index_disk(100 << 20);
+    view.heartbeats[1].0.load =
+        Load { disk_free: 1 << 30, index_disk: index_disk(9 << 30), ..view.heartbeats[1].0.load };
+    assert_eq!(
+        ClusterStatus::of(&view).problems,
+        ["node n1 (id 1) has only 100 MiB of index disk left", "node n2 (id 2) has only 1024 MiB of blob disk left"]
+    );
+}

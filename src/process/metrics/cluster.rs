@@ -24,11 +24,17 @@ const NODES: &[Gauge<OfNode>] = &[
     ("holdfast_node_full", "Whether the node rejects new objects because its disk is full.", |node| {
         Some(node.full.into())
     }),
-    ("holdfast_node_disk_free_bytes", "Free bytes on the node's data file system.", |node| {
+    ("holdfast_node_disk_free_bytes", "Free bytes on the file system of the node's blobs.", |node| {
         Some(node.load.as_ref()?.disk_free_bytes)
     }),
-    ("holdfast_node_disk_size_bytes", "Size of the node's data file system.", |node| {
+    ("holdfast_node_disk_size_bytes", "Size of the file system of the node's blobs.", |node| {
         Some(node.load.as_ref()?.disk_total_bytes)
+    }),
+    ("holdfast_node_index_disk_free_bytes", "Free bytes for the log and index of a node that has `blobs`.", |node| {
+        node.load.as_ref()?.index_disk_free_bytes
+    }),
+    ("holdfast_node_index_disk_size_bytes", "Size of the log and index disk of a node that has `blobs`.", |node| {
+        node.load.as_ref()?.index_disk_total_bytes
     }),
     ("holdfast_node_resident_memory_bytes", "Resident memory of the node's process.", |node| {
         Some(node.load.as_ref()?.memory_bytes)

@@ -84,6 +84,7 @@ const GAUGES: &[Metric<NodeMetrics>] = &[
 
 const HISTOGRAMS: &[Metric<NodeMetrics, HistogramCounts>] = &[
     ("holdfast_log_sync_duration_seconds", "Latency of a log write and its fdatasync.", |m| m.log.took),
+    ("holdfast_blob_sync_duration_seconds", "Latency of the fdatasync of a blob file.", |m| m.blob_sync_times),
     ("holdfast_apply_duration_seconds", "Time to apply one log entry, during which its shard applies no other.", |m| {
         m.apply_times
     }),

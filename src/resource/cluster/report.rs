@@ -50,7 +50,9 @@ fn nodes(status: &ClusterStatus) -> String {
         if let Some(load) = node.load.as_ref().filter(|_| node.alive) {
             cells.push(format!("{} %", load.cpu_millis / 10));
             cells.push(format!("{} MiB", load.memory_bytes >> 20));
-            cells.push(format!("{:.1} GiB", load.disk_free_bytes as f64 / f64::from(1 << 30)));
+            let gib = |bytes: u64| format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30));
+            let index = load.index_disk_free_bytes.map(|free| format!(" (index: {})", gib(free)));
+            cells.push(gib(load.disk_free_bytes) + &index.unwrap_or_default());
             cells.push(load.in_flight.to_string());
             cells.push(node.commit.clone().unwrap_or_else(|| "unknown".to_owned()));
             cells.push(node.format.map_or("unknown".to_owned(), |format| format.to_string()));

@@ -37,7 +37,7 @@ pub struct SalvageCommand {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
-    /// Read missing or damaged blobs and erasure-coded fragments from another node's data directory (repeatable)
+    /// Read missing or damaged blobs and erasure-coded fragments from another node's data or blobs directory (repeatable)
     #[arg(long = "with", value_name = "DIR")]
     others: Vec<PathBuf>,
     /// Continue although erasure-coded objects cannot be rebuilt, and remove those objects
@@ -78,6 +78,11 @@ struct SalvageReport {
     lost_coded_blobs: u64,
     /// The objects that are lost with those blobs.
     lost_coded: Vec<LostObjectView>,
+    /// Where this node's fragments of those blobs are kept.
+    #[serde(skip)]
+    lost_fragments: PathBuf,
+    /// Why a node would not start with its separate blobs directory.
+    blobs_warning: Option<String>,
     /// Whether the new cluster was bootstrapped.
     founded: bool,
     /// The objects that are lost although this directory has their metadata.
@@ -85,7 +90,7 @@ struct SalvageReport {
 }
 
 impl SalvageReport {
-    fn new(remains: SurvivingData, config: &Config) -> Self {
+    fn new(remains: SurvivingData, salvage: &Salvage, config: &Config) -> Self {
         let SurvivingData { cluster, nodes, running, replicas, groups, remotes, rebuild } = remains;
         let RebuildPreview { blobs, room, lost_blobs, lost, .. } = rebuild;
         let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
@@ -108,6 +113,8 @@ impl SalvageReport {
             available_bytes: room.available,
             lost_coded_blobs: lost_blobs,
             lost_coded: lost.into_iter().map(LostObjectView::from).collect(),
+            lost_fragments: salvage.lost_fragments(),
+            blobs_warning: salvage.warning().map(str::to_owned),
             founded: false,
             lost: Vec::new(),
         }
@@ -155,6 +162,7 @@ impl SalvageReport {
                 text += &format!("  and {} more, which --json lists\n", self.lost_coded.len() - LISTED_MAX);
             }
         }
+        text.extend(self.blobs_warning.iter().map(|warning| format!("Warning: {warning}.\n")));
         text += &self.factor.warning();
         text + "Writes that other nodes acknowledged after these times without this node are lost, and cannot be \
          listed.\n"
@@ -169,7 +177,7 @@ impl SalvageReport {
         if self.lost_coded_blobs > 0 {
             text += &format!(
                 "This node's fragments of the lost objects are kept in {}. Nothing reads or deletes them.\n",
-                config.data.join(Salvage::LOST_FRAGMENTS).display()
+                self.lost_fragments.display()
             );
         }
         if !self.lost.is_empty() || self.groups.iter().any(|group| !group.here) {
@@ -238,7 +246,7 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
         return Err(format!("{} is not a node's data directory", config.data.display()).into());
     }
     let files: Arc<dyn Files> = Arc::new(RealFiles);
-    let _lock = DataLock::take(&*files, &config.data)?;
+    let _lock = DataLock::as_found(&*files, &config.data, config.blobs.as_deref())?;
     format::check(&*files, &config.data, config.release.format)?;
     let certificates = Tls::load(&config.tls, host::sources())?;
     let plain = Seams::real();
@@ -252,7 +260,7 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
             salvage.add_directory(files.clone(), other)?;
         }
         let preview = salvage.look().await?;
-        let mut report = SalvageReport::new(preview.clone(), &config);
+        let mut report = SalvageReport::new(preview.clone(), &salvage, &config);
         let show = |report: &SalvageReport| {
             if json {
                 Stdout.json(serde_json::to_string_pretty(report).expect("a report is always serializable"));

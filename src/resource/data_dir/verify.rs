@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::node::NodeConfig;
-use holdfast_replica::verify::{VerifyReport, verify};
+use holdfast_replica::verify::{VerifyReport, verify_with};
 use holdfast_wire::seam::Seams;
 
 use crate::command::flags::Flags;
@@ -44,14 +44,14 @@ fn check(flags: Flags) -> Result<VerifyReport, AnyError> {
     if !data.join("log.salt").exists() {
         return Err(format!("{} is not a node's data directory", data.display()).into());
     }
-    let _lock = DataLock::take(&RealFiles, &data)?;
     let config = Config::new(CommandRole::Replica, &settings, &host::read)?;
+    let _lock = DataLock::as_found(&RealFiles, &data, config.blobs.as_deref())?;
     let files: Arc<dyn Files> = Arc::new(RealFiles);
     let node = NodeConfig { name: config.name.clone(), data: data.clone(), ..NodeConfig::default() };
     let seams = Seams::real();
     let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    Ok(runtime.block_on(verify(files, &data, engine, seams.clock)))
+    Ok(runtime.block_on(verify_with(files, &data, config.blobs.as_deref(), engine, seams.clock)))
 }
 
 pub fn print(report: &VerifyReport, json: bool) {

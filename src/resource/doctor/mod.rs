@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use holdfast_replica::file::{Files, OpenMode};
 use holdfast_replica::index::engine::{RedisInfo, look};
+use holdfast_replica::node::blob_dir::{self, BlobDirState};
 use holdfast_wire::seam::{Clock, Net, Seams};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
@@ -23,6 +24,8 @@ use crate::tls::{PeerTls, Sources, Tls, TlsConfig};
 const SYNCS: usize = 50;
 /// A median above this makes every write slow.
 const SYNC_SLOW: Duration = Duration::from_millis(10);
+/// The same for a separate blob disk, which may well be a hard disk.
+const BLOB_SYNC_SLOW: Duration = Duration::from_millis(100);
 /// A file system is nearly full if less than 1/N of it is free.
 const FREE_PART: u64 = 20;
 /// How long a peer may take to accept a connection.
@@ -57,7 +60,8 @@ fn check(what: &'static str, status: CheckStatus, found: impl Into<String>) -> C
 pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, clock: Arc<dyn Clock>) -> Vec<Check> {
     let mut found = Vec::new();
     if config.role.has_replica() {
-        found.extend(disk(&*files, &config.data));
+        found.extend(disk(&*files, &config.data, SYNC_SLOW));
+        found.extend(blobs(&*files, config));
         found.extend(config.index.as_ref().map(redis));
     }
     found.push(time(&*clock));
@@ -96,8 +100,23 @@ pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, 
     found
 }
 
-/// Checks the data directory, or its nearest existing ancestor.
-fn disk(files: &dyn Files, data: &Path) -> Vec<Check> {
+/// Checks that the setting `blobs` fits the data directory, and then the disk that it names.
+fn blobs(files: &dyn Files, config: &Config) -> Vec<Check> {
+    let (status, found) = match blob_dir::inspect(files, &config.data, config.blobs.as_deref()) {
+        Err(refusal) => return vec![check("blobs", CheckStatus::Fail, refusal.to_string())],
+        Ok(BlobDirState::Inside) => return Vec::new(),
+        Ok(BlobDirState::New) => (CheckStatus::Ok, "is empty, and on a disk of its own"),
+        Ok(BlobDirState::Paired) => (CheckStatus::Ok, "belongs to the data directory"),
+        Ok(BlobDirState::Emptied) => (CheckStatus::Warn, "is empty: the node will join its cluster as a new node"),
+    };
+    let dir = blob_dir::path(&config.data, config.blobs.as_deref());
+    let mut checks = vec![check("blobs", status, format!("{} {found}", dir.display()))];
+    checks.extend(disk(files, &dir, BLOB_SYNC_SLOW));
+    checks
+}
+
+/// Checks a directory, or its nearest existing ancestor.
+fn disk(files: &dyn Files, data: &Path, sync_slow: Duration) -> Vec<Check> {
     let there = data.ancestors().map(|path| if path.as_os_str().is_empty() { Path::new(".") } else { path });
     let Some(data) = there.into_iter().find(|path| files.read_dir(path).is_ok()) else {
         return vec![check(
@@ -122,7 +141,7 @@ fn disk(files: &dyn Files, data: &Path) -> Vec<Check> {
     found.push(match syncs(files, data) {
         Ok((median, worst)) => {
             let text = format!("{SYNCS} fsyncs of 4 KiB: median {median:?}, slowest {worst:?}");
-            match median > SYNC_SLOW {
+            match median > sync_slow {
                 true => check(
                     "fsync",
                     CheckStatus::Warn,
@@ -293,7 +312,7 @@ mod tests {
         assert!(found.iter().any(|check| check.what == "fsync"));
         assert!(RealFiles.read_dir(dir.path()).unwrap().is_empty());
         let beneath = dir.path().join("not/there/yet");
-        let found = disk(&RealFiles, &beneath);
+        let found = disk(&RealFiles, &beneath, SYNC_SLOW);
         assert!(found.iter().all(|check| check.status < CheckStatus::Fail), "{}", text(&found));
         assert!(RealFiles.read_dir(dir.path()).unwrap().is_empty(), "nothing is made");
     }

@@ -132,6 +132,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::SeatsUnchecked => Finder::Seeds(Scenario::Recode),
         PlantedBug::ZonesIgnored | PlantedBug::SpaceIgnored => Finder::Seeds(Scenario::Zones),
         PlantedBug::LostAsFetching => Finder::Seeds(Scenario::Recode),
+        PlantedBug::MarkerIgnored => Finder::Seeds(Scenario::Disks),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }

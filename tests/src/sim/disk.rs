@@ -1,7 +1,7 @@
 //! A layer between a node and its simulated disk that delays blob syncs and records which blob files come and go.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
 use holdfast_replica::file::{DirEntry, DiskSpace, File, Files, Lane, LaneJob, OpenMode, SimulatedFiles};
@@ -141,6 +141,10 @@ impl Files for Attached {
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let space = self.disk.space(path)?;
         Ok(self.size.map_or(space, |total| DiskSpace { total, free: total.min(space.free) }))
+    }
+
+    fn mount_point(&self, path: &Path) -> io::Result<PathBuf> {
+        self.disk.mount_point(path)
     }
 
     fn lane(&self, name: &str) -> Lane {

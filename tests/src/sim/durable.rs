@@ -52,7 +52,8 @@ impl Durable {
         let mut lasts: BTreeMap<(GroupId, usize), u64> = BTreeMap::new();
         let mut leaders: BTreeMap<(GroupId, usize), (u64, u64)> = BTreeMap::new();
         let mut logs: BTreeMap<GroupId, Vec<(usize, Entries)>> = BTreeMap::new();
-        for (at, machine) in cluster.machines.iter().enumerate() {
+        // The log of a node with the wrong disks counts as it was before, among the lost ones.
+        for (at, machine) in cluster.machines.iter().enumerate().filter(|(at, _)| !cluster.unpaired.contains_key(at)) {
             let Some(found) = log_of(&machine.disk) else { continue };
             if found.is_err() && self.damaged == Some(at) {
                 continue;

@@ -54,6 +54,12 @@ impl InvariantChecker {
             {
                 return Err(format!("one cluster: {} has bootstrapped or joined a second cluster", name(at)));
             }
+            if let Some(id) = node.id().filter(|id| cluster.unpaired.get(&at) == Some(id)) {
+                return Err(format!(
+                    "paired disks: {} runs as node {id} on disks that do not belong together",
+                    name(at)
+                ));
+            }
             let statuses = node.statuses();
             // A group that has left a running node may return with an empty state.
             self.members.retain(|(group, member), seen| {

@@ -74,6 +74,8 @@ pub enum Scenario {
     Recode,
     /// Nodes in uneven zones, some with small disks, join, are drained and are removed, and shards get more voters.
     Zones,
+    /// Nodes have their blobs on a second disk, and either disk is lost, rolled back, swapped or unmounted.
+    Disks,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -91,7 +93,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 34] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -125,6 +127,7 @@ impl Scenario {
         Self::Sites,
         Self::Recode,
         Self::Zones,
+        Self::Disks,
     ];
 
     /// Parses a scenario's name.
@@ -173,6 +176,7 @@ impl Scenario {
             Self::Recode => vec![Self::Recode, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             // Every node stays up, so that the checker knows which homes there were to choose from.
             Self::Zones => vec![Self::Calm, Self::Transfer],
+            Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
             one => vec![one],
         }
     }
@@ -203,7 +207,7 @@ impl Scenario {
     pub fn length(self) -> u64 {
         match self {
             Self::Migrate => 3,
-            Self::Feed | Self::Sites => 2,
+            Self::Feed | Self::Sites | Self::Disks => 2,
             _ if self.has_operator() => 2,
             _ => 1,
         }
@@ -243,6 +247,12 @@ impl Scenario {
     /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.
     pub fn awaits_moves(self) -> bool {
         self.has_operator() || self == Self::Sites
+    }
+
+    /// Whether the nodes of a run have the setting `blobs`.
+    pub fn has_blob_disks(self, seed: u64) -> bool {
+        let sometimes = matches!(self, Self::Kill | Self::Power | Self::Collect | Self::Wipe | Self::Split);
+        self == Self::Disks || sometimes && seed % 3 == 2
     }
 
     /// Whether clocks drift.

@@ -4,6 +4,7 @@
 mod access;
 mod backup;
 mod balance;
+mod blob_disk;
 mod cache;
 mod cli;
 mod clients;

@@ -6,7 +6,7 @@ use crate::bucket::Bucket;
 use crate::configuration::{BucketChange, Document};
 use crate::erasure::ErasureRefusal;
 use crate::feed::FeedRefusal;
-use crate::heartbeat::NodeInfo;
+use crate::heartbeat::{IndexDisk, NodeInfo};
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
 use crate::identity::{IdentityChange, IdentityRefusal};
 use crate::migration::MigrationChange;
@@ -25,6 +25,8 @@ pub struct JoinReport {
     pub disk_total: u64,
     /// In bytes.
     pub disk_free: u64,
+    /// The disk of the log and the index, if the blobs have their own.
+    pub index_disk: TrailingField<IndexDisk>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

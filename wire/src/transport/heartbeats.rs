@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! length u32 LE | heartbeat | full | layout unchanged | custody | applied hashes | durable marks | may bootstrap
-//!               | quiescent groups | takes fragments | unreadable blobs | build
+//!               | quiescent groups | takes fragments | unreadable blobs | build | index disk
 //! ```
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
@@ -19,7 +19,7 @@ use futures::{Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use super::encode;
-use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout};
+use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
 use crate::service::Body;
 
 /// The path of heartbeats.
@@ -71,6 +71,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             heartbeat.takes_fragments,
             &heartbeat.unreadable,
             &heartbeat.build,
+            heartbeat.load.index_disk,
         ));
         Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
     });
@@ -108,7 +109,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (quiescent, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (takes_fragments, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (unreadable, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let build = postcard::from_bytes(rest).unwrap_or_default();
+    let (build, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let index_disk = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -120,6 +122,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         takes_fragments,
         unreadable,
         build,
+        load: Load { index_disk, ..heartbeat.load },
         layout,
         ..heartbeat
     })
@@ -128,7 +131,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::heartbeat::{Load, NodeBuild, NodeInfo, UnreadableBlobs};
+    use crate::heartbeat::{IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
@@ -192,13 +195,16 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None).as_ref(), Some(&new));
         let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
+        let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
+        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None).as_ref(), Some(&new));
+        let new = Heartbeat { load: Load { index_disk: Some(IndexDisk { free: 1, total: 2 }), ..new.load }, ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(new));
 

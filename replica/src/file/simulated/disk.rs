@@ -15,6 +15,8 @@ pub(super) struct Disk {
     pub(super) random: u64,
     pub(super) inodes: BTreeMap<u64, Inode>,
     pub(super) dirs: BTreeMap<PathBuf, Dir>,
+    /// The directories at which further disks are mounted.
+    pub(super) mounts: BTreeSet<PathBuf>,
     pub(super) next_inode: u64,
     /// Counts power cuts. Handles from before the last one are invalid.
     pub(super) life: u64,

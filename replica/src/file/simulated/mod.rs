@@ -4,6 +4,7 @@
 //! the rest or keeps a random part of it. Every run from the same seed and with the same calls is the same.
 
 mod disk;
+mod mounts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -57,6 +58,7 @@ impl SimulatedFiles {
             random: seed,
             inodes: BTreeMap::new(),
             dirs,
+            mounts: BTreeSet::new(),
             next_inode: 1,
             life: 0,
             operations: 0,
@@ -334,6 +336,11 @@ impl Files for SimulatedFiles {
         let mut disk = self.lock()?;
         disk.fault(None)?;
         Ok(DiskSpace { total: disk.capacity, free: disk.capacity.saturating_sub(disk.used()) })
+    }
+
+    fn mount_point(&self, path: &Path) -> io::Result<PathBuf> {
+        let disk = self.lock()?;
+        Ok(path.ancestors().find(|path| disk.mounts.contains(*path)).unwrap_or(Path::new("/")).to_owned())
     }
 
     fn lane(&self, _name: &str) -> Lane {

@@ -65,6 +65,31 @@ pub fn behind(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
+/// Removes every row, durably on return. An interrupted call leaves some of them.
+pub fn clear(engine: &dyn Engine) -> Result<(), EngineError> {
+    const ROWS_PER_BATCH: usize = 1000;
+    let mut removed = 0;
+    for space in KeySpace::ALL {
+        let mut from = Vec::new();
+        loop {
+            let mut batch = Vec::new();
+            for row in engine.range(space, &from.clone(), &[]).take(ROWS_PER_BATCH) {
+                let (key, value) = row?;
+                removed += (key.len() + value.len()) as u64;
+                from = key.to_vec();
+                batch.push(Mutation::Remove(space, key.into()));
+            }
+            if batch.is_empty() {
+                break;
+            }
+            engine.write(batch, Durability::Buffered)?;
+        }
+    }
+    engine.write(Vec::new(), Durability::Synced)?;
+    engine.reclaim(removed);
+    Ok(())
+}
+
 /// An engine's resource usage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {

@@ -21,6 +21,8 @@ pub struct NodeMetrics {
     pub heartbeat: Heartbeat,
     pub log: LogStats,
     pub blobs: BlobStats,
+    /// How long the syncs of blob files took.
+    pub blob_sync_times: HistogramCounts,
     pub engine: EngineStats,
     /// How long log entries took to apply.
     pub apply_times: HistogramCounts,
@@ -63,6 +65,7 @@ impl Host {
             heartbeat: handler.reporter.heartbeat(),
             log: handler.log.stats(),
             blobs: self.blobs().stats(),
+            blob_sync_times: self.blobs().sync_times(),
             engine: self.hosted.engine.stats(),
             apply_times: self.apply_times.counts(),
             missing_blobs: self.groups().iter().map(|group| repair.missing(group.id())).sum(),

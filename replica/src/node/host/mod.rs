@@ -42,6 +42,7 @@ use crate::member::{Member, MemberParts, NodeHealth};
 use crate::report::{LoadMeter, ReportedSettings, Reporter};
 use crate::service::Handler;
 use crate::task::balancing::Balancing;
+use crate::task::blob_disk::BlobDiskMonitor;
 use crate::task::gc::GcStats;
 use crate::task::hold::BackupHolds;
 use crate::task::leader_transfer::transfer_all;
@@ -104,12 +105,12 @@ impl Host {
             coding: erasure.coding.clone(),
             format: format.clone(),
             log: log.clone(),
+            blobs: custody.blobs.clone(),
             engine: engine.clone(),
             files: files.clone(),
             clock: seams.clock.clone(),
             load: LoadMeter::default(),
             settings: ReportedSettings {
-                data: config.data.clone(),
                 bootstraps: config.bootstrap == Bootstrap::Auto,
                 commit: config.commit.clone(),
                 zone: config.zone.clone(),
@@ -129,7 +130,7 @@ impl Host {
             divergence: reporter.divergence.clone(),
             marks: Arc::default(),
             uploads: Default::default(),
-            feeds: Arc::new(Feeds::new(member.clone(), config.changes_max, files.clone(), config.data.clone())),
+            feeds: Arc::new(Feeds::new(member.clone(), config.changes_max, custody.blobs.clone())),
             lifecycle: Arc::default(),
             scrub: Arc::new(Scrub::new(seams.clock.clone())),
             balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),
@@ -204,6 +205,9 @@ impl Host {
         }
         let (log_failed, health) = (hosted.log.failed(), hosted.health.clone());
         hosted.spawn(&hosted.stop, async move { health.fail(log_failed.await.to_string()) });
+        if self.blobs().separate_dir().is_some() {
+            workers.spawn(BlobDiskMonitor::new(hosted.health.clone(), hosted.log.clone(), self.blobs().clone()));
+        }
         let (member, stamp) = (hosted.member.clone(), hosted.stamp.clone());
         workers.spawn(MismatchCheck {
             met: Box::new(move || member.view().peers().next().is_some() || stamp.was_called_by(member.cluster())),

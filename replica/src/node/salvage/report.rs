@@ -9,6 +9,7 @@ use holdfast_wire::placement::HashRange;
 use crate::blob::BlobError;
 use crate::index::{BlobReference, Index, IndexError, ReferenceKind};
 use crate::log::LogError;
+use crate::node::blob_dir::BlobDirError;
 use crate::node::{DiskRoom, IdentityError, NoDiskRoom};
 
 /// Why a salvage failed.
@@ -31,6 +32,11 @@ pub enum SalvageError {
     Index { group: GroupId, source: IndexError },
     #[error(transparent)]
     Blobs(#[from] BlobError),
+    #[error(transparent)]
+    BlobDir(#[from] BlobDirError),
+    /// A further data directory has separate blobs, which are not where it has recorded them.
+    #[error("the blobs of data directory {path} are no longer in {recorded}; give --with their directory instead")]
+    BlobsElsewhere { path: PathBuf, recorded: PathBuf },
     /// Without the root group there are no buckets, users or shard map.
     #[error(
         "this node held no copy of the root group, which stores the buckets, users and shard map. \

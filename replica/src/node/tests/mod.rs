@@ -3,6 +3,7 @@
 mod balancing;
 mod barrier;
 mod basics;
+mod blob_disk;
 mod bootstrap;
 mod catching_up;
 mod collecting;

@@ -10,7 +10,7 @@ use holdfast_wire::id::NodeId;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 
-use super::{Cluster, HostClock, name, peer};
+use super::{BLOBS, Cluster, HostClock, name, peer};
 use crate::rng::Rng;
 use crate::sim::disk::Device;
 use crate::sim::host::Host;
@@ -37,6 +37,11 @@ impl Volume {
     /// An empty volume.
     pub fn new(seed: u64, clock: Arc<dyn Clock>) -> Self {
         Self { id: None, disk: SimulatedFiles::new(seed).with_clock(clock), engine: MemoryEngine::with_power_cuts() }
+    }
+
+    /// A volume on which no node has run yet.
+    pub fn of(disk: SimulatedFiles, engine: MemoryEngine) -> Self {
+        Self { id: None, disk, engine }
     }
 }
 
@@ -82,6 +87,7 @@ impl Cluster {
         let at = self.machines.len();
         let clock = self.clock();
         let disk = SimulatedFiles::new(self.seed.wrapping_mul(31) + at as u64);
+        self.config.blobs.iter().for_each(|blobs| disk.mount_empty(blobs));
         self.machines.push(Machine {
             host: Host::default(),
             disk: disk.with_clock(Arc::new(clock.clone())),
@@ -180,6 +186,7 @@ impl Cluster {
         let machine = &mut self.machines[at];
         let seed = self.seed.wrapping_mul(31) + at as u64 + 1000 * machine.lives;
         let empty = Volume::new(seed, Arc::new(machine.clock.clone()));
+        self.config.blobs.iter().for_each(|blobs| empty.disk.mount_empty(blobs));
         let old = self.mount(at, empty);
         if let Some(id) = old.id {
             // A disk that was damaged earlier keeps its earlier snapshot.
@@ -235,7 +242,7 @@ impl Cluster {
 
     /// The finished blobs on a replica's disk.
     pub fn blob_files(&self, at: usize) -> Vec<PathBuf> {
-        let (disk, root) = (&self.machines[at].disk, Path::new("/data/blobs"));
+        let (disk, root) = (&self.machines[at].disk, Path::new(BLOBS));
         let list = |dir: &Path| disk.read_dir(dir).unwrap_or_default();
         let mut found = Vec::new();
         for group in list(root).into_iter().filter(|entry| entry.is_dir && entry.name != "staging") {

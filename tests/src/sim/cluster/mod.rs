@@ -38,13 +38,19 @@ use super::source::{SOURCE, SourceStore};
 use crate::client::sign::Keys;
 use crate::rng::Rng;
 
+/// Where every node has its blobs. With the setting `blobs`, a disk of their own is mounted there.
+pub const BLOBS: &str = "/data/blobs";
+
 pub(super) const SECRET: &str = "a-secret-of-the-simulation";
+
 pub struct Cluster {
     pub net: SimNet,
     pub machines: Vec<Machine>,
     /// Snapshots of disks from before the simulator removed or damaged them. Each counts as long as its node is a
     /// voter.
     pub lost: BTreeMap<NodeId, SimulatedFiles>,
+    /// Machines whose two disks do not belong together, with the id under which their node must not run.
+    pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
     pub swapped: Vec<usize>,
     /// The settings drawn from the seed.
@@ -134,6 +140,7 @@ impl Cluster {
         let defaults = NodeConfig::default();
         let now = Arc::new(AtomicU64::new(0));
         let config = NodeConfig {
+            blobs: scenario.has_blob_disks(seed).then(|| BLOBS.into()),
             peers: (0..setup.peers).map(peer).collect(),
             secret: ClusterSecret::new(SECRET),
             shards: setup.shards,
@@ -156,6 +163,7 @@ impl Cluster {
             net: SimNet::new(seed ^ 0x6e65_7477_6f72_6b00),
             machines: Vec::new(),
             lost: BTreeMap::new(),
+            unpaired: BTreeMap::new(),
             swapped: Vec::new(),
             setup,
             erasure,
@@ -272,6 +280,7 @@ impl Cluster {
             if let Some(id) = self.node_id(at) {
                 self.machines[at].id = Some(id);
                 self.lost.remove(&id);
+                self.unpaired.retain(|machine, old| *machine != at || *old == id);
             }
             let machine = &mut self.machines[at];
             if machine.host.runs() && machine.died.lock().is_some() {

@@ -2,6 +2,7 @@
 //! lose power, but only one replica at a time loses its disk, and only while the others are healthy. With erasure
 //! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
 
+mod disks;
 mod split;
 mod strike;
 
@@ -49,6 +50,7 @@ pub struct Adversary {
     /// When the next split may be ordered.
     split_ms: u64,
     split_fault: Option<split::SplitFault>,
+    disk_fault: Option<disks::DiskFault>,
     /// No new fault begins while this is set.
     pub holds_off: bool,
     /// The number of injected faults of each kind.
@@ -73,6 +75,7 @@ impl Adversary {
             cut_ms: None,
             split_ms: 0,
             split_fault: None,
+            disk_fault: None,
             holds_off: false,
             installed: 0,
         }
@@ -83,6 +86,9 @@ impl Adversary {
         let now = cluster.now_ms();
         if self.next_ms == 0 {
             (self.next_ms, self.split_ms) = (now + 300, now + 200);
+        }
+        if let Some(event) = self.continue_disk_fault(cluster, now) {
+            return Some(event);
         }
         if let Some(at) = self.down.iter().position(|(_, back)| *back <= now) {
             let (machine, _) = self.down.remove(at);
@@ -139,6 +145,7 @@ impl Adversary {
             // Set up the scenario's background condition before the other faults.
             Scenario::Grow if cluster.machines.len() < GROWN => Scenario::Grow,
             Scenario::Absence if self.installed == 0 => Scenario::Absence,
+            Scenario::Disks if self.installed == 0 => Scenario::Disks,
             Scenario::Wipe if self.wiped.is_empty() => Scenario::Wipe,
             of => *self.rng.pick(&of.strikes()),
         };
@@ -149,7 +156,7 @@ impl Adversary {
 
     /// Whether no fault is active.
     pub fn is_idle(&self) -> bool {
-        self.heal_ms.is_none() && self.down.is_empty()
+        self.heal_ms.is_none() && self.down.is_empty() && self.disk_fault.is_none()
     }
 
     /// Whether a node with a corrupt log is down or starting. It will report the corruption and need an empty disk.
@@ -157,9 +164,10 @@ impl Adversary {
         self.wiped.is_empty() && self.rotten.is_some_and(|at| cluster.machines[at].node.lock().is_none())
     }
 
-    /// Whether a node is still in an outage that outlasts the upload timeout. The run waits for its return.
+    /// Whether a node is still in an outage that outlasts the upload timeout, or in a fault of its disks. The run waits
+    /// for its return.
     pub fn awaits_a_return(&self) -> bool {
-        self.scenario == Scenario::Absence && !self.down.is_empty()
+        self.scenario == Scenario::Absence && !self.down.is_empty() || self.disk_fault.is_some()
     }
 
     /// Restarts a node that detected a failed sync only after all faults had ended.

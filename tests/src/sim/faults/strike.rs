@@ -33,6 +33,7 @@ impl Adversary {
             | Scenario::Calm
             | Scenario::Undelete
             | Scenario::Zones => None,
+            Scenario::Disks => self.begin_disk_fault(cluster, one, now),
             Scenario::Migrate => self.disturb_migration(cluster, now),
             Scenario::Feed => Some(self.disturb_delivery(cluster, now)),
             Scenario::Sites => Some(self.kill_gateway(cluster)),

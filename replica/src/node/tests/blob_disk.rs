@@ -1,0 +1,160 @@
+//! Nodes with their blobs on a second disk, which fails, is unmounted or is exchanged.
+
+use std::path::Path;
+
+use holdfast_wire::id::NodeId;
+
+use super::*;
+use crate::file::IoFault;
+
+fn hdd() -> &'static Path {
+    Path::new("/hdd")
+}
+
+fn large() -> Bytes {
+    vec![7; 100_000].into()
+}
+
+/// A cluster with the objects `small` and `large`.
+async fn with_blob_disks(count: usize) -> (Cluster, BucketId) {
+    let mut cluster = Cluster::prepare(count, NodeConfig { blobs: Some(hdd().into()), ..NodeConfig::default() });
+    for at in 0..count {
+        cluster.disks[at].mount_empty(hdd());
+        cluster.start_node(at).await;
+    }
+    cluster.wait_ready().await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    cluster.put(bucket, "small", b"one").await;
+    cluster.put_blob(bucket, "large", large()).await;
+    cluster.whole_again(count).await;
+    (cluster, bucket)
+}
+
+async fn failure(cluster: &Cluster, at: usize, within_seconds: u64) -> String {
+    let failed = tokio::time::timeout(Duration::from_secs(within_seconds), cluster.running_node(at).failed());
+    failed.await.expect("the node fails")
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_blob_disk_replaces_the_node_only_when_the_cluster_can_do_without_it() {
+    let (mut cluster, bucket) = with_blob_disks(3).await;
+    cluster.kill(1);
+    cluster.kill(2);
+    let old = cluster.disks[2].fork();
+    cluster.disks[2].mount_empty(hdd());
+    cluster.start_node(2).await;
+    cluster.until("n3 waits", || cluster.reason(2).contains("without node 3 there is no quorum")).await;
+    sleep(Duration::from_secs(5)).await;
+    assert!(cluster.cluster_of(2).is_none(), "it has no identity meanwhile");
+
+    cluster.disks[2].mount_from(hdd(), &old);
+    assert!(failure(&cluster, 2, 5).await.contains("own disk is mounted again"));
+    cluster.kill(2);
+    cluster.start_node(2).await;
+    cluster.start_node(1).await;
+    cluster.whole_again(3).await;
+    assert_eq!(cluster.host(2).id(), NodeId(3));
+
+    cluster.kill(2);
+    let old = cluster.disks[2].fork();
+    cluster.disks[2].mount_empty(hdd());
+    cluster.start_node(2).await;
+    cluster.whole_again(3).await;
+    assert_eq!(cluster.host(2).id(), NodeId(4));
+    assert_eq!(cluster.host(2).blobs().stats().finished, 1, "it has fetched the blob");
+    assert_eq!(cluster.read(2, bucket, "large").await, Some(large()));
+
+    cluster.kill(2);
+    cluster.disks[2].mount_from(hdd(), &old);
+    let refusal = cluster.starting(2).await.err().expect("the old disk no longer fits").to_string();
+    assert!(refusal.contains("belongs to another data directory"), "{refusal}");
+}
+
+/// After a crash in a replacement, the old disk either finds the old log and index, or is refused.
+#[tokio::test(start_paused = true)]
+async fn a_replacement_that_is_interrupted_at_any_step_is_repeated() {
+    let (mut cluster, bucket) = with_blob_disks(3).await;
+    for step in (0..30).step_by(2) {
+        cluster.cut_power(2);
+        let old = cluster.disks[2].fork();
+        cluster.disks[2].mount_empty(hdd());
+        cluster.disks[2].crash_after(step);
+        if let Ok(node) = cluster.starting(2).await {
+            cluster.nodes[2] = Some(node);
+            cluster.until("the power fails", || cluster.disks[2].has_crashed()).await;
+            cluster.cut_power(2);
+        }
+        cluster.disks[2].power_cut(PowerCut::Clean);
+
+        let returned = cluster.disks[2].fork();
+        returned.mount_from(hdd(), &old);
+        if crate::node::blob_dir::inspect(&returned, Path::new("/data"), Some(hdd())).is_ok() {
+            let logs = |disk: SimulatedFiles| crate::verify::marks(Arc::new(disk), Path::new("/data"));
+            assert_eq!(logs(returned).await, logs(old).await, "step {step}");
+        }
+        cluster.start_node(2).await;
+        cluster.whole_again(3).await;
+    }
+    assert_eq!(cluster.read(2, bucket, "large").await, Some(large()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_stops_when_its_blob_disk_is_unmounted_or_fails_while_idle() {
+    let (cluster, _) = with_blob_disks(3).await;
+    sleep(Duration::from_secs(5)).await;
+    cluster.disks[0].unmount(hdd());
+    assert!(failure(&cluster, 0, 1).await.contains("a disk was unmounted"));
+
+    let (cluster, _) = with_blob_disks(1).await;
+    sleep(Duration::from_secs(5)).await;
+    cluster.disks[0].fail_after(IoFault::Sync, 1);
+    assert!(failure(&cluster, 0, 11).await.starts_with("blobs directory /hdd"));
+}
+
+/// There are no peers to notice it, and the write has no blob.
+#[tokio::test(start_paused = true)]
+async fn a_single_node_notices_a_rollback_of_one_second_and_can_be_salvaged() {
+    for blobs_rolled_back in [true, false] {
+        let (mut cluster, bucket) = with_blob_disks(1).await;
+        sleep(Duration::from_secs(2)).await;
+        let snapshot = cluster.snapshot(0);
+        let earlier = cluster.disks[0].fork();
+        cluster.put(bucket, "newer", b"two").await;
+        sleep(Duration::from_secs(1)).await;
+        cluster.kill(0);
+        if blobs_rolled_back {
+            cluster.disks[0].mount_from(hdd(), &earlier);
+        } else {
+            let current = cluster.disks[0].fork();
+            cluster.mount(0, snapshot);
+            cluster.disks[0].mount_from(hdd(), &current);
+        }
+        let refusal = cluster.starting(0).await.err().expect("it is refused").to_string();
+        assert!(refusal.contains("it is older than"), "{refusal}");
+
+        assert!(cluster.open(0).await.unwrap().warning().is_some());
+        assert_eq!(cluster.salvage(0).await.1, []);
+        cluster.start_node(0).await;
+        cluster.whole_again(1).await;
+        assert_eq!(cluster.read(0, bucket, "large").await, Some(large()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_with_an_empty_blob_disk_is_salvaged_with_the_blobs_of_another() {
+    let (mut cluster, bucket) = with_blob_disks(3).await;
+    (0..3).for_each(|at| cluster.cut_power(at));
+    cluster.disks[0].mount_empty(hdd());
+    let mut salvage = cluster.open(0).await.unwrap();
+    let without_its_disk = cluster.disks[1].fork();
+    without_its_disk.mount_from(hdd(), &cluster.disks[2]);
+    let refusal = salvage.add_directory(Arc::new(without_its_disk), Path::new("/data")).unwrap_err().to_string();
+    assert!(refusal.contains("give --with their directory"), "{refusal}");
+    salvage.add_directory(Arc::new(cluster.disks[1].process()), Path::new("/data")).unwrap();
+    salvage.add_directory(Arc::new(cluster.disks[2].process()), hdd()).unwrap();
+    let preview = salvage.look().await.unwrap();
+    assert_eq!(salvage.found(&preview, false).await.unwrap(), []);
+    cluster.start_node(0).await;
+    cluster.whole_again(1).await;
+    assert_eq!(cluster.read(0, bucket, "large").await, Some(large()));
+}
