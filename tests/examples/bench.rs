@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{erasure, events, kms, meter, peers, replication, scale, used};
+use holdfast_tests::bench::{blobs, erasure, events, kms, meter, peers, replication, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -42,7 +42,7 @@ struct Arguments {
     seconds: f64,
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`,
     /// `backlog`; for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`,
-    /// `latency`, `refill`; for `peers` also `prefixes`, `parts`, `aws-up`, `aws-down`).
+    /// `latency`, `refill`; for `scale`: `blobs` or a row's name; for `peers` also `prefixes`, `parts`, `aws-up`, `aws-down`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -84,6 +84,18 @@ struct Arguments {
     /// Rows that are created and deleted for the second table of `scale`.
     #[arg(long, default_value_t = 1_000_000)]
     deleted: u64,
+    /// Blobs on the larger node in the third table of `scale`. The smaller one has 1,000.
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
+    blobs: u64,
+    /// How many of those blobs are uploaded through S3. The others are written into the data directory.
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
+    uploads: u64,
+    /// Seconds for which those two nodes are measured while idle.
+    #[arg(long, default_value_t = 3600)]
+    idle: u64,
+    /// Keep their data directories here, and use them again in later runs.
+    #[arg(long)]
+    keep: Option<PathBuf>,
     /// Events in the backlog that `events` drains.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     backlog: u64,
@@ -104,7 +116,7 @@ enum Figure {
     Peers,
     /// Measure the lag and speed of replication to a second cluster, and the write pause of a planned switch.
     Replication,
-    /// Compare CPU time with a cluster that holds a hundred times as much data.
+    /// Compare the cost of requests and of routine work with a cluster that holds far more data. Requires `strace`.
     Scale,
 }
 
@@ -245,15 +257,29 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         Some(Figure::Replication) => return replication::table(&options, asked).await,
         Some(Figure::Scale) => {
-            println!("{}", scale::HEAD);
             let schedule =
                 scale::Schedule { span, turns: arguments.turns, settle: Duration::from_secs(arguments.settle) };
-            for shape in scale::SHAPES.iter().filter(|shape| asked(shape.name)) {
+            for (row, shape) in scale::SHAPES.iter().filter(|shape| asked(shape.name)).enumerate() {
+                if row == 0 {
+                    println!("{}", scale::HEAD);
+                }
                 scale::print(shape, schedule, &options).await?;
             }
-            println!("\n{}", used::HEAD);
-            for history in used::HISTORIES.into_iter().filter(|(name, _)| asked(name)) {
+            for (row, history) in used::HISTORIES.into_iter().filter(|(name, _)| asked(name)).enumerate() {
+                if row == 0 {
+                    println!("\n{}", used::HEAD);
+                }
                 used::print(history, arguments.deleted, arguments.turns, &options).await?;
+            }
+            if asked("blobs") {
+                let plan = blobs::Plan {
+                    blobs: arguments.blobs,
+                    uploads: arguments.uploads,
+                    idle: Duration::from_secs(arguments.idle),
+                    turns: arguments.turns,
+                    keep: arguments.keep.clone(),
+                };
+                blobs::table(&plan, &options).await?;
             }
             return Ok(());
         }

@@ -1,8 +1,9 @@
 //! The benchmarks. [`load`] generates requests for a [`subject`], [`meter`] measures its processes and [`report`]
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
-//! ([`compare`]), other stores ([`peers`]), more data ([`scale`]), caches ([`cache`]), notifications
-//! ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
+//! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`]), caches ([`cache`]),
+//! notifications ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
 
+pub mod blobs;
 pub mod cache;
 pub mod compare;
 pub mod erasure;

@@ -41,7 +41,8 @@ pub const READY_WITHIN: Duration = Duration::from_secs(30);
 /// The timeout of a membership change.
 pub const CHANGE_WITHIN: Duration = Duration::from_secs(60);
 const BOOTSTRAP_WAIT: &str = "HOLDFAST_BOOTSTRAP_WAIT_SECONDS";
-const SECRET: &str = "a-cluster-secret-for-tests";
+/// The cluster secret of every node.
+pub const SECRET: &str = "a-cluster-secret-for-tests";
 const TOKEN: &str = "an-admin-token-for-tests";
 
 #[derive(Debug, thiserror::Error)]

@@ -53,4 +53,7 @@ pub struct MemberStatus {
     pub applied: u64,
     /// Blobs yet to be fetched.
     pub missing_blobs: u64,
+    /// The log index up to which it has all blobs.
+    #[serde(default)]
+    pub whole_to: u64,
 }
