@@ -1,5 +1,7 @@
 //! Rebalancing: the load that each node reports, and the moves that the root leader plans to even it out.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::erasure::ShardStorage;
@@ -22,12 +24,20 @@ pub struct Pause {
     pub paused: bool,
 }
 
+/// What a node may fail together with. An empty name is shared with no other node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailureDomain {
+    pub zone: String,
+    /// The machine within the zone. Without a zone, the machine is a zone of its own.
+    pub machine: String,
+}
+
 /// A node's capacity and the sizes of its groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFigures {
     /// The most recent pause state that the node knows.
     pub pause: Pause,
-    /// The node's failure domain; empty if it shares none with other nodes.
+    /// See [`domain`](Self::domain).
     pub zone: String,
     /// The node's share of the load relative to other nodes.
     pub weight: u32,
@@ -42,6 +52,17 @@ pub struct NodeFigures {
     pub storage: TrailingField<Vec<ShardStorage>>,
     /// The groups whose shared data the node has counted since it started. Earlier releases do not report them.
     pub shared: TrailingField<Vec<(GroupId, SharedBytes)>>,
+    /// See [`domain`](Self::domain). Earlier releases do not report it.
+    pub machine: TrailingField<String>,
+    /// The bytes of blob files that each member has fetched or rebuilt since it started, if there are any. Earlier
+    /// releases do not report them.
+    pub fetched: TrailingField<Vec<(GroupId, u64)>>,
+}
+
+impl NodeFigures {
+    pub fn domain(&self) -> FailureDomain {
+        FailureDomain { zone: self.zone.clone(), machine: self.machine.0.clone().unwrap_or_default() }
+    }
 }
 
 /// The part of [`GroupFigures::bytes`] that takes no space, because another object references the same blob.
@@ -83,7 +104,7 @@ pub enum Resource {
 pub enum MoveReason {
     /// The node is being drained.
     Draining,
-    /// Replicas share a zone although another zone is available.
+    /// Replicas share a zone or a machine although another one is available.
     Zones,
     /// One node is busier than the other.
     Busier {
@@ -93,6 +114,9 @@ pub enum MoveReason {
         /// The target node's utilization, in percent of its share.
         to: u32,
     },
+    /// The source shares so many groups with one other node that a rebuild of either would wait for the other's disk.
+    /// Earlier releases cannot decode it, so it is sent only in [`Balance::scattering`].
+    Paired,
 }
 
 /// Whether a move transfers a replica or leadership.
@@ -140,7 +164,7 @@ pub enum PlacementObstacle {
     Unsettled,
     /// Every live node that is not draining has a copy already.
     NoSpareNode,
-    /// Each spare node is in a zone that has too many of the group's voters.
+    /// Each spare node is in a zone or on a machine that has too many of the group's voters.
     Zones,
     /// No eligible node has enough disk space.
     NoRoom,
@@ -158,6 +182,28 @@ pub struct Replacement {
     pub blocked: Option<(u32, PlacementObstacle)>,
     /// The time until the others are rebuilt, in milliseconds.
     pub due_in_ms: u64,
+}
+
+/// The progress of rebuilding the copies of a node that is down, or that an empty node has replaced. The totals begin
+/// when the root leader first saw the node missing.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RebuildProgress {
+    pub node: NodeId,
+    /// `None` if the node was replaced before this root leader knew it.
+    pub name: Option<String>,
+    pub copies: u32,
+    /// The number of groups in which the node still votes.
+    pub copies_left: u32,
+    /// How many of those have a successor that is receiving them.
+    pub copies_moving: u32,
+    /// The number of these successors.
+    pub receivers: u32,
+    pub bytes: u64,
+    pub bytes_left: u64,
+    /// The rate over the last minutes; `None` until it has been measured.
+    pub bytes_per_second: Option<u64>,
+    /// The time that the rest takes at this rate; `None` if the rate is unknown or zero, or some copies are blocked.
+    pub seconds_left: Option<u64>,
 }
 
 /// The progress of groups towards the replication factor.
@@ -199,4 +245,19 @@ pub struct Balance {
     pub replacements: TrailingField<Vec<Replacement>>,
     /// Present while groups wait for further voters. Earlier releases do not report it.
     pub growth: TrailingField<Growth>,
+    /// Read it with [`known_domains`](Self::known_domains). Earlier releases do not report it.
+    pub domains: TrailingField<BTreeMap<NodeId, FailureDomain>>,
+    /// Sorted by node. Earlier releases do not report it.
+    pub rebuilds: TrailingField<Vec<RebuildProgress>>,
+    /// The proposed moves whose reason is [`MoveReason::Paired`].
+    pub scattering: TrailingField<Vec<BalanceMove>>,
+}
+
+impl Balance {
+    /// The last known failure domain of each node, including those that are down or draining. A leader of an earlier
+    /// release reports only the zones of the other nodes.
+    pub fn known_domains(&self) -> BTreeMap<NodeId, FailureDomain> {
+        let zone = |usage: &NodeUsage| (usage.node, FailureDomain { zone: usage.zone.clone(), machine: String::new() });
+        self.domains.0.clone().unwrap_or_else(|| self.nodes.iter().map(zone).collect())
+    }
 }

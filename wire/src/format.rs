@@ -28,3 +28,5 @@ pub const PIN_FORMAT: u8 = 4;
 pub const OWNER_FORMAT: u8 = 4;
 /// The blobs of a data directory are on another disk. An older release would take them for lost.
 pub const SEPARATE_BLOBS_FORMAT: u8 = 4;
+/// One log entry changes the voters of several groups. It is used only once something else has needed this version.
+pub const VOTER_BATCH_FORMAT: u8 = 4;

@@ -146,6 +146,8 @@ pub enum PlantedBug {
     NoncurrentTimeDerived,
     /// The new home of a shard is chosen without regard to zones.
     ZonesIgnored,
+    /// The new home of a shard is chosen without regard to machines.
+    MachinesIgnored,
     /// The new home of a shard is chosen without regard to free space.
     SpaceIgnored,
     /// The status reports a lost object as one that is being fetched.
@@ -226,6 +228,7 @@ impl PlantedBug {
         ("expires-unsent", Self::ExpiresUnsent),
         ("noncurrent-time-derived", Self::NoncurrentTimeDerived),
         ("zones-ignored", Self::ZonesIgnored),
+        ("machines-ignored", Self::MachinesIgnored),
         ("space-ignored", Self::SpaceIgnored),
         ("lost-as-fetching", Self::LostAsFetching),
     ];

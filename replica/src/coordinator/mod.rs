@@ -8,6 +8,7 @@ pub mod join;
 pub mod quota;
 pub mod request;
 pub mod uploads;
+pub mod voters;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -25,7 +25,7 @@ pub struct BlobQuery {
 
 /// Fetches a blob that no entry references yet. Returns whether this node has it now.
 pub async fn pull(custody: &Custody, ask: BlobQuery) -> bool {
-    fetch_from_any(custody, ask, &sources(custody, ask.group)).await.is_ok()
+    fetch_from_any(custody, ask, &sources(custody, ask)).await.is_ok()
 }
 
 /// Copies a blob from the first of `sources` that supplies it.
@@ -40,6 +40,9 @@ pub async fn fetch_from_any(
             Ok(bytes) => {
                 tracing::debug!(%group, %blob, from = source.address, bytes, "fetched a blob");
                 custody.repair.fetched.fetch_add(1, Ordering::Relaxed);
+                if let Ok(member) = custody.member.group(group) {
+                    member.count_fetched(bytes);
+                }
                 return Ok(());
             }
             Err(error) => {
@@ -57,12 +60,16 @@ pub async fn fetch_from_any(
 /// The nodes that may have a blob, the most likely first: the group's live members, all other live nodes (one may have
 /// only the shard's parent), and nodes that were removed from the cluster and therefore send no heartbeats. A restart
 /// forgets the removed nodes, so configured `peers` that are not members are included too.
-pub fn sources(custody: &Custody, group: GroupId) -> Vec<PeerTarget> {
+///
+/// The blob's ID selects the first member, so that all of them share the reads of a rebuild.
+pub fn sources(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Vec<PeerTarget> {
     let (members, layout) = (custody.member.peers_in(group), custody.member.layout());
     let removed = |node: NodeId| layout.nodes.iter().all(|listed| listed.id != node);
     let mut nodes = custody.member.peers().known();
     nodes.retain(|node| *node != custody.member.id() && (removed(*node) || custody.member.peer(*node).is_some()));
-    nodes.sort_by_key(|node| (!members.contains(node), removed(*node)));
+    nodes.sort_by_cached_key(|node| (!members.contains(node), removed(*node)));
+    let live_members = nodes.partition_point(|node| members.contains(node));
+    nodes[..live_members].rotate_left(blob.0.checked_rem(live_members as u128).unwrap_or(0) as usize);
     let mut sources: Vec<PeerTarget> =
         nodes.into_iter().filter_map(|node| custody.member.peers().target(node)).collect();
     for (name, address) in custody.member.configured_peers() {

@@ -74,6 +74,7 @@ pub async fn refill(
     write(custody, claim, form, &seats, sources).await?;
     tracing::debug!(group = %id, %blob, %form, "rebuilt this node's share of a blob");
     custody.repair.fetched.fetch_add(1, Ordering::Relaxed);
+    group.count_fetched(row.len / u64::from(row.k.0));
     Ok(())
 }
 
@@ -84,7 +85,7 @@ async fn write(
     form: BlobForm,
     seats: &BTreeMap<NodeId, Seat>,
     sources: &[PeerTarget],
-) -> Result<(), FetchError> {
+) -> Result<(), RefillError> {
     let (member, group, blob) = (&custody.member, claim.group(), claim.id());
     if let BlobForm::Fragment(kind) = form {
         for (node, seat) in seats {
@@ -99,6 +100,28 @@ async fn write(
             }
         }
     }
-    let content = assemble::content(&custody.blobs, member.client(), sources, group, blob).await?;
+    // A read asks further nodes whenever one is slow, and every disk is slow during a rebuild. The nodes without a seat
+    // would get a useless request for each stripe, so they are asked only if the others fail.
+    let has_seat = |source: &&PeerTarget| source.node.is_some_and(|node| seats.contains_key(&node));
+    let seated: Vec<PeerTarget> = sources.iter().filter(has_seat).cloned().collect();
+    if (1..sources.len()).contains(&seated.len()) {
+        match write_assembled(custody, claim, form, &seated).await.map_err(RefillError::from) {
+            Err(RefillError::Unavailable(error)) => {
+                tracing::debug!(%group, %blob, %error, "the members cannot rebuild a blob; asking all nodes");
+            }
+            written => return written,
+        }
+    }
+    Ok(write_assembled(custody, claim, form, sources).await?)
+}
+
+async fn write_assembled(
+    custody: &Custody,
+    claim: &BlobClaim,
+    form: BlobForm,
+    sources: &[PeerTarget],
+) -> Result<(), FetchError> {
+    let content =
+        assemble::content(&custody.blobs, custody.member.client(), sources, claim.group(), claim.id()).await?;
     Ok(claim.write(form, content).await?)
 }

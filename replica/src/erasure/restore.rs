@@ -139,7 +139,7 @@ fn start(
     let restoration = Restoration {
         store: custody.blobs.clone(),
         client: custody.member.client().clone(),
-        sources: fetch::sources(custody, group),
+        sources: fetch::sources(custody, BlobQuery { group, blob }),
         member: Arc::downgrade(&custody.member),
         unreduced: custody.unreduced.clone(),
         turns: restorations.turns.clone(),

@@ -89,6 +89,7 @@ pub struct RaftGroup {
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,
     clock: Arc<dyn Clock>,
     reads: AtomicU64,
+    fetched_bytes: AtomicU64,
     stopping: AtomicBool,
 }
 
@@ -245,6 +246,7 @@ impl RaftGroup {
             resumed: tokio::sync::Mutex::default(),
             clock,
             reads: AtomicU64::new(0),
+            fetched_bytes: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
         }))
     }
@@ -389,6 +391,16 @@ impl RaftGroup {
     /// The number of reads that this member has served since it started.
     pub(crate) fn reads(&self) -> u64 {
         self.reads.load(Ordering::Relaxed)
+    }
+
+    /// Counts a blob file that this member has fetched or rebuilt.
+    pub(crate) fn count_fetched(&self, bytes: u64) {
+        self.fetched_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// The bytes of those files since this member started.
+    pub(crate) fn fetched_bytes(&self) -> u64 {
+        self.fetched_bytes.load(Ordering::Relaxed)
     }
 
     /// The applied log index.

@@ -362,6 +362,8 @@ pub enum RootCommand {
     SetReplicas { replicas: u8 },
     /// Changes nothing but the format version.
     RaiseKmsFormat,
+    /// [`SetVoters`](Self::SetVoters) for all of these groups or for none. It rewrites the shard map only once.
+    SetVotersOfGroups { voters: Vec<(GroupId, Vec<NodeId>)> },
 }
 
 /// Counts of what lifecycle rules have expired.

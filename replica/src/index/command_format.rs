@@ -7,7 +7,9 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
-use holdfast_wire::format::{HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT};
+use holdfast_wire::format::{
+    HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, VOTER_BATCH_FORMAT,
+};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
 use holdfast_wire::replication::ReplicationChange;
@@ -99,6 +101,7 @@ fn of_root(command: &RootCommand) -> u8 {
         | RootCommand::DropSplit { .. }
         | RootCommand::EndSplit { .. } => 2,
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
+        RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
     }
 }
 

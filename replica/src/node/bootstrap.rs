@@ -89,8 +89,8 @@ pub async fn settle(
                 }
             }
             None => match next_step(stamp, config, client).await {
-                BootstrapStep::Bootstrap { zones } if listened || config.bootstrap_wait.is_zero() => {
-                    let identity = draw(config, ClusterId(random.next_u128()), &zones);
+                BootstrapStep::Bootstrap { nodes } if listened || config.bootstrap_wait.is_zero() => {
+                    let identity = draw(config, ClusterId(random.next_u128()), &nodes);
                     let nodes = config.peers.len().max(1);
                     tracing::info!(cluster = %identity.cluster, nodes, "bootstrapping a new cluster");
                     stamp.set(identity)?;
@@ -135,8 +135,8 @@ async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
 enum BootstrapStep {
     /// All peers are empty and allowed to bootstrap, and this node is the first of them by name.
     Bootstrap {
-        /// The zones of the nodes, by name.
-        zones: BTreeMap<String, String>,
+        /// The reports of the nodes, by name.
+        nodes: BTreeMap<String, JoinReport>,
     },
     /// The nodes at these addresses belong to a running cluster.
     Join {
@@ -181,9 +181,9 @@ async fn next_step(stamp: &IdentityStamp, config: &NodeConfig, client: &Client) 
         ),
         None if !obstacles.is_empty() => format!("waiting for {}", obstacles.join(" and ")),
         None if everybody_fresh && *first == config.name => {
-            let zones = hellos.into_iter().flatten().filter_map(|hello| Some((hello.name, hello.zone.0?)));
-            let zones = zones.chain([(config.name.clone(), config.zone.clone())]).collect();
-            return BootstrapStep::Bootstrap { zones };
+            let all = hellos.into_iter().flatten().chain([stamp.hello()]);
+            let nodes = all.filter_map(|hello| Some((hello.name, hello.report.0?))).collect();
+            return BootstrapStep::Bootstrap { nodes };
         }
         None => format!("waiting for {first} to bootstrap the cluster"),
     });
@@ -201,7 +201,7 @@ async fn listen(stamp: &IdentityStamp, wait: Duration) {
 }
 
 /// Builds the bootstrapping node's identity, including the initial layout.
-pub(super) fn draw(config: &NodeConfig, cluster: ClusterId, zones: &BTreeMap<String, String>) -> NodeIdentity {
+pub(super) fn draw(config: &NodeConfig, cluster: ClusterId, reports: &BTreeMap<String, JoinReport>) -> NodeIdentity {
     let mut peers = config.peers.clone();
     if peers.is_empty() {
         peers.push((config.name.clone(), config.address.clone()));
@@ -227,7 +227,7 @@ pub(super) fn draw(config: &NodeConfig, cluster: ClusterId, zones: &BTreeMap<Str
     let own = nodes.iter().find(|node| node.name == config.name).map_or(NodeId(1), |node| node.id);
     let map = ShardMap { epoch: Epoch(1), groups };
     let mut layout = Layout { version: 0, draining: Vec::new(), nodes, map, copies: config.replicas };
-    first::place(&mut layout, zones);
+    first::place(&mut layout, reports, &BTreeMap::new()).expect("empty groups fit anywhere");
     let founding = Some(InitialLayout { layout, replicas: config.replicas, begun: false });
     NodeIdentity { founding, ..NodeIdentity::joined(cluster, own, config.name.clone()) }
 }
@@ -290,10 +290,7 @@ pub(super) fn join_request(config: &NodeConfig, files: &dyn Files, request: Requ
         address: config.address.clone(),
         version: config.version.clone(),
     };
-    let space = config.space(files).ok();
-    let (disk_total, disk_free) = space.map_or((0, 0), |space| (space.blobs.total, space.blobs.free));
-    let index_disk = TrailingField(space.and_then(|space| space.index_disk()));
-    let report = TrailingField(Some(JoinReport { zone: config.zone.clone(), disk_total, disk_free, index_disk }));
+    let report = TrailingField(Some(config.join_report(files)));
     Request::Root(RootRequest::Join { request, node, report })
 }
 
@@ -370,7 +367,7 @@ mod tests {
                 cluster: Some(self.offer.cluster),
                 begun: true,
                 refusal: Default::default(),
-                zone: Default::default(),
+                report: Default::default(),
             };
             futures::future::ready(Ok((encode(&hello), Body::empty()))).boxed()
         }

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_wire::balance::FailureDomain;
 use holdfast_wire::handshake::ClusterSecret;
+use holdfast_wire::request::{JoinReport, TrailingField};
 
 use super::faults::FaultInjector;
 use crate::file::{Files, NodeSpace};
@@ -107,6 +109,23 @@ impl NodeConfig {
     /// The space of the node's file systems. Its directories need not exist yet.
     pub fn space(&self, files: &dyn Files) -> std::io::Result<NodeSpace> {
         NodeSpace::measure(files, &self.blob_dir(), self.blobs.as_ref().map(|_| self.data.as_path()))
+    }
+
+    pub fn domain(&self) -> FailureDomain {
+        FailureDomain { zone: self.zone.clone(), machine: self.machine.clone() }
+    }
+
+    /// What placement needs to know about this node before it has an identity.
+    pub fn join_report(&self, files: &dyn Files) -> JoinReport {
+        let space = self.space(files).ok();
+        let (disk_total, disk_free) = space.map_or((0, 0), |space| (space.blobs.total, space.blobs.free));
+        JoinReport {
+            zone: self.zone.clone(),
+            disk_total,
+            disk_free,
+            index_disk: TrailingField(space.and_then(|space| space.index_disk())),
+            machine: TrailingField(Some(self.machine.clone())),
+        }
     }
 }
 

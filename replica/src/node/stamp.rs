@@ -6,7 +6,7 @@ use std::sync::Arc;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::request::TrailingField;
+use holdfast_wire::request::{JoinReport, TrailingField};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
@@ -26,8 +26,8 @@ pub struct Hello {
     pub begun: bool,
     /// Why it takes no part in bootstrapping a cluster, if it refuses. Older releases never refuse.
     pub refusal: TrailingField<String>,
-    /// The node's failure domain. Older releases do not report it.
-    pub zone: TrailingField<String>,
+    /// The node's failure domain, and its disk when it started. Older releases do not report them.
+    pub report: TrailingField<JoinReport>,
 }
 
 /// The node's current identity. Every change goes through this type and is written to disk first.
@@ -35,7 +35,7 @@ pub struct IdentityStamp {
     files: Arc<dyn Files>,
     data: std::path::PathBuf,
     name: String,
-    zone: String,
+    report: JoinReport,
     /// Every handshake reads this, so the lock is never held during disk writes.
     current: Mutex<Option<NodeIdentity>>,
     /// Held from reading an identity to having saved its successor.
@@ -56,10 +56,10 @@ impl IdentityStamp {
     pub fn load(files: Arc<dyn Files>, config: &NodeConfig) -> Result<Self, IdentityError> {
         let current = NodeIdentity::load(&*files, &config.data, &config.name)?;
         Ok(Self {
+            report: config.join_report(&*files),
             files,
             data: config.data.clone(),
             name: config.name.clone(),
-            zone: config.zone.clone(),
             current: Mutex::new(current),
             changing: Mutex::default(),
             waiting: Mutex::default(),
@@ -182,8 +182,8 @@ impl IdentityStamp {
         let identity = self.identity();
         let begun = identity.as_ref().is_some_and(|it| it.founding.as_ref().is_none_or(|founding| founding.begun));
         let cluster = identity.map(|identity| identity.cluster);
-        let (refusal, zone) = (TrailingField(self.refusal(None)), TrailingField(Some(self.zone.clone())));
-        Hello { name: self.name.clone(), cluster, begun, refusal, zone }
+        let (refusal, report) = (TrailingField(self.refusal(None)), TrailingField(Some(self.report.clone())));
+        Hello { name: self.name.clone(), cluster, begun, refusal, report }
     }
 
     /// Handles [`BOOTSTRAP_PATH`](super::bootstrap::BOOTSTRAP_PATH) by accepting the identity if the node has none yet.

@@ -3,7 +3,7 @@
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 
-use super::targets::{CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
+use super::targets::{CopyPurpose, CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
 /// A node that is joining. The [`PlanInput`] has its report, and a layout in which it has its provisional votes.
 #[derive(Clone, Copy, Debug)]
@@ -28,8 +28,9 @@ pub struct DiskTooSmall {
     pub usable: u64,
 }
 
-/// The voters of the groups in which `node` is not to keep its vote. It keeps the vote unless it lacks room, or another
-/// node is in a better zone.
+/// The voters of the groups in which `node` is not to keep its vote. It loses the vote if it lacks room, or another
+/// node is in a less crowded place. The data that its predecessor has lost is rebuilt by all nodes that can take it,
+/// because one disk would take far longer. Rebalancing fills `node` afterwards.
 ///
 /// If no node has room for some copies, redundancy comes first: `node` takes them all if its disk can hold them at all.
 /// Otherwise a group that was to gain a voter stays as it is, except for a shard while the cluster `is_coding`, because
@@ -39,14 +40,15 @@ pub fn admit(input: PlanInput<'_>, node: JoiningNode, is_coding: bool) -> Result
     let mut unplaced = input.layout.clone();
     unplaced.map.groups.iter_mut().for_each(|place| place.voters = staying(place));
     let mut targets = CopyTargets::new(PlanInput { layout: &unplaced, ..input });
-    let mut places: Vec<_> = input.layout.map.groups.iter().filter(|place| place.voters.contains(&node.id)).collect();
-    // Large shards have the fewest possible homes, so they choose first.
-    places.sort_by(|a, b| input.size(b.group).total_cmp(&input.size(a.group)));
+    let gains =
+        |place: &GroupPlacement| input.report(place.group).is_some_and(|it| it.voters.len() < place.voters.len());
     let (mut changes, mut homeless, mut needed) = (VoterChanges::new(), Vec::new(), 0.0);
-    for place in places {
+    for place in input.largest_first().into_iter().filter(|place| place.voters.contains(&node.id)) {
         let bytes = input.size(place.group);
-        let zone_limit = targets.zone_limit(&place.voters, &[node.id], SharedZones::Refused);
-        let home = targets.choose(&staying(place), bytes, zone_limit, |other| other != node.id).ok();
+        let limit = targets.spread_limit(&place.voters, &[node.id], SharedZones::Refused);
+        let purpose = if bytes == 0.0 || gains(place) { CopyPurpose::Move } else { CopyPurpose::Rebuild };
+        let rank = |other| (targets.backlog(other, purpose), other != node.id);
+        let home = targets.choose(&staying(place), bytes, limit, rank).ok();
         home.inspect(|home| targets.assign(*home, bytes));
         match home {
             Some(home) if home != node.id => {
@@ -63,8 +65,7 @@ pub fn admit(input: PlanInput<'_>, node: JoiningNode, is_coding: bool) -> Result
     }
     let mut must_keep = false;
     for place in homeless {
-        let gains = input.report(place.group).is_some_and(|report| report.voters.len() < place.voters.len());
-        if gains && (!is_coding || place.group == GroupId::ROOT) {
+        if gains(place) && (!is_coding || place.group == GroupId::ROOT) {
             changes.insert(place.group, staying(place));
             needed -= input.size(place.group);
         } else {

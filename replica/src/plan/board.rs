@@ -7,6 +7,8 @@ use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 
+use super::domains::{Crowding, Location, OpenNodes};
+use super::pairs::SharedGroups;
 use super::targets::{CopyTargets, FULL, PlanInput, SharedZones};
 use super::{Cooldowns, GroupReport, NodeReport, RESOURCES};
 
@@ -22,6 +24,9 @@ const LEAN: f64 = 0.25;
 const GAIN: f64 = 1e-6;
 /// The maximum number of replicas that leave a node at the same time.
 const LEAVING: u32 = 2;
+/// A node receives one replica at a time for every so many that it lacks, and at most [`ENTERING_MAX`].
+const LACKING_EACH: f64 = 8.0;
+const ENTERING_MAX: u32 = 4;
 /// The minimum time between leadership moves of a group. It is longer than an operator's change takes to be observed.
 const SETTLE_MS: u64 = 10_000;
 
@@ -39,8 +44,7 @@ struct BoardNode<'a> {
     report: Option<&'a NodeReport>,
     /// The node is alive and not being drained.
     open: bool,
-    /// The node's failure domain.
-    zone: usize,
+    location: Location,
     /// The node's weight, relative to the mean.
     share: f64,
     has: PerResource,
@@ -92,8 +96,10 @@ pub struct Board<'a> {
     groups: Vec<BoardGroup<'a>>,
     numbers: NodeIndexes,
     targets: CopyTargets<'a>,
-    /// The number of zones over which a group can be spread.
-    zones: usize,
+    open: OpenNodes,
+    shared: SharedGroups,
+    /// A voter of some group is down.
+    degraded: bool,
     /// The mean and the maximum utilization of each resource.
     mean: PerResource,
     most: PerResource,
@@ -113,19 +119,14 @@ impl<'a> Board<'a> {
     ) -> Self {
         let targets = CopyTargets::new(PlanInput::new(layout, reports, groups));
         let reports: BTreeMap<NodeId, &NodeReport> = reports.iter().map(|report| (report.node, report)).collect();
-        let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
         let mut nodes: Vec<BoardNode<'_>> = Vec::new();
-        for (at, info) in layout.nodes.iter().enumerate() {
+        for info in &layout.nodes {
             let report = reports.get(&info.id).copied();
-            let zone = match report.map(|report| &report.zone[..]) {
-                None | Some("") => at,
-                Some(zone) => *zones.entry(zone).or_insert(at),
-            };
             nodes.push(BoardNode {
                 id: info.id,
                 report,
                 open: report.is_some() && !layout.draining.contains(&info.id),
-                zone,
+                location: targets.locations.of(info.id),
                 share: 1.0,
                 has: [0.0; 5],
                 size: [0.0; 5],
@@ -140,15 +141,14 @@ impl<'a> Board<'a> {
                 led: false,
             });
         }
-        let mut open: Vec<usize> = nodes.iter().filter(|node| node.open).map(|node| node.zone).collect();
-        open.sort_unstable();
-        open.dedup();
         let mut board = Self {
             numbers: NodeIndexes::of(nodes.iter().map(|node| node.id)),
+            open: OpenNodes::new(nodes.iter().filter(|node| node.open).map(|node| (node.id, node.location))),
+            shared: SharedGroups::new(nodes.len(), layout.map.groups.len()),
+            degraded: false,
             targets,
             nodes,
             groups: Vec::with_capacity(layout.map.groups.len()),
-            zones: open.len().min(usize::from(layout.copies)),
             mean: [0.0; 5],
             most: [0.0; 5],
             least: START,
@@ -168,7 +168,8 @@ impl<'a> Board<'a> {
             let voters: Vec<usize> = place.voters.iter().filter_map(|voter| numbers.get(*voter)).collect();
             let leader = report.and_then(|report| report.leader).and_then(|leader| numbers.get(leader));
             let replica = amounts(MoveKind::Replica, report);
-            for &voter in &voters {
+            for (before, &voter) in voters.iter().enumerate() {
+                self.shared.join(&voters[..before], voter);
                 let node = &mut self.nodes[voter];
                 node.held.push(at);
                 add(&mut node.taken, &replica, 1.0);
@@ -186,6 +187,8 @@ impl<'a> Board<'a> {
                     numbers.get(*leaving).inspect(|at| self.nodes[*at].leaving += 1);
                 }
             }
+            let is_down = |voter: &NodeId| numbers.get(*voter).is_none_or(|at| self.nodes[at].report.is_none());
+            self.degraded |= report.is_none_or(|report| report.voters.iter().any(is_down));
             let settled = arrived && report.is_some_and(|report| report.whole == report.voters);
             self.groups.push(BoardGroup { id: place.group, report, voters, leader, settled });
         }
@@ -223,7 +226,7 @@ impl<'a> Board<'a> {
         let reported = open.filter_map(|node| Some((node, node.report?)));
         let busy = reported.map(|(node, report)| NodeUsage {
             node: node.id,
-            zone: report.zone.clone(),
+            zone: report.domain.zone.clone(),
             weight: report.weight,
             used: node.used.map(percent),
         });
@@ -252,46 +255,66 @@ impl<'a> Board<'a> {
         scored.into_iter().map(|(_, at)| at).collect()
     }
 
-    /// Finds a voter of a settled group that must move regardless of load, because of a drain or the zone spread.
+    /// Finds a voter of a settled group that must move regardless of load, because of a drain or its failure domain.
     pub fn misplaced(&self, group: usize) -> Option<(usize, MoveReason)> {
         let BoardGroup { voters, settled: true, .. } = &self.groups[group] else { return None };
         let closed = |voter: &&usize| !self.nodes[**voter].open;
         if let Some(voter) = voters.iter().find(closed) {
             return Some((*voter, MoveReason::Draining));
         }
-        let crowd = |voter: usize| self.in_zone_of(group, voter);
-        // Each voter counts the voters in its zone. The sum is lowest when zones differ by at most one voter.
-        let zones = self.zones.max(1);
-        let (each, more) = (voters.len() / zones, voters.len() % zones);
-        let lowest = more * (each + 1).pow(2) + (zones - more) * each.pow(2);
-        if voters.iter().map(|voter| crowd(*voter)).sum::<usize>() <= lowest {
-            return None;
-        }
-        // Prefer a voter in the most crowded zone, and then one that is not the leader.
-        let first = |voter: &&usize| (Reverse(crowd(**voter)), self.groups[group].leader == Some(**voter));
-        voters.iter().min_by_key(first).map(|voter| (*voter, MoveReason::Zones))
+        let located = Vec::from_iter(voters.iter().map(|at| (self.nodes[*at].id, self.nodes[*at].location)));
+        // Prefer a voter in the most crowded place, and then one that is not the leader.
+        let leader = self.groups[group].leader.map(|at| self.nodes[at].id);
+        let first = |(voter, crowding): &(NodeId, Crowding)| (Reverse(*crowding), leader == Some(*voter));
+        let (voter, _) = self.open.misplaced(&located).into_iter().min_by_key(first)?;
+        Some((self.numbers.get(voter)?, MoveReason::Zones))
     }
 
-    /// How many voters of a group are in the zone of a node.
-    fn in_zone_of(&self, group: usize, node: usize) -> usize {
-        self.groups[group].voters.iter().filter(|voter| self.share_a_zone(**voter, node)).count()
+    /// How bad `place` is for the replica that is on `from`.
+    fn crowding(&self, group: usize, from: usize, place: usize) -> Crowding {
+        let voters = &self.groups[group].voters;
+        let others = voters.iter().filter(|voter| **voter != from).map(|voter| self.nodes[*voter].location);
+        self.nodes[place].location.shared_with(others).crowding(voters.len())
     }
 
-    /// Whether the group's voters would be spread more evenly over the zones.
+    /// Whether the group's voters would be spread more evenly over zones and machines.
     pub fn spreads(&self, group: usize, from: usize, to: usize) -> bool {
-        self.in_zone_of(group, to) + 1 < self.in_zone_of(group, from)
+        self.crowding(group, from, to) < self.crowding(group, from, from)
     }
 
     /// Whether the voters would be spread at least as evenly.
     pub fn keeps_spread(&self, group: usize, from: usize, to: usize) -> bool {
-        self.share_a_zone(from, to) || self.in_zone_of(group, to) < self.in_zone_of(group, from)
+        self.crowding(group, from, to) <= self.crowding(group, from, from)
+    }
+
+    /// The groups of `node` in which it votes beside a node with which it shares too many. There are none while a voter
+    /// is down, because rebuilding comes first.
+    pub fn paired_groups(&self, node: usize) -> impl Iterator<Item = usize> + '_ {
+        self.held_by(node).filter(move |group| !self.degraded && self.is_paired(*group, node))
+    }
+
+    pub fn is_paired(&self, group: usize, node: usize) -> bool {
+        self.shared.is_paired(&self.groups[group].voters, node)
+    }
+
+    /// Whether `to` would not share too many groups with any other voter.
+    pub fn keeps_scatter(&self, group: usize, from: usize, to: usize) -> bool {
+        self.shared.allows(&self.groups[group].voters, from, to)
+    }
+
+    /// Whether a node's groups fill its disk beyond the limit.
+    pub fn is_full(&self, node: usize) -> bool {
+        self.nodes[node].used[DISK] * self.nodes[node].share > FULL
     }
 
     /// Whether a node can accept another replica or leadership now.
     pub fn takes_more(&self, what: MoveKind, node: usize) -> bool {
         let node = &self.nodes[node];
         match what {
-            MoveKind::Replica => node.entering == 0,
+            MoveKind::Replica => {
+                let lacking = node.has[REPLICAS] * node.share / 2.0 - node.taken[REPLICAS];
+                node.entering < ((lacking / LACKING_EACH) as u32).clamp(1, ENTERING_MAX)
+            }
             MoveKind::Leader => !node.led && node.report.is_some_and(|report| report.may_lead),
         }
     }
@@ -301,8 +324,9 @@ impl<'a> Board<'a> {
         self.nodes[node].leaving < LEAVING
     }
 
-    pub fn share_a_zone(&self, a: usize, b: usize) -> bool {
-        self.nodes[a].zone == self.nodes[b].zone
+    /// Whether any replica can move between two nodes as far as failure domains are concerned.
+    pub fn are_alike(&self, a: usize, b: usize) -> bool {
+        self.nodes[a].location.is_like(self.nodes[b].location)
     }
 
     /// Whether any node's utilization of some resource exceeds this node's by enough to justify a move.
@@ -317,32 +341,33 @@ impl<'a> Board<'a> {
         concerned(what).iter().any(|resource| source.used[*resource] - target.used[*resource] > self.least)
     }
 
-    /// Whether moving a replica is allowed, regardless of its benefit and of zones.
+    /// Whether moving a replica is allowed, regardless of its benefit and of failure domains.
     pub fn may_move(&self, group: usize, from: usize, to: usize) -> bool {
         let (moved, target) = (&self.groups[group], &self.nodes[to]);
         let Some(report) = moved.report else { return false };
-        // The cooldown keeps load from moving replicas back and forth. Drains and zones never undo their own moves.
-        let required = !self.nodes[from].open || self.spreads(group, from, to);
-        let rested = required || self.now_ms >= report.moved_ms + self.rests.replica_ms;
+        // The cooldown keeps load from moving replicas back and forth. Drains and spreading never undo their own moves.
+        let required = || !self.nodes[from].open || self.spreads(group, from, to);
+        let rested = self.now_ms >= report.moved_ms + self.rests.replica_ms;
         // The leader's replica stays, because moving it would make clients wait for an election.
         let leads = moved.leader == Some(from) && self.nodes[from].open;
         moved.settled
             && !leads
-            && (rested || target.used[REPLICAS] < LEAN)
-            && !moved.voters.contains(&to)
             && self.takes_more(MoveKind::Replica, to)
             && self.gives_more(from)
+            && !moved.voters.contains(&to)
+            && (rested || target.used[REPLICAS] < LEAN || required())
             && self.targets.has_room(target.id, report.takes.disk)
     }
 
-    /// The best new home for the replica on `from`, if it `is_ready`. A worse zone is no substitute for a busy node.
+    /// The best new home for the replica on `from`, if it `is_ready`. A worse place is no substitute for a busy node.
     pub fn home(&self, group: usize, from: usize, is_ready: impl Fn(usize) -> bool) -> Option<usize> {
         let BoardGroup { voters, report, .. } = &self.groups[group];
         let (leaving, mut staying) = (self.nodes[from].id, Vec::from_iter(voters.iter().map(|at| self.nodes[*at].id)));
-        let zone_limit = self.targets.zone_limit(&staying, &[leaving], SharedZones::Refused);
+        // A voter that is not drained moves only to a less crowded place, which may be in a fuller zone.
+        let limit = self.targets.spread_limit(&staying, &[leaving], SharedZones::allowed_if(self.nodes[from].open));
         staying.retain(|voter| *voter != leaving);
         let ready = |node| self.numbers.get(node).filter(|at| is_ready(*at));
-        ready(self.targets.choose(&staying, (*report)?.takes.disk, zone_limit, |node| ready(node).is_none()).ok()?)
+        ready(self.targets.choose(&staying, (*report)?.takes.disk, limit, |node| ready(node).is_none()).ok()?)
     }
 
     /// The groups that a node could lead, each with its current leader.
@@ -420,6 +445,8 @@ impl<'a> Board<'a> {
                 let moved = &mut self.groups[group];
                 moved.settled = false;
                 moved.voters.retain(|voter| *voter != from);
+                self.shared.leave(&moved.voters, from);
+                self.shared.join(&moved.voters, to);
                 moved.voters.push(to);
             }
             MoveKind::Leader => {

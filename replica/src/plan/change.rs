@@ -8,7 +8,8 @@ use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::RootRefusal;
 use serde::{Deserialize, Serialize};
 
-use super::targets::{CopyTargets, PlanInput, SharedZones, VoterChanges, exchange, may_fail};
+use super::domains::may_fail;
+use super::targets::{CopyPurpose, CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
 /// The path for sending the root leader a [`PlacementRequest`]. The response is a `Result<(), PlacementRefusal>`.
 pub const PLACE: &str = "/place";
@@ -64,9 +65,9 @@ impl NoHome {
             if self.group == GroupId::ROOT { "the root group".to_owned() } else { format!("shard {}", self.group) };
         let reason = match self.obstacle {
             PlacementObstacle::Zones => {
-                "one zone would hold more of its voters than may fail, so the loss of that zone would stop it, and \
-                 lose its objects if they are erasure coded. Add a node with enough space in another zone, let \
-                 rebalancing finish, or accept the risk with --allow-shared-zones"
+                "one zone or machine would hold more of its voters than may fail, so losing that would stop it, and \
+                 lose its objects if they are erasure coded. Add a node with enough space in another zone or on \
+                 another machine, let rebalancing finish, or accept the risk with --allow-shared-zones"
             }
             PlacementObstacle::NoRoom => &format!(
                 "no eligible node has room for {} MiB without filling its disk beyond 80 %. Expand the disks, add a \
@@ -105,18 +106,17 @@ pub fn vacate(
 ) -> Result<VoterChanges, NoHome> {
     let layout = Layout { draining: [&input.layout.draining[..], leaving].concat(), ..input.layout.clone() };
     let (input, live) = (PlanInput { layout: &layout, ..input }, input.live());
-    let mut places: Vec<_> = layout.map.groups.iter().collect();
-    // Large shards have the fewest possible homes, so they choose first.
-    places.sort_by(|a, b| input.size(b.group).total_cmp(&input.size(a.group)));
+    let places = input.largest_first();
     name_obstacle(shared, |shared| {
         let (mut targets, mut changes) = (CopyTargets::new(input), VoterChanges::new());
         for place in &places {
             let refuse = |obstacle| NoHome::new(input, place.group, obstacle);
-            let zone_limit = targets.zone_limit(&place.voters, leaving, shared);
+            let limit = targets.spread_limit(&place.voters, leaving, shared);
             for &node in leaving.iter().filter(|node| place.voters.contains(node)) {
                 let voters = changes.entry(place.group).or_insert_with(|| place.voters.clone());
                 let staying: Vec<NodeId> = voters.iter().copied().filter(|voter| !leaving.contains(voter)).collect();
-                match targets.reserve(&staying, input.size(place.group), zone_limit) {
+                let purpose = if live.contains(&node) { CopyPurpose::Move } else { CopyPurpose::Rebuild };
+                match targets.reserve(&staying, input.size(place.group), limit, purpose) {
                     Ok(_) if input.report(place.group).is_none() => return Err(refuse(PlacementObstacle::NoQuorum)),
                     Ok(successor) => exchange(voters, node, successor),
                     Err(PlacementObstacle::NoSpareNode) if may_wait || !live.contains(&node) => {}
@@ -149,13 +149,15 @@ pub fn check_growth(
     })
 }
 
-/// Checks that coded objects would survive the loss of any zone, as copies in two zones do. A cluster that has only one
-/// zone does not survive that in any case.
+/// Checks that coded objects would survive the loss of any zone or machine, as copies in two of them do. A cluster that
+/// has only one does not survive that in any case.
 pub fn check_coding(input: PlanInput<'_>) -> Result<(), NoHome> {
-    let targets = CopyTargets::new(input);
+    let locations = CopyTargets::new(input).locations;
     let nodes: Vec<NodeId> = input.layout.nodes.iter().map(|node| node.id).collect();
-    let has_several_zones = targets.in_fullest_zone(&nodes) < nodes.len();
-    let mut shards = input.layout.map.shards().filter(|_| has_several_zones);
-    let crowded = shards.find(|place| targets.in_fullest_zone(&place.voters) > may_fail(place.voters.len()));
+    let all = locations.fullest(&nodes);
+    let crowded = input.layout.map.shards().find(|place| {
+        let (fullest, most) = (locations.fullest(&place.voters), may_fail(place.voters.len()));
+        all.zone < nodes.len() && fullest.zone > most || all.machine < nodes.len() && fullest.machine > most
+    });
     crowded.map_or(Ok(()), |place| Err(NoHome::new(input, place.group, PlacementObstacle::Zones)))
 }

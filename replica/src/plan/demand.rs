@@ -2,7 +2,7 @@
 //! requests and memory by rows, and the remainder is the node's own overhead. All figures are smoothed, so that a
 //! one-minute spike causes no moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_wire::id::{GroupId, NodeId};
@@ -77,8 +77,10 @@ impl ResourceDemand {
             smooth(cpu, node.cpu - request * requests);
             smooth(memory, node.memory - row * rows);
         }
-        self.groups.retain(|group, _| groups.iter().any(|work| work.group == *group));
-        self.others.retain(|node, _| nodes.iter().any(|measured| measured.node == *node));
+        let led: BTreeSet<GroupId> = groups.iter().map(|work| work.group).collect();
+        self.groups.retain(|group, _| led.contains(group));
+        let live: BTreeSet<NodeId> = nodes.iter().map(|measured| measured.node).collect();
+        self.others.retain(|node, _| live.contains(node));
     }
 
     /// The CPU usage per request and the memory usage per row.

@@ -1,45 +1,71 @@
-//! Places the groups of a new cluster. They are empty, so only the zones matter.
+//! Places the groups of a new cluster, which are empty unless a backup is being restored.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use holdfast_wire::heartbeat::Layout;
-use holdfast_wire::id::NodeId;
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::request::JoinReport;
 
-use super::targets::{CopyTargets, PlanInput};
-use super::{Amounts, NodeReport};
+use super::NodeReport;
+use super::change::NoHome;
+use super::pairs::SharedGroups;
+use super::targets::{CopyTargets, PlanInput, SpreadLimit};
 
 /// Gives each group of `layout`, which has no voters yet, as many as the replication factor and the nodes allow.
-/// `zones` has the zones by node name.
-pub fn place(layout: &mut Layout, zones: &BTreeMap<String, String>) {
-    let report = |node: NodeId, zone: Option<&String>| NodeReport {
-        node,
-        zone: zone.cloned().unwrap_or_default(),
-        weight: 1,
-        has: Amounts::default(),
-        other: Amounts::default(),
-        free: 0.0,
-        may_lead: true,
-    };
-    let nodes: Vec<NodeReport> = layout.nodes.iter().map(|node| report(node.id, zones.get(&node.name))).collect();
-    let (empty, ids) = (layout.clone(), Vec::from_iter(nodes.iter().map(|report| report.node)));
-    let targets = CopyTargets::new(PlanInput::new(&empty, &nodes, &[]));
-    let has_crowded_zones = (2..ids.len()).contains(&targets.in_fullest_zone(&ids));
+/// `nodes` has their reports by name, and `sizes` the bytes that a group takes on each of its voters.
+///
+/// # Errors
+/// Fails if a group of `sizes` has no room, or only where it would share a failure domain unnecessarily.
+pub fn place(
+    layout: &mut Layout,
+    nodes: &BTreeMap<String, JoinReport>,
+    sizes: &BTreeMap<GroupId, u64>,
+) -> Result<(), NoHome> {
+    let (empty, unknown) = (layout.clone(), JoinReport::default());
+    let report = |name: &String| nodes.get(name).unwrap_or(&unknown);
+    let mut nodes: Vec<_> = empty.nodes.iter().map(|node| NodeReport::joining(node.id, report(&node.name))).collect();
+    if sizes.is_empty() {
+        // Even a full disk must not keep a cluster from starting.
+        nodes.iter_mut().for_each(|node| node.has.disk = 0.0);
+    }
+    let ids = Vec::from_iter(nodes.iter().map(|report| report.node));
     let number = |node: NodeId| ids.partition_point(|id| *id < node);
-    let (mut copies, mut zone_copies) = (vec![0_usize; ids.len()], BTreeMap::<&String, usize>::new());
-    for (group, place) in layout.map.groups.iter_mut().enumerate() {
-        for _ in 0..layout.copies {
-            // Groups take consecutive nodes, each beginning one further. Zones would make that pick the same few nodes,
-            // so the emptiest nodes of the emptiest zones come first then.
+    let mut targets = CopyTargets::new(PlanInput::new(&empty, &nodes, &[]));
+    let (fullest, wanted) = (targets.locations.fullest(&ids), usize::from(layout.copies).min(ids.len()));
+    // In a small cluster, groups take consecutive nodes, each beginning one further. Failure domains would make that
+    // pick the same few nodes, and in a large cluster it would pair each node with its neighbours.
+    let has_crowded_domains = [fullest.zone, fullest.machine].iter().any(|count| (2..ids.len()).contains(count));
+    let is_consecutive = sizes.is_empty() && !has_crowded_domains && ids.len() <= 2 * wanted;
+    let mut shared = SharedGroups::new(ids.len(), layout.map.groups.len());
+    // For each node, the copies in its zone and on its machine.
+    let mut around = vec![(0, 0); ids.len()];
+    let size = |group: GroupId| sizes.get(&group).copied().unwrap_or(0);
+    let mut places: Vec<_> = layout.map.groups.iter_mut().enumerate().collect();
+    // Large shards have the fewest possible homes, so they choose first.
+    places.sort_by_key(|(_, place)| Reverse(size(place.group)));
+    for (position, place) in places {
+        let (group, bytes, mut voters) = (place.group, size(place.group), Vec::new());
+        while voters.len() < wanted {
             let rank = |node: NodeId| {
-                let turn = (number(node) + ids.len() - group % ids.len()) % ids.len();
-                let in_zone = zone_copies.get(&nodes[number(node)].zone).copied().unwrap_or(0);
-                (has_crowded_zones.then(|| (copies[number(node)], in_zone)), turn)
+                let at = number(node);
+                let turn = (at + ids.len() - position % ids.len()) % ids.len();
+                let paired: u64 = voters.iter().map(|voter| shared.between(at, *voter).pow(2)).sum();
+                let load = (targets.fill(node, bytes as f64), shared.between(at, at), paired, around[at]);
+                ((!is_consecutive).then_some(load), turn)
             };
-            let Ok(node) = targets.choose(&place.voters, 0.0, usize::MAX, rank) else { break };
+            let chosen = targets.choose_or_share(&place.voters, bytes as f64, SpreadLimit::safe(wanted), rank);
+            let node = chosen.map_err(|obstacle| NoHome { group, obstacle, bytes, down: Vec::new() })?;
+            targets.assign(node, bytes as f64);
+            shared.join(&voters, number(node));
+            for (other, (in_zone, on_machine)) in ids.iter().zip(&mut around) {
+                let shared = targets.locations.shared_with(&[node], *other);
+                (*in_zone, *on_machine) = (*in_zone + shared.zone, *on_machine + shared.machine);
+            }
+            voters.push(number(node));
             place.voters.push(node);
-            copies[number(node)] += 1;
-            *zone_copies.entry(&nodes[number(node)].zone).or_default() += 1;
         }
         place.voters.sort_unstable();
     }
+    Ok(())
 }

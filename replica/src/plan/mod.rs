@@ -7,22 +7,29 @@
 //! and [`targets`] chooses the nodes. [`grow`] adds voters to the groups that are below the replication factor.
 //! [`first`] places the groups of a new cluster, and [`change`] finds the homes that an operator's command needs.
 //! [`admit`] reviews the copies of a node that joins.
+//!
+//! All of them judge zones and machines by [`domains`]. [`pairs`] keeps the sources of a rebuild many, and [`rebuild`]
+//! measures its progress.
 
 pub mod admit;
 mod board;
 pub mod change;
 pub mod demand;
+pub mod domains;
 pub mod first;
 pub mod grow;
+mod pairs;
+pub mod rebuild;
 pub mod replace;
 pub mod silence;
 pub mod split;
 pub mod targets;
 
-use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage, Resource};
+use holdfast_wire::balance::{BalanceMove, FailureDomain, MoveKind, MoveReason, NodeUsage, Resource};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
+use holdfast_wire::request::JoinReport;
 
 use board::Board;
 
@@ -49,8 +56,7 @@ pub struct Amounts {
 #[derive(Clone, Debug, PartialEq)]
 pub struct NodeReport {
     pub node: NodeId,
-    /// The node's failure domain. If it is empty, the node is a failure domain of its own.
-    pub zone: String,
+    pub domain: FailureDomain,
     /// The node's share of the load, relative to the other nodes' weights.
     pub weight: u32,
     /// The node's capacity; 0 means unknown.
@@ -61,6 +67,21 @@ pub struct NodeReport {
     pub free: f64,
     /// Whether the node would keep a leadership instead of handing it off.
     pub may_lead: bool,
+}
+
+impl NodeReport {
+    /// A node that has no groups yet.
+    pub fn joining(node: NodeId, report: &JoinReport) -> Self {
+        Self {
+            node,
+            domain: report.domain(),
+            weight: 1,
+            has: Amounts { disk: report.disk_total as f64, ..Amounts::default() },
+            other: Amounts::default(),
+            free: report.disk_free as f64,
+            may_lead: false,
+        }
+    }
 }
 
 /// The state of a group.
@@ -109,7 +130,7 @@ impl Cooldowns {
 pub struct BalancePlan {
     /// The utilization of each node once all running moves have finished.
     pub nodes: Vec<NodeUsage>,
-    /// The next moves: at most one replica and one leadership into each node.
+    /// The next moves: at most one leadership into each node, and one replica unless it lacks many.
     pub moves: Vec<BalanceMove>,
 }
 
@@ -129,6 +150,7 @@ pub fn plan(
     let leaders = pull(&mut board, MoveKind::Leader);
     moves.extend(if leaders.is_empty() { relay(&mut board) } else { leaders });
     moves.extend(pull(&mut board, MoveKind::Replica));
+    moves.extend(scatter(&mut board));
     BalancePlan { nodes, moves }
 }
 
@@ -140,8 +162,8 @@ pub fn is_stranded(layout: &Layout, place: &GroupPlacement, voters: &[NodeId], a
     place.voters.iter().any(silent) && voters.len() >= place.voters.len() && voters.iter().all(known)
 }
 
-/// Moves replicas off draining nodes, and out of zones that have more than their share. Drains choose first, because
-/// during a pause the other moves are not made, and would take the same target in every round.
+/// Moves replicas off draining nodes, and out of zones and machines that have more than their share. Drains choose
+/// first, because during a pause the other moves are not made, and would take the same target in every round.
 fn mend(board: &mut Board<'_>) -> Vec<BalanceMove> {
     let mut order = None;
     let mut moves = Vec::new();
@@ -166,10 +188,32 @@ fn pull(board: &mut Board<'_>, what: MoveKind) -> Vec<BalanceMove> {
     let order = board.by_score(what);
     let mut moves = Vec::new();
     for to in seekers(board, what, &order) {
-        if board.takes_more(what, to)
+        while board.takes_more(what, to)
             && let Some(CandidateMove { group, from, why, .. }) = choose(board, &order, what, to)
         {
             moves.push(board.take(what, group, from, to, why));
+        }
+    }
+    moves
+}
+
+/// Separates nodes that share too many groups. The less loaded nodes each take one such replica, from the busiest node
+/// that has one for them.
+fn scatter(board: &mut Board<'_>) -> Vec<BalanceMove> {
+    let (order, mut moves) = (board.by_score(MoveKind::Replica), Vec::new());
+    let of_node = |&from: &usize| board.paired_groups(from).map(move |group| (group, from));
+    let paired: Vec<(usize, usize)> = order.iter().rev().flat_map(of_node).collect();
+    for &to in order.iter().take(order.len().div_ceil(2).min(SEEKERS)) {
+        let fits = |&&(group, from): &&(usize, usize)| {
+            board.may_move(group, from, to)
+                && board.is_paired(group, from)
+                && board.keeps_scatter(group, from, to)
+                && board.keeps_spread(group, from, to)
+        };
+        if board.takes_more(MoveKind::Replica, to)
+            && let Some(&(group, from)) = paired.iter().find(fits)
+        {
+            moves.push(board.take(MoveKind::Replica, group, from, to, MoveReason::Paired));
         }
     }
     moves
@@ -229,12 +273,12 @@ fn choose(board: &Board<'_>, order: &[usize], what: MoveKind, to: usize) -> Opti
     match what {
         MoveKind::Replica => {
             let sources = || order.iter().rev().copied().filter(|from| *from != to && board.gives_more(*from));
-            // Within a zone a replica can always move.
-            let near = sources().filter(|from| board.share_a_zone(*from, to)).take(SOURCES);
+            let near = sources().filter(|from| board.are_alike(*from, to)).take(SOURCES);
             for from in sources().take(SOURCES).chain(near).filter(|from| board.differ(what, *from, to)) {
                 board
                     .held_by(from)
                     .filter(|group| board.may_move(*group, from, to) && board.keeps_spread(*group, from, to))
+                    .filter(|group| board.keeps_scatter(*group, from, to) || board.is_full(from))
                     .for_each(|group| consider(group, from));
             }
         }

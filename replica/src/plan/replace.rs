@@ -11,7 +11,7 @@ use holdfast_wire::id::NodeId;
 use holdfast_wire::placement::GroupPlacement;
 
 use super::silence::SilenceTimers;
-use super::targets::{CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
+use super::targets::{CopyPurpose, CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
 /// The number of copies that a node receives at once. The others stay in place, in case the node that is down returns.
 const ENTERING_MAX: u32 = 4;
@@ -25,6 +25,18 @@ pub struct ReplacementPlan {
     pub nodes: Vec<Replacement>,
 }
 
+impl ReplacementPlan {
+    /// Whether copies that are due wait only for other copies to arrive.
+    pub fn has_queue(&self) -> bool {
+        self.nodes.iter().any(|state| state.due_in_ms == 0 && state.copies > state.moving && !is_stuck(state))
+    }
+}
+
+/// Whether some copies of a node wait for something that does not end by itself.
+pub(super) fn is_stuck(state: &Replacement) -> bool {
+    state.blocked.is_some_and(|(_, obstacle)| obstacle != PlacementObstacle::Unsettled)
+}
+
 /// How many of `nodes` may be down while they are still replaced. It is less than a third, so that the loss of one of
 /// three zones or machines never qualifies, and it grows slowly, so that only a few machines' data is moved at once.
 fn down_limit(nodes: usize) -> usize {
@@ -34,8 +46,7 @@ fn down_limit(nodes: usize) -> usize {
 /// Tests whether too many nodes are down. Nodes that no longer vote do not count, or each replaced node would bring
 /// the cluster closer to the limit until somebody removes it.
 ///
-/// The nodes of one zone count as one, because they are the disks of one machine, as long as less than a third of all
-/// nodes are down.
+/// The nodes of one machine or zone count as one, as long as less than a third of all nodes are down.
 pub fn too_many_down(input: PlanInput<'_>) -> Option<PlacementObstacle> {
     let live = input.live();
     let places = input.layout.map.groups.iter();
@@ -44,8 +55,9 @@ pub fn too_many_down(input: PlanInput<'_>) -> Option<PlacementObstacle> {
     let down: Vec<NodeId> = input.layout.nodes.iter().map(|node| node.id).filter(|id| silent.contains(id)).collect();
     let (count, nodes) = (down.len(), live.len() + down.len());
     let limit = down_limit(nodes);
-    let is_one_zone = || 3 * count < nodes && count - CopyTargets::new(input).in_fullest_zone(&down) < limit;
-    (count > limit && !is_one_zone())
+    // A zone contains its machines.
+    let is_one_domain = || 3 * count < nodes && count - CopyTargets::new(input).locations.fullest(&down).zone < limit;
+    (count > limit && !is_one_domain())
         .then_some(PlacementObstacle::TooManyDown { down: count as u32, limit: limit as u32 })
 }
 
@@ -66,11 +78,12 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
     let automatic = after.is_zero().then_some(PlacementObstacle::TurnedOff).or_else(|| too_many_down(input));
     let (mut targets, mut predicted) = (CopyTargets::new(input), BTreeMap::new());
     let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
+    let places = input.largest_first();
     for (due_in, node) in down {
         let hold = if drained(node) { input.hold_on_drains() } else { automatic.or(input.hold) };
         let due_in_ms = due_in.as_millis() as u64;
         let mut state = Replacement { node, copies: 0, moving: 0, blocked: None, due_in_ms };
-        for place in &input.layout.map.groups {
+        for place in &places {
             if !place.voters.contains(&node) {
                 let leaving = input.report(place.group).is_some_and(|report| report.voters.contains(&node));
                 state.copies += u32::from(leaving);
@@ -81,7 +94,7 @@ pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) ->
             let voters = predicted.entry(place.group).or_insert_with(|| place.voters.clone());
             let successor = match hold.map_or_else(|| size_if_ready(input, &live, place, node), Err) {
                 // A drain is no consent to shared zones. Its node and its target may be disks of a machine that restarts.
-                Ok(bytes) => targets.reserve_successor(voters, node, bytes, SharedZones::Refused),
+                Ok(bytes) => targets.reserve_successor(voters, node, bytes, CopyPurpose::Rebuild),
                 Err(obstacle) => Err(obstacle),
             };
             match successor {
@@ -126,7 +139,7 @@ fn size_if_ready(
 /// or a node was replaced by one with a smaller disk. A copy for which there is no other place keeps its target.
 ///
 /// A group with too few voters takes the first nodes that join, as after a restore. Its further copies are also sent
-/// elsewhere as soon as a node in a better zone has joined.
+/// elsewhere as soon as a node in a less crowded place has joined.
 pub fn redirect(input: PlanInput<'_>) -> VoterChanges {
     let (mut targets, mut changes) = (CopyTargets::new(input), VoterChanges::new());
     for place in input.layout.map.groups.iter().filter(|place| input.splitting != Some(place.group)) {
@@ -138,13 +151,15 @@ pub fn redirect(input: PlanInput<'_>) -> VoterChanges {
         }
         let mut arriving = place.voters.iter().copied().filter(|voter| !report.voters.contains(voter));
         let is_growing = place.voters.len() > report.voters.len();
-        let has_better_zone = |voter: NodeId| {
+        let has_better_place = |voter: NodeId| {
             let others: Vec<NodeId> = place.voters.iter().copied().filter(|other| *other != voter).collect();
-            targets.choose(&others, report.takes.disk, targets.in_zone_of(&others, voter), |_| ()).is_ok()
+            let limit = targets.spread_limit(&place.voters, &[voter], SharedZones::Refused);
+            let best = targets.choose(&others, report.takes.disk, limit, |_| ());
+            best.is_ok_and(|best| targets.crowding(&others, best) < targets.crowding(&others, voter))
         };
-        let misplaced = arriving.find(|voter| targets.is_overfull(*voter) || is_growing && has_better_zone(*voter));
+        let misplaced = arriving.find(|voter| targets.is_overfull(*voter) || is_growing && has_better_place(*voter));
         let Some(from) = misplaced else { continue };
-        if let Ok(to) = targets.reserve_successor(&place.voters, from, report.takes.disk, SharedZones::Refused) {
+        if let Ok(to) = targets.reserve_successor(&place.voters, from, report.takes.disk, CopyPurpose::Move) {
             targets.release(from, report.takes.disk);
             exchange(changes.entry(place.group).or_insert_with(|| place.voters.clone()), from, to);
         }

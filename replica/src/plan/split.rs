@@ -152,7 +152,7 @@ mod tests {
         let cpu = |cpu| Amounts { cpu, ..Amounts::default() };
         let nodes = [NodeReport {
             node: NodeId(1),
-            zone: String::new(),
+            domain: Default::default(),
             weight: 100,
             has: cpu(1000.0),
             other: cpu(100.0),

@@ -1,15 +1,18 @@
 //! Chooses the new home of a copy. The bootstrap, joins, drains, removals, replacements, growth and the repair of
-//! zones all call [`CopyTargets::choose`]. A move for load has to pass the same test for room, and never concentrates a
+//! the spread all call [`CopyTargets::choose`]. A move for load has to pass the same test for room, and never concentrates a
 //! group.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::balance::PlacementObstacle;
+use holdfast_wire::balance::{FailureDomain, PlacementObstacle};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
 use serde::{Deserialize, Serialize};
 
+use super::domains::{Crowding, Locations, VoterCounts, may_fail};
 use super::{GroupReport, NodeReport};
 
 /// A node is avoided above this utilization of disk, memory or CPU. No new copy may fill a disk beyond it.
@@ -30,8 +33,8 @@ pub struct PlanInput<'a> {
     pub nodes: &'a [NodeReport],
     /// The groups that have a live leader, sorted by ID.
     pub groups: &'a [GroupReport],
-    /// The last known zone of each node. Only those of the nodes that are down are used.
-    pub zones: &'a BTreeMap<NodeId, String>,
+    /// The last known failure domain of each node. Only those of the nodes that are down are used.
+    pub domains: &'a BTreeMap<NodeId, FailureDomain>,
     /// The reason why no group may get a new copy.
     pub hold: Option<PlacementObstacle>,
     /// The shard that is being split.
@@ -41,8 +44,8 @@ pub struct PlanInput<'a> {
 impl<'a> PlanInput<'a> {
     /// A cluster in which nothing is on hold, and nothing is known about the nodes that are down.
     pub fn new(layout: &'a Layout, nodes: &'a [NodeReport], groups: &'a [GroupReport]) -> Self {
-        static NO_ZONES: BTreeMap<NodeId, String> = BTreeMap::new();
-        Self { layout, nodes, groups, zones: &NO_ZONES, hold: None, splitting: None }
+        static UNKNOWN: BTreeMap<NodeId, FailureDomain> = BTreeMap::new();
+        Self { layout, nodes, groups, domains: &UNKNOWN, hold: None, splitting: None }
     }
 
     /// `None` while the group has no live leader.
@@ -63,15 +66,36 @@ impl<'a> PlanInput<'a> {
     pub fn live(&self) -> BTreeSet<NodeId> {
         self.nodes.iter().map(|report| report.node).collect()
     }
+
+    /// The shard map's groups, largest first. Those have the fewest possible homes, so they choose first.
+    pub fn largest_first(&self) -> Vec<&'a GroupPlacement> {
+        let mut places: Vec<_> = self.layout.map.groups.iter().collect();
+        places.sort_by_cached_key(|place| Reverse(self.size(place.group) as u64));
+        places
+    }
+
+    fn locations(&self) -> Locations {
+        // If all live nodes share a zone or a machine, a node whose own is unknown must not look like a second one.
+        let common = |name: fn(&FailureDomain) -> &str| match self.nodes {
+            [first, others @ ..] if others.iter().all(|it| name(&it.domain) == name(&first.domain)) => {
+                name(&first.domain)
+            }
+            _ => "",
+        };
+        let (zone, machine) = (common(|domain| &domain.zone), common(|domain| &domain.machine));
+        let assumed = self.layout.nodes.iter().map(|node| (node.id, zone, machine));
+        let remembered = self.domains.iter().map(|(node, domain)| (*node, domain));
+        let known = remembered.chain(self.nodes.iter().map(|report| (report.node, &report.domain)));
+        let all = assumed.chain(known.map(|(node, domain)| (node, &domain.zone[..], &domain.machine[..])));
+        let (no_zones, no_machines) = (PlantedBug::ZonesIgnored.is_planted(), PlantedBug::MachinesIgnored.is_planted());
+        Locations::new(all.map(|(node, zone, machine)| {
+            (node, if no_zones { "" } else { zone }, if no_machines { "" } else { machine })
+        }))
+    }
 }
 
 /// New voters for the shard map, by group.
 pub type VoterChanges = BTreeMap<GroupId, Vec<NodeId>>;
-
-/// How many of a group's voters may fail without costing it its quorum or its coded objects.
-pub fn may_fail(voters: usize) -> usize {
-    voters.saturating_sub(1) / 2
-}
 
 /// Puts `to` in the place of `from`, and keeps the voters sorted.
 pub(super) fn exchange(voters: &mut [NodeId], from: NodeId, to: NodeId) {
@@ -79,7 +103,7 @@ pub(super) fn exchange(voters: &mut [NodeId], from: NodeId, to: NodeId) {
     voters.sort_unstable();
 }
 
-/// Whether a change may make the loss of one zone worse for a group, if no node avoids that.
+/// Whether a change may make the loss of one zone or machine worse for a group, if no node avoids that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SharedZones {
     #[default]
@@ -91,6 +115,31 @@ impl SharedZones {
     pub fn allowed_if(allowed: bool) -> Self {
         if allowed { Self::Allowed } else { Self::Refused }
     }
+}
+
+/// How far a group may be concentrated.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SpreadLimit {
+    /// The number of voters that the group is to have.
+    voters: usize,
+    /// The most of them that the zone and the machine of a new voter may have.
+    most: VoterCounts,
+}
+
+impl SpreadLimit {
+    /// The group survives the loss of a new voter's zone.
+    pub fn safe(voters: usize) -> Self {
+        Self { voters, most: VoterCounts::both(may_fail(voters)) }
+    }
+}
+
+/// Why a node gets a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CopyPurpose {
+    /// No copy is missing, so the emptiest disk takes it, where it can stay.
+    Move,
+    /// A copy is lost. The disk with the least to receive takes it, so that all disks write at once.
+    Rebuild,
 }
 
 #[derive(Clone)]
@@ -133,8 +182,7 @@ impl CopyTarget<'_> {
 #[derive(Clone)]
 pub(super) struct CopyTargets<'a> {
     nodes: BTreeMap<NodeId, CopyTarget<'a>>,
-    /// A node without an entry, or with an empty one, is a zone of its own.
-    zones: BTreeMap<NodeId, &'a str>,
+    pub locations: Locations,
 }
 
 impl<'a> CopyTargets<'a> {
@@ -155,25 +203,12 @@ impl<'a> CopyTargets<'a> {
                 }
             }
         }
-        let mut zones = BTreeMap::new();
-        // In a cluster that has only one zone, a node whose zone is unknown must not look like a second one.
-        if let [first, others @ ..] = input.nodes
-            && others.iter().all(|other| other.zone == first.zone)
-        {
-            zones.extend(input.layout.nodes.iter().map(|node| (node.id, &first.zone[..])));
-        }
-        zones.extend(input.zones.iter().map(|(node, zone)| (*node, &zone[..])));
-        zones.extend(input.nodes.iter().map(|report| (report.node, &report.zone[..])));
-        if PlantedBug::ZonesIgnored.is_planted() {
-            zones.clear();
-        }
-        Self { nodes, zones }
+        Self { nodes, locations: input.locations() }
     }
 
-    /// How many of `voters` are in the zone of `node`.
-    pub fn in_zone_of(&self, voters: &[NodeId], node: NodeId) -> usize {
-        let zone = self.zones.get(&node).filter(|zone| !zone.is_empty());
-        voters.iter().filter(|voter| **voter == node || zone.is_some() && self.zones.get(*voter) == zone).count()
+    /// How bad `node` is as a place beside `others`, which are all other voters of a group.
+    pub fn crowding(&self, others: &[NodeId], node: NodeId) -> Crowding {
+        self.locations.shared_with(others, node).crowding(others.len() + 1)
     }
 
     /// The number of copies that a node is receiving or has reserved.
@@ -181,9 +216,15 @@ impl<'a> CopyTargets<'a> {
         self.nodes.get(&node).map_or(0, |target| target.entering)
     }
 
-    /// The most of `voters` that one zone has.
-    pub fn in_fullest_zone(&self, voters: &[NodeId]) -> usize {
-        voters.iter().map(|voter| self.in_zone_of(voters, *voter)).max().unwrap_or(0)
+    /// How full a node's disk would be with `bytes` more, in steps of [`DISK_STEP`].
+    pub fn fill(&self, node: NodeId, bytes: f64) -> u64 {
+        self.nodes.get(&node).map_or(0, |target| target.load(bytes).0)
+    }
+
+    /// A rank for [`choose`](Self::choose): for a rebuild, the bytes and the copies that a node has yet to receive.
+    pub fn backlog(&self, node: NodeId, purpose: CopyPurpose) -> Option<(u64, u32)> {
+        let target = self.nodes.get(&node).filter(|_| purpose == CopyPurpose::Rebuild)?;
+        Some((target.incoming as u64, target.entering))
     }
 
     /// Whether a node can take another copy of `bytes`.
@@ -198,27 +239,45 @@ impl<'a> CopyTargets<'a> {
         self.nodes.get(&node).is_some_and(|target| target.disk > 0.0 && is_overfull(target))
     }
 
-    /// The best node with room for `bytes` to join `voters`. It is in the zone that has the fewest of them, which may
-    /// have at most `zone_limit` afterwards. Among such nodes the lowest `rank` wins, and then the lowest load.
+    /// The best node with room for `bytes` to join `voters` within `limit`. It is in the least [crowded](Crowding)
+    /// place. Among such nodes the lowest `rank` wins, and then the lowest load.
     pub fn choose<R: Ord>(
         &self,
         voters: &[NodeId],
         bytes: f64,
-        zone_limit: usize,
+        limit: SpreadLimit,
         rank: impl Fn(NodeId) -> R,
     ) -> Result<NodeId, PlacementObstacle> {
+        let taken: Vec<_> = voters.iter().map(|voter| self.locations.of(*voter)).collect();
+        let shared = |node: NodeId| self.locations.of(node).shared_with(taken.iter().copied());
         let spare = self.nodes.iter().filter(|(node, _)| !voters.contains(node));
-        let mut spare: Vec<_> = spare.map(|(node, target)| (self.in_zone_of(voters, *node), *node, target)).collect();
+        let mut spare: Vec<_> = spare.map(|(node, target)| (shared(*node), *node, target)).collect();
         if spare.is_empty() {
             return Err(PlacementObstacle::NoSpareNode);
         }
-        spare.retain(|(neighbours, ..)| *neighbours < zone_limit);
+        spare.retain(|(shared, ..)| shared.zone < limit.most.zone && shared.machine < limit.most.machine);
         if spare.is_empty() {
             return Err(PlacementObstacle::Zones);
         }
         let roomy = spare.into_iter().filter(|(.., target)| target.has_room(bytes));
-        let best = roomy.map(|(neighbours, node, target)| (neighbours, rank(node), target.load(bytes), node)).min();
-        best.map(|(.., node)| node).ok_or(PlacementObstacle::NoRoom)
+        let ranked =
+            roomy.map(|(shared, node, target)| (shared.crowding(limit.voters), rank(node), target.load(bytes), node));
+        ranked.min().map(|(.., node)| node).ok_or(PlacementObstacle::NoRoom)
+    }
+
+    /// Like [`choose`](Self::choose), but gives up the limit for zones, and then that for machines, if there is no node
+    /// within them. It never does for lack of room.
+    pub fn choose_or_share<R: Ord>(
+        &self,
+        voters: &[NodeId],
+        bytes: f64,
+        limit: SpreadLimit,
+        rank: impl Fn(NodeId) -> R,
+    ) -> Result<NodeId, PlacementObstacle> {
+        let limits = [limit.most, VoterCounts { zone: usize::MAX, ..limit.most }, VoterCounts::both(usize::MAX)];
+        let mut attempts =
+            limits.into_iter().map(|most| self.choose(voters, bytes, SpreadLimit { most, ..limit }, &rank));
+        attempts.find(|chosen| *chosen != Err(PlacementObstacle::Zones)).unwrap_or(Err(PlacementObstacle::Zones))
     }
 
     /// Counts a copy of `bytes` that is to arrive on a node.
@@ -235,42 +294,51 @@ impl<'a> CopyTargets<'a> {
     }
 
     /// Chooses the node that joins `voters`, and assigns the copy to it.
-    pub fn reserve(&mut self, voters: &[NodeId], bytes: f64, zone_limit: usize) -> Result<NodeId, PlacementObstacle> {
-        let node = self.choose(voters, bytes, zone_limit, |_| ())?;
+    pub fn reserve(
+        &mut self,
+        voters: &[NodeId],
+        bytes: f64,
+        limit: SpreadLimit,
+        purpose: CopyPurpose,
+    ) -> Result<NodeId, PlacementObstacle> {
+        let node = self.choose(voters, bytes, limit, |node| self.backlog(node, purpose))?;
         self.assign(node, bytes);
         Ok(node)
     }
 
-    /// How many of `voters` a zone may have once `leaving` have successors: as many as a zone of those had, or as many
-    /// as may fail.
-    pub fn zone_limit(&self, voters: &[NodeId], leaving: &[NodeId], shared: SharedZones) -> usize {
-        let had = leaving.iter().filter(|node| voters.contains(node)).map(|node| self.in_zone_of(voters, *node));
-        match shared {
-            SharedZones::Refused => had.fold(may_fail(voters.len()), usize::max),
-            SharedZones::Allowed => usize::MAX,
-        }
+    /// How many of `voters` a zone or a machine may have once `leaving` have successors: as many as one of theirs had,
+    /// or as many as may fail.
+    pub fn spread_limit(&self, voters: &[NodeId], leaving: &[NodeId], shared: SharedZones) -> SpreadLimit {
+        let had = voters.iter().filter(|it| leaving.contains(it)).map(|node| self.locations.shared_with(voters, *node));
+        let safe = SpreadLimit::safe(voters.len());
+        let most = match shared {
+            SharedZones::Refused => had.fold(safe.most, VoterCounts::at_least),
+            SharedZones::Allowed => VoterCounts::both(usize::MAX),
+        };
+        SpreadLimit { most, ..safe }
     }
 
-    /// Reserves the successor of the voter `leaving`.
+    /// Reserves the successor of the voter `leaving`, without sharing a failure domain further.
     pub fn reserve_successor(
         &mut self,
         voters: &[NodeId],
         leaving: NodeId,
         bytes: f64,
-        shared: SharedZones,
+        purpose: CopyPurpose,
     ) -> Result<NodeId, PlacementObstacle> {
-        let zone_limit = self.zone_limit(voters, &[leaving], shared);
+        let limit = self.spread_limit(voters, &[leaving], SharedZones::Refused);
         let staying: Vec<NodeId> = voters.iter().copied().filter(|voter| *voter != leaving).collect();
         let own = self.nodes.remove(&leaving);
-        let successor = self.reserve(&staying, bytes, zone_limit);
+        let successor = self.reserve(&staying, bytes, limit, purpose);
         self.nodes.extend(own.map(|target| (leaving, target)));
         successor
     }
 
-    /// Reserves further voters, and returns all `wanted` ones. A group that survives the loss of any zone still does.
+    /// Reserves further voters, and returns all `wanted` ones. A group that survives the loss of any zone, or of any
+    /// machine, still does.
     ///
-    /// Zones are shared only for lack of nodes, never for lack of room. A shard may grow days after the command, when
-    /// the disks are fuller than the operator has seen them.
+    /// Failure domains are shared only for lack of nodes, never for lack of room. A shard may grow days after the
+    /// command, when the disks are fuller than the operator has seen them.
     pub fn reserve_further(
         &mut self,
         voters: &[NodeId],
@@ -278,17 +346,17 @@ impl<'a> CopyTargets<'a> {
         bytes: f64,
         shared: SharedZones,
     ) -> Result<Vec<NodeId>, PlacementObstacle> {
-        let survives = self.in_fullest_zone(voters) <= may_fail(voters.len());
-        let zone_limit = if survives { may_fail(wanted) } else { usize::MAX };
-        let mut voters = voters.to_vec();
+        let fullest = self.locations.fullest(voters);
+        let most = |has: usize| if has <= may_fail(voters.len()) { may_fail(wanted) } else { usize::MAX };
+        let most = VoterCounts { zone: most(fullest.zone), machine: most(fullest.machine) };
+        let (limit, mut voters) = (SpreadLimit { voters: wanted, most }, voters.to_vec());
         while voters.len() < wanted {
-            let node = match self.reserve(&voters, bytes, zone_limit) {
-                Err(PlacementObstacle::Zones) if shared == SharedZones::Allowed => {
-                    self.reserve(&voters, bytes, usize::MAX)
-                }
-                within_limit => within_limit,
+            let node = match shared {
+                SharedZones::Refused => self.choose(&voters, bytes, limit, |_| ())?,
+                SharedZones::Allowed => self.choose_or_share(&voters, bytes, limit, |_| ())?,
             };
-            voters.push(node?);
+            self.assign(node, bytes);
+            voters.push(node);
         }
         voters.sort_unstable();
         Ok(voters)

@@ -7,6 +7,8 @@ use super::*;
 mod changing;
 mod growing;
 mod joining;
+mod machines;
+mod rebuilding;
 mod replacing;
 mod thousand;
 
@@ -49,7 +51,7 @@ impl World {
         };
         let report = |id: u64| NodeReport {
             node: NodeId(id),
-            zone: String::new(),
+            domain: FailureDomain::default(),
             weight: 100,
             has: Amounts { cpu: 2000.0, memory: 4.0 * GIB, disk: 100.0 * GIB },
             other: Amounts::default(),
@@ -187,7 +189,7 @@ fn who_drains_or_shares_a_zone_gives_first_and_gets_nothing() {
     assert_eq!(why(&world), Some((NodeId(4), NodeId(3), MoveReason::Draining)));
     let mut world = World::new(4, &[[1, 2, 3], [1, 3, 4]]);
     for (node, zone) in world.nodes.iter_mut().zip(["a", "a", "b", "c"]) {
-        node.zone = zone.to_owned();
+        node.domain.zone = zone.to_owned();
     }
     let moved = world.plan()[0];
     assert_eq!((moved.group, moved.to, moved.why), (GroupId(0), NodeId(4), MoveReason::Zones));
@@ -200,7 +202,7 @@ fn who_drains_or_shares_a_zone_gives_first_and_gets_nothing() {
 fn copies_that_share_a_zone_move_without_a_cooldown() {
     // Five nodes that were given their zones after the bootstrap.
     let mut world = World::new(5, &[[1, 2, 3], [2, 3, 4], [3, 4, 5], [1, 4, 5], [1, 2, 5]]);
-    world.nodes.iter_mut().zip("abcab".chars()).for_each(|(node, zone)| node.zone = zone.to_string());
+    world.nodes.iter_mut().zip("abcab".chars()).for_each(|(node, zone)| node.domain.zone = zone.to_string());
     world.groups.iter_mut().for_each(|group| group.moved_ms = world.now_ms);
     let moved = world.plan().into_iter().filter(|step| step.what == MoveKind::Replica);
     let moved: Vec<_> = moved.map(|step| (step.group, step.to, step.why)).collect();
@@ -281,7 +283,7 @@ fn five_voters_are_spread_evenly_over_the_zones_and_stay_so() {
     {
         // The last two nodes are empty, so balancing moves replicas too.
         let mut world = World::new(7, &[[1, 2, 3, 4, 5]; 8]);
-        world.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.to_string());
+        world.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.domain.zone = zone.to_string());
         world.run();
         for place in &world.layout.map.groups {
             let zone = |voter: &NodeId| zones.as_bytes()[voter.0 as usize - 1];
@@ -297,7 +299,7 @@ fn five_voters_are_spread_evenly_over_the_zones_and_stay_so() {
 fn a_drain_shares_a_zone_only_as_far_as_the_group_can_lose_it() {
     fn target<const N: usize>(voters: [u64; N], zones: &str) -> Option<NodeId> {
         let mut world = World::new(zones.len() as u64, &[voters]);
-        world.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.to_string());
+        world.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.domain.zone = zone.to_string());
         world.layout.draining.push(NodeId(2));
         world.plan().iter().find(|step| step.why == MoveReason::Draining).map(|step| step.to)
     }

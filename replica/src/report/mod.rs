@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_cluster::worker::Grid;
-use holdfast_wire::balance::{GroupFigures, NodeFigures, Pause};
+use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, UnreadableBlobs};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::Clock;
@@ -67,7 +67,7 @@ pub struct ReportedSettings {
     /// Whether `bootstrap` is `auto`.
     pub bootstraps: bool,
     pub commit: Option<String>,
-    pub zone: String,
+    pub domain: FailureDomain,
     pub weight: u32,
     pub cpu_millis: u32,
     pub memory_limit: Option<u64>,
@@ -168,9 +168,10 @@ impl Reporter {
             }
         });
         let shared = groups.iter().filter_map(|group| Some((group.id(), group.index().shared()?)));
+        let fetched = groups.iter().map(|group| (group.id(), group.fetched_bytes())).filter(|(_, bytes)| *bytes > 0);
         NodeFigures {
             pause,
-            zone: self.settings.zone.clone(),
+            zone: self.settings.domain.zone.clone(),
             weight: self.settings.weight,
             cpu_millis: self.settings.cpu_millis,
             memory: self.settings.memory_limit.or_else(|| load::machine_memory(&*self.files)).unwrap_or(0),
@@ -180,6 +181,8 @@ impl Reporter {
                 groups.iter().filter_map(|group| self.coding.storage(group, &self.unreduced)).collect(),
             )),
             shared: TrailingField(Some(shared.collect())),
+            machine: TrailingField(Some(self.settings.domain.machine.clone())),
+            fetched: TrailingField(Some(fetched.collect())),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Places the copies of a joining node, on the root leader.
 //!
-//! Applying a join gives the node provisional votes without regard to zones or space, as in every release. The leader
+//! Applying a join gives the node provisional votes without regard to failure domains or space, as in every release. The leader
 //! reviews them twice: before the join, so that a refusal changes nothing, and after it, to correct the shard map. The
 //! node learns its ID only then, so it receives no data for a vote that it loses. If the leader dies in between, the
 //! node repeats its request and the next leader corrects the map.
@@ -14,14 +14,15 @@ use holdfast_wire::request::{JoinReport, Response, RootRequest, TrailingField};
 use tokio::time::Instant;
 
 use super::Handler;
-use super::place::{ClusterReports, set_voters, take_turn};
+use super::place::{ClusterReports, take_turn};
 use crate::coordinator;
+use crate::coordinator::voters::set_voters;
 use crate::index::add_node;
+use crate::plan::NodeReport;
 use crate::plan::admit::{JoiningNode, admit};
 use crate::plan::targets::PlanInput;
-use crate::plan::{Amounts, NodeReport};
 
-/// Handles the join of a node that has reported its zone and its disk.
+/// Handles the join of a node that has reported its failure domain and its disk.
 pub async fn handle(
     handler: &Handler,
     request: RequestId,
@@ -49,7 +50,7 @@ pub async fn handle(
         total => report.disk_free.saturating_sub(handler.custody.blobs.reserve(total)) as f64,
     };
     let review = |layout: &Layout, id: NodeId| {
-        let nodes = [&reports.nodes[..], &[node_report(id, &report)]].concat();
+        let nodes = [&reports.nodes[..], &[NodeReport::joining(id, &report)]].concat();
         let input = PlanInput { nodes: &nodes, ..reports.input(layout) };
         admit(input, JoiningNode { id, usable }, root.index().erasure().enabled).map_err(CallError::unavailable)
     };
@@ -57,19 +58,7 @@ pub async fn handle(
     let response = join().await?;
     if let Response::Joined { node: id, .. } = response {
         let changes = review(&root.index().layout(), id)?;
-        set_voters(&handler.member, changes, "a joining node is not the place for a copy", deadline).await?;
+        set_voters(&handler.coordinator, changes, "a joining node is not the place for a copy", deadline).await?;
     }
     Ok(response)
-}
-
-fn node_report(node: NodeId, report: &JoinReport) -> NodeReport {
-    NodeReport {
-        node,
-        zone: report.zone.clone(),
-        weight: 1,
-        has: Amounts { disk: report.disk_total as f64, ..Amounts::default() },
-        other: Amounts::default(),
-        free: report.disk_free as f64,
-        may_lead: false,
-    }
 }

@@ -1,14 +1,13 @@
 //! Carries out the commands that decide where data lies, on the root leader.
 //!
-//! Zones and free space are not in the root group's state, so applying a command cannot consider them. The leader
+//! Failure domains and free space are not in the root group's state, so applying a command cannot consider them. The leader
 //! therefore writes the successors of a leaving node into the shard map first. The command that follows finds no voter
 //! left to replace. Each step is safe on its own, and a repeated request plans what remains.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::future::try_join_all;
-use holdfast_wire::balance::{NodeFigures, PlacementObstacle};
+use holdfast_wire::balance::{FailureDomain, NodeFigures, PlacementObstacle};
 use holdfast_wire::erasure::{CodeWidth, ErasureRefusal};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout};
@@ -18,15 +17,14 @@ use tokio::sync::MutexGuard;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Handler, join};
-use crate::coordinator::{self, propose};
+use crate::coordinator;
+use crate::coordinator::voters::set_voters;
 use crate::custody::living_nodes_upgraded;
-use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::{check_codable, check_replicas};
-use crate::member::Member;
 use crate::plan::change::{
     NoHome, PlacementChange, PlacementRefusal, PlacementRequest, check_coding, check_growth, vacate,
 };
-use crate::plan::targets::{PlanInput, SharedZones, VoterChanges};
+use crate::plan::targets::{PlanInput, SharedZones};
 use crate::plan::{GroupReport, NodeReport};
 use crate::task::plan::{NodeSamples, PlannerHistory, distinct_size, storage_of};
 
@@ -195,7 +193,7 @@ async fn move_off(
         if changes.is_empty() {
             return Ok(());
         }
-        set_voters(member, changes, "moving a group off a node that leaves", deadline).await?;
+        set_voters(&handler.coordinator, changes, "moving a group off a node that leaves", deadline).await?;
     }
     Err(CallError::unavailable("the shard map keeps changing").into())
 }
@@ -206,40 +204,23 @@ pub(super) async fn take_turn(handler: &Handler, deadline: Instant) -> Result<Mu
     timeout_at(deadline, handler.balancing.placing.lock()).await.map_err(late)
 }
 
-/// Writes the voters into the shard map, and logs `what` for each group.
-pub(super) async fn set_voters(
-    member: &Member,
-    changes: VoterChanges,
-    what: &str,
-    deadline: Instant,
-) -> Result<(), CallError> {
-    let proposals = changes.into_iter().map(|(group, voters)| async move {
-        tracing::info!(%group, ?voters, "{what}");
-        match propose(member, None, RootCommand::SetVoters { group, voters }, deadline).await? {
-            CommandOutcome::RootRefused(refusal) => Err(CallError::unavailable(refusal)),
-            _ => Ok(()),
-        }
-    });
-    try_join_all(proposals).await.map(drop)
-}
-
 /// New reports of all live nodes.
 pub(super) struct ClusterReports {
     samples: Vec<(Arc<Heartbeat>, NodeFigures)>,
     pub nodes: Vec<NodeReport>,
     groups: Vec<GroupReport>,
-    zones: BTreeMap<NodeId, String>,
+    domains: BTreeMap<NodeId, FailureDomain>,
 }
 
 impl ClusterReports {
     pub async fn collect(handler: &Handler, layout: &Layout) -> Result<Self, CallError> {
         let samples = handler.balancing.collect_figures(layout).await.map_err(CallError::unavailable)?;
         let (nodes, groups) = PlannerHistory::new().reports(&handler.custody.blobs, layout, &samples);
-        Ok(Self { samples, nodes, groups, zones: handler.balancing.zones.lock().clone() })
+        Ok(Self { samples, nodes, groups, domains: handler.balancing.domains.all() })
     }
 
     pub fn input<'a>(&'a self, layout: &'a Layout) -> PlanInput<'a> {
-        PlanInput { zones: &self.zones, ..PlanInput::new(layout, &self.nodes, &self.groups) }
+        PlanInput { domains: &self.domains, ..PlanInput::new(layout, &self.nodes, &self.groups) }
     }
 }
 

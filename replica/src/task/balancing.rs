@@ -1,6 +1,6 @@
-//! The state of rebalancing that every node keeps: whether it is paused, the zones, and the planner's last result.
+//! The state of rebalancing that every node keeps: whether it is paused, the failure domains, and the planner's last
+//! result.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,10 +10,12 @@ use futures::future::join_all;
 use holdfast_wire::balance::{BALANCE, Balance, FIGURES, NodeFigures, Pause};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout};
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::GroupId;
+use holdfast_wire::request::TrailingField;
 use holdfast_wire::transport::{decode, encode};
 use parking_lot::Mutex;
 
+use super::domains::{KnownDomains, has_names};
 use super::split::Splitting;
 use crate::file::{self, Files};
 use crate::member::Member;
@@ -33,8 +35,7 @@ pub struct Balancing {
     pause: Mutex<Pause>,
     /// The result of the planner's last round; `None` until this node leads the root group and has run one.
     pub(super) last: Mutex<Option<Balance>>,
-    /// The last known zone of each node. A node that is down can no longer report it.
-    pub zones: Mutex<BTreeMap<NodeId, String>>,
+    pub domains: KnownDomains,
     /// Held from reading the shard map to changing it, so that the planner and commands never count on the same room.
     pub placing: tokio::sync::Mutex<()>,
 }
@@ -45,8 +46,9 @@ impl Balancing {
         let (member, path) = (reporter.member.clone(), data.join(PAUSE_FILE));
         let stored = file::read(&*files, &path).ok().flatten();
         let pause = stored.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default();
-        let (last, zones, placing) = Default::default();
-        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last, zones, placing }
+        let domains = KnownDomains::load(files.clone(), data, member.cluster());
+        let (last, placing) = Default::default();
+        Self { member, reporter, splitting, files, path, pause: Mutex::new(pause), last, domains, placing }
     }
 
     pub(super) fn is_paused(&self) -> bool {
@@ -87,23 +89,20 @@ impl Balancing {
             ..Balance::default()
         };
         let last = self.last.lock().clone().unwrap_or_else(unplanned);
-        Ok(Balance { paused: self.is_paused(), split: self.splitting.progress(), ..last })
+        let domains = TrailingField(Some(self.domains.all()));
+        Ok(Balance { paused: self.is_paused(), split: self.splitting.progress(), domains, ..last })
     }
 
-    /// Asks the root leader for the zones that this node does not know yet. It needs them if it becomes the leader,
-    /// which is likely to happen because the old one died.
-    pub(super) async fn learn_zones(&self) {
-        let (member, layout) = (&self.member, self.member.layout());
-        let is_unknown = |node: NodeId| {
-            !self.zones.lock().contains_key(&node) && !layout.draining.contains(&node) && member.peer(node).is_some()
-        };
-        if self.reporter.settings.zone.is_empty() || !layout.nodes.iter().any(|node| is_unknown(node.id)) {
-            return;
-        }
-        let Some(leader) = member.leading_peer(GroupId::ROOT) else { return };
+    /// Asks the root leader for the failure domains, if this node lacks some. A member of the root group also keeps them
+    /// up to date, because it is likely to become the leader just when a machine has died.
+    pub(super) async fn learn_domains(&self) {
+        let (member, known) = (&self.member, self.domains.all());
+        let lacks_some = member.layout().nodes.iter().any(|node| !known.contains_key(&node.id));
+        let may_lead = member.group(GroupId::ROOT).is_ok() && has_names(&known);
+        let Some(leader) = member.leading_peer(GroupId::ROOT).filter(|_| lacks_some || may_lead) else { return };
         match member.ask_peer::<_, Balance>(leader.node.id, BALANCE, &None::<bool>, TIMEOUT).await {
-            Ok(balance) => self.zones.lock().extend(balance.nodes.into_iter().map(|usage| (usage.node, usage.zone))),
-            Err(error) => tracing::debug!(%error, "failed to fetch the zones of the nodes; will retry"),
+            Ok(balance) => self.domains.learn(balance.known_domains(), &member.layout()),
+            Err(error) => tracing::debug!(%error, "failed to fetch the failure domains of the nodes; will retry"),
         }
     }
 
@@ -128,8 +127,9 @@ impl Balancing {
             })
         });
         let all: Vec<_> = join_all(requests).await.into_iter().collect::<Result<_, _>>()?;
-        for (heartbeat, figures) in &all {
-            self.zones.lock().insert(heartbeat.node.id, figures.zone.clone());
+        let domains = all.iter().map(|(heartbeat, figures)| (heartbeat.node.id, figures.domain()));
+        self.domains.learn(domains, &member.layout());
+        for (_, figures) in &all {
             self.adopt_pause(figures.pause).map_err(|error| format!("failed to store the pause setting: {error}"))?;
         }
         Ok(all)

@@ -52,7 +52,7 @@ impl Worker for EngineMonitor {
                     self.transferred = Some(Instant::now());
                     activity.failed(reason);
                     self.health.notify_peers();
-                    transfer_all(&self.member).await;
+                    transfer_all(&self.member, &[]).await;
                 }
                 Next::After(OUTAGE_INTERVAL)
             }

@@ -84,13 +84,14 @@ impl LeadershipHandoff {
     }
 }
 
-/// Transfers every leadership to a live voter, preferably a ready one. Gives up after [`TIMEOUT`].
-pub async fn transfer_all(member: &Member) {
+/// Transfers every leadership to a live voter, preferably a ready one that is not `avoided`. Gives up after
+/// [`TIMEOUT`].
+pub async fn transfer_all(member: &Member, avoided: &[NodeId]) {
     let transfers = member.groups().into_iter().filter(|group| group.leads()).map(|group| async move {
         let voters = group.status().voters;
         let deadline = Instant::now() + Duration::from_millis(1500);
         let ready = |voter: &&NodeId| member.peer(**voter).is_some_and(|heartbeat| heartbeat.not_ready.is_none());
-        let alive = voters.iter().find(ready);
+        let alive = voters.iter().filter(ready).min_by_key(|voter| avoided.contains(voter));
         let alive = alive.or_else(|| voters.iter().find(|voter| member.peer(**voter).is_some()));
         if let Some(to) = alive
             && let Err(error) = group.transfer(*to, deadline).await

@@ -29,6 +29,7 @@ pub(crate) mod balancing;
 pub(crate) mod blob_disk;
 pub(crate) mod disk_full;
 pub(crate) mod divergence;
+mod domains;
 pub(crate) mod engine;
 pub(crate) mod feed;
 pub(crate) mod gc;

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_wire::balance::{Balance, BalanceMove, MoveKind, MoveReason, NodeFigures, PlacementObstacle};
+use holdfast_wire::balance::{
+    Balance, BalanceMove, GroupFigures, MoveKind, MoveReason, NodeFigures, PlacementObstacle,
+};
 use holdfast_wire::erasure::ShardStorage;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, RaftRole};
@@ -24,19 +26,23 @@ use super::members::is_whole;
 use super::slow_disk::SLOW_MEAN_US;
 use super::split::Splitting;
 use crate::blob::BlobStore;
-use crate::coordinator::propose;
+use crate::coordinator::{Coordinator, propose, voters};
 use crate::custody::living_nodes_upgraded;
-use crate::index::command::{CommandOutcome, RootCommand};
+use crate::index::command::RootCommand;
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
 use crate::plan::grow::{grow, is_recoding};
-use crate::plan::replace::{redirect, replace, too_many_down};
+use crate::plan::rebuild::{FetchedBytes, RebuildTracker};
+use crate::plan::replace::{ReplacementPlan, redirect, replace, too_many_down};
 use crate::plan::silence::SilenceTimers;
 use crate::plan::split::{self, ShardSize};
 use crate::plan::targets::{PlanInput, VoterChanges};
 use crate::plan::{Amounts, BalancePlan, Cooldowns, GroupReport, NodeReport, is_stranded, plan};
 
 const INTERVAL: Duration = Duration::from_secs(10);
+/// The time until the next round after one that has ordered some copies of a dead node, while more of them wait. It
+/// doubles with each round that orders none, so that small shards do not leave the disks idle between rounds.
+const REBUILD_INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum time between two automatic splits.
 const SPLIT_COOLDOWN: Duration = Duration::from_secs(600);
@@ -51,6 +57,7 @@ pub type NodeSamples = [(Arc<Heartbeat>, NodeFigures)];
 /// Rebalances the cluster while this node leads the root group.
 pub struct Planner {
     pub member: Arc<Member>,
+    pub coordinator: Arc<Coordinator>,
     pub balancing: Arc<Balancing>,
     pub splitting: Arc<Splitting>,
     pub blobs: BlobStore,
@@ -74,9 +81,7 @@ impl Worker for Planner {
         let history = self.history.take();
         if !self.member.group(GroupId::ROOT).is_ok_and(|root| root.leads()) {
             *self.balancing.last.lock() = None;
-            if self.member.group(GroupId::ROOT).is_ok() {
-                self.balancing.learn_zones().await;
-            }
+            self.balancing.learn_domains().await;
             return Next::Interval;
         }
         let mut history = history.unwrap_or_else(PlannerHistory::new);
@@ -86,8 +91,9 @@ impl Worker for Planner {
             Balance { waits: Some(reason), ..Balance::default() }
         });
         *self.balancing.last.lock() = Some(balance);
+        let next = history.next_round.map_or(Next::Interval, Next::After);
         self.history = Some(history);
-        Next::Interval
+        next
     }
 }
 
@@ -100,6 +106,9 @@ pub struct PlannerHistory {
     silences: SilenceTimers,
     /// The root group's term when `silences` was last updated, and the time.
     watched: (u64, Instant),
+    rebuilds: RebuildTracker,
+    /// The time until the next round, if that is less than [`INTERVAL`].
+    next_round: Option<Duration>,
     sizes: Vec<ShardSize>,
     /// When the last automatic split was requested.
     split: Option<Instant>,
@@ -126,6 +135,9 @@ struct ObservedGroup<'a> {
     whole: Vec<NodeId>,
 }
 
+/// The live nodes that run a group, each with its status there.
+type GroupMembers<'a> = Vec<(&'a (Arc<Heartbeat>, NodeFigures), &'a GroupStatus)>;
+
 impl PlannerHistory {
     pub fn new() -> Self {
         let now = Instant::now();
@@ -136,6 +148,8 @@ impl PlannerHistory {
             groups: BTreeMap::new(),
             silences: SilenceTimers::default(),
             watched: (0, now),
+            rebuilds: RebuildTracker::default(),
+            next_round: None,
             sizes: Vec::new(),
             split: None,
             refused: BTreeMap::new(),
@@ -143,7 +157,7 @@ impl PlannerHistory {
     }
 
     async fn round(&mut self, planner: &Planner) -> Result<Balance, String> {
-        let member = &*planner.member;
+        let (member, waited) = (&*planner.member, self.next_round.take());
         let placing = planner.balancing.placing.lock().await;
         let deadline = Instant::now() + TIMEOUT;
         let root = member.group(GroupId::ROOT).map_err(|error| error.to_string())?;
@@ -155,16 +169,22 @@ impl PlannerHistory {
         let upgrade = living_nodes_upgraded(member).err();
         let paused = planner.balancing.is_paused().then_some(PlacementObstacle::Paused);
         let hold = upgrade.as_ref().map(|_| PlacementObstacle::OlderRelease).or(paused);
-        let zones = planner.balancing.zones.lock().clone();
-        let input = PlanInput { layout: &layout, nodes: &reports, groups: &groups, zones: &zones, hold, splitting };
+        let domains = planner.balancing.domains.all();
+        let input = PlanInput { layout: &layout, nodes: &reports, groups: &groups, domains: &domains, hold, splitting };
         self.watch_silences(member, root.status().term, input);
         self.cancel_stranded(member, input).await;
         let replacing = replace(input, &self.silences, planner.replace_after);
         set_voters(planner, input, &replacing.changes, "replacing a node that is down").await;
+        self.next_round = next_round(&replacing, waited);
         let layout = root.index().layout();
         let input = PlanInput { layout: &layout, ..input };
-        set_voters(planner, input, &redirect(input), "redirecting a copy to a disk with room or to a better zone")
-            .await;
+        set_voters(
+            planner,
+            input,
+            &redirect(input),
+            "redirecting a copy to a disk with room or to a better failure domain",
+        )
+        .await;
         let recoding = if root.index().erasure().enabled { recoding_shards(&groups, &nodes) } else { BTreeSet::new() };
         let layout = root.index().layout();
         let input = PlanInput { layout: &layout, ..input };
@@ -174,6 +194,8 @@ impl PlannerHistory {
         // From here on, the copies that have just been ordered count as moves in progress.
         let layout = root.index().layout();
         let now_ms = self.began.elapsed().as_millis() as u64;
+        let input = PlanInput { layout: &layout, ..input };
+        let rebuilds = self.rebuilds.observe(input, &fetched_bytes(&nodes), &replacing.nodes, now_ms);
         let BalancePlan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
         moves.retain(|step| Some(step.group) != splitting);
         moves.retain(|step| upgrade.is_none() || step.what != MoveKind::Replica);
@@ -197,7 +219,19 @@ impl PlannerHistory {
         }
         let waits = upgrade.map(|pending| pending.to_string());
         let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));
-        Ok(Balance { nodes, moves, next_split, waits, replacements, growth, ..Balance::default() })
+        let (scattering, moves) = moves.into_iter().partition(|step| step.why == MoveReason::Paired);
+        let (scattering, rebuilds) = (TrailingField(Some(scattering)), TrailingField(Some(rebuilds)));
+        Ok(Balance {
+            nodes,
+            moves,
+            next_split,
+            waits,
+            replacements,
+            growth,
+            rebuilds,
+            scattering,
+            ..Balance::default()
+        })
     }
 
     fn watch_silences(&mut self, member: &Member, term: u64, input: PlanInput<'_>) {
@@ -255,13 +289,17 @@ impl PlannerHistory {
         let mut works = Vec::new();
         self.sizes.clear();
         let mut groups = Vec::new();
-        for seen in layout.map.groups.iter().filter_map(|place| observe(place.group, nodes)) {
-            let held =
-                || nodes.iter().flat_map(|(_, figures)| figures.groups.iter().filter(|held| held.group == seen.group));
-            let stored = nodes.iter().filter_map(|(_, figures)| stored_size(figures, seen.group));
+        let mut members: BTreeMap<GroupId, GroupMembers<'_>> = BTreeMap::new();
+        for sample in nodes {
+            sample.0.groups.iter().for_each(|status| members.entry(status.group).or_default().push((sample, status)));
+        }
+        for members in layout.map.groups.iter().filter_map(|place| members.get(&place.group)) {
+            let Some(seen) = observe(members) else { continue };
+            let samples = || members.iter().map(|(sample, _)| *sample);
+            let stored = samples().filter_map(|(_, figures)| stored_size(figures, seen.group));
             let (rows, bytes) = stored.max().unwrap_or_default();
-            let read = held().map(|held| held.reads).sum();
-            let disks = nodes.iter().filter(|(heartbeat, _)| seen.led.voters.contains(&heartbeat.node.id));
+            let read = samples().filter_map(|(_, figures)| held(figures, seen.group)).map(|held| held.reads).sum();
+            let disks = samples().filter(|(heartbeat, _)| seen.led.voters.contains(&heartbeat.node.id));
             let least = |bytes: fn(&Load) -> u64| disks.clone().map(|(heartbeat, _)| bytes(&heartbeat.load)).min();
             let disk = least(|load| load.disk_total);
             let free = least(|load| load.index_disk.map_or(load.disk_free, |index| index.free));
@@ -312,7 +350,7 @@ impl PlannerHistory {
             let full = heartbeat.full || is_full(blobs, load);
             NodeReport {
                 node: heartbeat.node.id,
-                zone: figures.zone.clone(),
+                domain: figures.domain(),
                 weight: figures.weight,
                 has: Amounts {
                     cpu: figures.cpu_millis.into(),
@@ -328,15 +366,36 @@ impl PlannerHistory {
     }
 }
 
+fn next_round(replacing: &ReplacementPlan, waited: Option<Duration>) -> Option<Duration> {
+    let next = if replacing.changes.is_empty() { 2 * waited? } else { REBUILD_INTERVAL };
+    (replacing.has_queue() && next < INTERVAL).then_some(next)
+}
+
+fn fetched_bytes(nodes: &NodeSamples) -> FetchedBytes {
+    let all = nodes.iter().flat_map(|(heartbeat, figures)| {
+        figures.fetched.0.iter().flatten().map(|(group, bytes)| ((heartbeat.node.id, *group), *bytes))
+    });
+    all.collect()
+}
+
+/// A group's entry in one of a node's lists, which are sorted by group.
+fn entry<T>(list: &[T], group: GroupId, key: impl Fn(&T) -> GroupId) -> Option<&T> {
+    list.binary_search_by_key(&group, key).ok().map(|at| &list[at])
+}
+
+fn held(figures: &NodeFigures, group: GroupId) -> Option<&GroupFigures> {
+    entry(&figures.groups, group, |held| held.group)
+}
+
 pub fn storage_of(figures: &NodeFigures, group: GroupId) -> Option<&ShardStorage> {
-    figures.storage.0.iter().flatten().find(|storage| storage.group == group)
+    entry(figures.storage.0.as_ref()?, group, |storage| storage.group)
 }
 
 /// The rows of a group on one node, and its bytes before erasure coding. Data that objects share counts once, as soon as
 /// the node has counted it.
 pub fn distinct_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
-    let held = figures.groups.iter().find(|held| held.group == group)?;
-    let shared = figures.shared.0.iter().flatten().find(|(of, _)| *of == group);
+    let held = held(figures, group)?;
+    let shared = figures.shared.0.as_ref().and_then(|shared| entry(shared, group, |(of, _)| *of));
     Some((held.rows, held.bytes.saturating_sub(shared.map_or(0, |(_, shared)| shared.coded + shared.copied))))
 }
 
@@ -357,11 +416,8 @@ fn recoding_shards(groups: &[GroupReport], nodes: &NodeSamples) -> BTreeSet<Grou
 }
 
 /// A group as its leader reports it; `None` while it has no leader.
-fn observe(group: GroupId, nodes: &NodeSamples) -> Option<ObservedGroup<'_>> {
-    let statuses = || {
-        let of = |heartbeat: &'_ Arc<Heartbeat>| heartbeat.groups.iter().position(|status| status.group == group);
-        nodes.iter().filter_map(move |(heartbeat, _)| Some((heartbeat, &heartbeat.groups[of(heartbeat)?])))
-    };
+fn observe<'a>(members: &GroupMembers<'a>) -> Option<ObservedGroup<'a>> {
+    let statuses = || members.iter().map(|&((heartbeat, _), status)| (heartbeat, status));
     let leaders = statuses().filter(|(_, status)| status.role == RaftRole::Leader);
     let (leader, led) = leaders.max_by_key(|(_, status)| status.term)?;
     let whole = statuses().filter(|(by, status)| {
@@ -369,30 +425,26 @@ fn observe(group: GroupId, nodes: &NodeSamples) -> Option<ObservedGroup<'_>> {
     });
     let mut whole: Vec<NodeId> = whole.map(|(by, _)| by.node.id).collect();
     whole.sort_unstable();
-    Some(ObservedGroup { group, led, leader: leader.node.id, whole })
+    Some(ObservedGroup { group: led.group, led, leader: leader.node.id, whole })
 }
 
 /// Whether the map still places a group as in `planned`. A join, removal or drain since then takes precedence.
 fn is_unchanged(member: &Member, planned: &Layout, group: GroupId) -> bool {
-    member.group(GroupId::ROOT).is_ok_and(|root| root.index().layout().map.group(group) == planned.map.group(group))
+    let root = member.group(GroupId::ROOT).ok().and_then(|root| root.index().root());
+    root.is_some_and(|root| root.layout.map.group(group) == planned.map.group(group))
 }
 
 /// Writes the voters into the shard map, and logs `what` for each group. A pause that has begun since they were
 /// `planned` discards them.
 async fn set_voters(planner: &Planner, planned: PlanInput<'_>, changes: &VoterChanges, what: &str) {
-    let member = &*planner.member;
-    let proposals = changes.iter().map(|(&group, voters)| async move {
-        if planned.hold.is_none() && planner.balancing.is_paused() || !is_unchanged(member, planned.layout, group) {
-            return;
-        }
-        let command = RootCommand::SetVoters { group, voters: voters.clone() };
-        match propose(member, None, command, Instant::now() + TIMEOUT).await {
-            Ok(CommandOutcome::Done) => tracing::info!(%group, ?voters, "{what}"),
-            Ok(outcome) => tracing::info!(%group, ?voters, %outcome, "{what} was refused; will plan again"),
-            Err(error) => tracing::info!(%group, ?voters, %error, "{what} failed; will retry"),
-        }
-    });
-    join_all(proposals).await;
+    if planned.hold.is_none() && planner.balancing.is_paused() {
+        return;
+    }
+    let mut changes = changes.clone();
+    changes.retain(|group, _| is_unchanged(&planner.member, planned.layout, *group));
+    if let Err(error) = voters::set_voters(&planner.coordinator, changes, what, Instant::now() + TIMEOUT).await {
+        tracing::info!(%error, "{what} failed; will plan again");
+    }
 }
 
 async fn carry_out(member: &Member, layout: &Layout, step: &BalanceMove) {
@@ -421,7 +473,7 @@ async fn transfer(member: &Member, group: GroupId, from: NodeId, to: NodeId) -> 
 
 #[cfg(test)]
 mod tests {
-    use holdfast_wire::balance::{GroupFigures, SharedBytes};
+    use holdfast_wire::balance::SharedBytes;
 
     use super::*;
 

@@ -74,8 +74,8 @@ impl ClusterStatus {
                 && self.groups.iter().all(|group| self.unreachable_blobs(group) == 0)
             {
                 advice += &format!(
-                    " If its disk is lost, start it on an empty one to replace it. If it is permanently \
-                     gone, run `holdfast cluster remove {short}`"
+                    " If its disk is lost, start it on an empty one to replace it, or run `holdfast cluster rebuild \
+                     {short}` to rebuild its copies on other nodes now. If it is permanently gone, run `holdfast cluster remove {short}`"
                 );
             }
             self.todo(advice);

@@ -42,6 +42,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 name: info.name.clone(),
                 address: said.map_or(&info.address, |said| &said.node.address).clone(),
                 zone: None,
+                machine: None,
                 alive: heard.is_some_and(|(_, age)| is_alive(*age)),
                 heartbeat_age_ms: heard.map(|(_, age)| *age),
                 unreachable: None,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::balance::{Balance, Growth, Replacement};
+use holdfast_wire::balance::{Balance, FailureDomain, Growth, RebuildProgress, Replacement};
 
 use super::ClusterStatus;
 
@@ -20,10 +20,12 @@ pub struct StatusHistory {
     full: BTreeMap<u64, u64>,
     /// The connection errors of nodes that are down.
     unreachable: BTreeMap<u64, String>,
-    /// The last known zone of each node. Heartbeats do not carry it.
-    zones: BTreeMap<u64, String>,
+    /// The last known failure domain of each node. Heartbeats do not carry it.
+    domains: BTreeMap<u64, FailureDomain>,
     /// The root leader's last plan for the nodes that are down.
     pub(super) replacements: Vec<Replacement>,
+    /// Its last measurement of their rebuilds.
+    pub(super) rebuilds: Vec<RebuildProgress>,
     /// Its last report on the groups that wait for further voters.
     pub(super) growth: Option<Growth>,
 }
@@ -34,10 +36,10 @@ impl StatusHistory {
         self.unreachable = unreachable;
     }
 
-    /// Stores the root leader's plan. Nodes that it omits, because they are down or draining, keep their last known
-    /// zones.
+    /// Stores the root leader's plan. Nodes that it omits keep their last known failure domains.
     pub fn adopt_plan(&mut self, balance: Balance) {
-        self.zones.extend(balance.nodes.into_iter().map(|usage| (usage.node.0, usage.zone)));
+        self.domains.extend(balance.known_domains().into_iter().map(|(node, domain)| (node.0, domain)));
+        self.rebuilds = balance.rebuilds.0.unwrap_or_default();
         self.replacements = balance.replacements.0.unwrap_or_default();
         self.growth = balance.growth.0;
     }
@@ -83,7 +85,7 @@ impl StatusHistory {
         }
         for node in &mut status.nodes {
             node.full_since_ms = self.full.get(&node.id).copied();
-            node.zone = self.zones.get(&node.id).cloned();
+            (node.zone, node.machine) = self.domains.get(&node.id).cloned().map(|it| (it.zone, it.machine)).unzip();
             node.unreachable = self.unreachable.get(&node.id).filter(|_| !node.alive).cloned();
         }
     }

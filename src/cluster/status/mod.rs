@@ -10,6 +10,7 @@ mod identity;
 mod keys;
 pub mod load;
 pub mod placement;
+pub mod rebuild;
 pub mod replication;
 pub mod storage;
 pub mod unreadable;
@@ -25,6 +26,7 @@ pub use facts::leader;
 use feeds::FeedView;
 use history::StatusHistory;
 use load::ClusterLoad;
+use rebuild::RebuildView;
 use replication::ReplicationStatus;
 use storage::StorageStatus;
 use unreadable::UnreadableObjectView;
@@ -74,6 +76,9 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeView>,
     /// The Raft groups, starting with the root group.
     pub groups: Vec<RaftGroupView>,
+    /// The rebuilds of the nodes that are down or were replaced, sorted by id.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rebuilds: Vec<RebuildView>,
     /// Erasure coding and disk usage. Absent until the root group has reported whether erasure coding is on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageStatus>,
@@ -99,6 +104,9 @@ pub struct NodeView {
     /// Its failure domain: empty if it has none, or absent until the root leader has reported it.
     #[serde(default)]
     pub zone: Option<String>,
+    /// Its machine, which is a failure domain within the zone: empty or absent in the same cases.
+    #[serde(default)]
+    pub machine: Option<String>,
     /// Whether a heartbeat arrived in the last 1.5 seconds.
     pub alive: bool,
     /// The age of its last heartbeat, or absent if there has been none.
@@ -243,6 +251,7 @@ impl ClusterStatus {
             todo: Vec::new(),
             nodes: facts::nodes(view),
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
+            rebuilds: Vec::new(),
             storage: None,
             unreadable: Vec::new(),
             clusters: Vec::new(),
@@ -252,6 +261,7 @@ impl ClusterStatus {
         since.update(&mut status, now_ms);
         status.diagnose();
         status.diagnose_placement(&since.replacements, since.growth);
+        status.add_rebuilds(&since.rebuilds, now_ms);
         status.diagnose_identities(view);
         status
     }

@@ -80,7 +80,8 @@ fn blocked_note(what: &str, obstacle: PlacementObstacle) -> PlacementNote {
         PlacementObstacle::NoQuorum => "a group has no leader or no quorum. Restart the nodes that are down",
         PlacementObstacle::NoSpareNode => "there is no spare node. Add a node, or restart one that is down",
         PlacementObstacle::Zones => {
-            "the spare nodes are in zones that have enough copies already. Add a node in another zone"
+            "the spare nodes are in zones or on machines that have enough copies already. Add a node in another \
+             one"
         }
         PlacementObstacle::NoRoom => {
             "no eligible node has room without filling its disk beyond 80 %. Expand the disks, or add a node"

@@ -1,59 +1,91 @@
-//! Reports groups whose copies share a zone. A node without a zone is its own failure domain.
+//! Reports groups whose copies share a zone or a machine, by the planner's own rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ClusterStatus, Health, NodeView, RaftGroupView};
+use holdfast_replica::plan::domains::{Locations, OpenNodes, VoterCounts, may_fail};
+use holdfast_wire::id::NodeId;
 
-impl ClusterStatus {
-    /// Copies that could be spread better degrade the cluster. If they cannot, and one of several zones holds more
-    /// voters than may fail, the cluster is as healthy as its nodes allow, and the operator gets advice.
-    pub(super) fn diagnose_zones(&mut self) {
-        let nodes: BTreeMap<u64, &NodeView> = self.nodes.iter().map(|node| (node.id, node)).collect();
-        let staying = || self.nodes.iter().filter(|node| !node.draining && node.zone.is_some());
-        let several_zones = staying().map(|node| &node.zone).collect::<BTreeSet<_>>().len() > 1;
-        let mut misplaced: BTreeMap<(String, usize, usize), Vec<String>> = BTreeMap::new();
-        let mut dominated: BTreeMap<(String, &str), Vec<String>> = BTreeMap::new();
-        for group in &self.groups {
-            let copies = copies_by_zone(group, &nodes);
-            let crowded = copies.iter().filter(|(_, count)| **count > 1).max_by_key(|(_, count)| **count);
-            let Some((&zone, &count)) = crowded else { continue };
-            let spreads = |node: &NodeView| {
-                let there = node.zone.as_deref().and_then(|zone| copies.get(zone)).copied().unwrap_or(0);
-                node.alive && !group.voters.contains(&node.id) && there + 1 < count
-            };
-            if staying().any(spreads) {
-                misplaced.entry((zone.to_owned(), count, group.voters.len())).or_default().push(group.title());
-            } else if several_zones && 2 * count >= group.voters.len() {
-                let part = if 2 * count > group.voters.len() { "a majority" } else { "half" };
-                dominated.entry((zone.to_owned(), part)).or_default().push(group.title());
-            }
+use super::{ClusterStatus, Health, NodeView};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum DomainKind {
+    Zone,
+    Machine,
+}
+
+impl DomainKind {
+    fn word(self) -> &'static str {
+        match self {
+            Self::Zone => "zone",
+            Self::Machine => "machine",
         }
-        for ((zone, count, of), groups) in misplaced {
-            let groups = self.listed(&groups);
-            self.problem(Health::Degraded, format!("{count} of {of} copies share zone {zone}: {groups}"));
-            self.todo(
-                "wait for rebalancing to spread the copies across zones; if they stay, `holdfast cluster plan` shows \
-                 whether it is paused or blocked",
-            );
+    }
+
+    /// Empty if the node has none, or it is unknown.
+    fn name(self, node: &NodeView) -> &str {
+        match self {
+            Self::Zone => node.zone.as_deref().unwrap_or_default(),
+            Self::Machine => node.machine.as_deref().unwrap_or_default(),
         }
-        for ((zone, part), groups) in dominated {
-            let groups = self.listed(&groups);
-            self.todo(format!(
-                "add or restart a node in another zone: zone {zone} holds {part} of the copies of {groups}, which \
-                 would lose quorum and any erasure-coded objects with that zone"
-            ));
+    }
+
+    fn count(self, counts: VoterCounts) -> usize {
+        match self {
+            Self::Zone => counts.zone,
+            Self::Machine => counts.machine,
         }
     }
 }
 
-/// The number of the group's voters in each named zone.
-fn copies_by_zone<'a>(group: &RaftGroupView, nodes: &BTreeMap<u64, &'a NodeView>) -> BTreeMap<&'a str, usize> {
-    let mut copies = BTreeMap::new();
-    let zones = group.voters.iter().filter_map(|voter| nodes.get(voter).copied()?.zone.as_deref());
-    for zone in zones.filter(|zone| !zone.is_empty()) {
-        *copies.entry(zone).or_default() += 1;
+impl ClusterStatus {
+    /// Copies that could be spread better degrade the cluster. If they cannot, and one of several zones or machines holds
+    /// more voters than may fail, the cluster is as healthy as its nodes allow, and the operator gets advice.
+    pub(super) fn diagnose_zones(&mut self) {
+        use DomainKind::{Machine, Zone};
+        let nodes: BTreeMap<NodeId, &NodeView> = self.nodes.iter().map(|node| (NodeId(node.id), node)).collect();
+        let locations = Locations::new(nodes.iter().map(|(id, node)| (*id, Zone.name(node), Machine.name(node))));
+        let staying = || nodes.iter().filter(|(_, node)| !node.draining && node.zone.is_some());
+        let open = OpenNodes::new(staying().filter(|(_, node)| node.alive).map(|(id, _)| (*id, locations.of(*id))));
+        let has_several = |kind: &DomainKind| BTreeSet::from_iter(staying().map(|(_, node)| kind.name(node))).len() > 1;
+        let kinds: Vec<DomainKind> = [Machine, Zone].into_iter().filter(has_several).collect();
+        let mut misplaced: BTreeMap<(DomainKind, String, usize, usize), Vec<String>> = BTreeMap::new();
+        let mut dominated: BTreeMap<(DomainKind, String, &str), Vec<String>> = BTreeMap::new();
+        for group in &self.groups {
+            let voters = Vec::from_iter(group.voters.iter().map(|id| (NodeId(*id), locations.of(NodeId(*id)))));
+            // The name of a voter's zone or machine and the number of voters there, if it has company.
+            let shared = |kind: DomainKind, voter: NodeId| {
+                let count = kind.count(locations.of(voter).shared_with(voters.iter().map(|(_, place)| *place)));
+                let name = kind.name(nodes.get(&voter)?);
+                (count > 1 && !name.is_empty()).then_some((count, kind, name))
+            };
+            if let Some((voter, _)) = open.misplaced(&voters).into_iter().max_by_key(|(_, crowding)| *crowding) {
+                if let Some((count, kind, name)) = shared(Machine, voter).or_else(|| shared(Zone, voter)) {
+                    misplaced.entry((kind, name.to_owned(), count, voters.len())).or_default().push(group.title());
+                }
+                continue;
+            }
+            let fullest = kinds.iter().filter_map(|kind| voters.iter().filter_map(|(id, _)| shared(*kind, *id)).max());
+            for (count, kind, name) in fullest.filter(|(count, ..)| *count > may_fail(voters.len())) {
+                let part = if 2 * count > voters.len() { "a majority" } else { "half" };
+                dominated.entry((kind, name.to_owned(), part)).or_default().push(group.title());
+            }
+        }
+        for ((kind, name, count, of), groups) in misplaced {
+            let (groups, kind) = (self.listed(&groups), kind.word());
+            self.problem(Health::Degraded, format!("{count} of {of} copies share {kind} {name}: {groups}"));
+            self.todo(format!(
+                "wait for rebalancing to spread the copies across {kind}s; if they stay, `holdfast cluster plan` shows \
+                 whether it is paused or blocked"
+            ));
+        }
+        for ((kind, name, part), groups) in dominated {
+            let (groups, kind) = (self.listed(&groups), kind.word());
+            self.todo(format!(
+                "add or restart a node in another {kind}: {kind} {name} holds {part} of the copies of {groups}, which \
+                 would lose quorum and any erasure-coded objects with that {kind}"
+            ));
+        }
     }
-    copies
 }
 
 #[cfg(test)]
@@ -68,12 +100,18 @@ mod tests {
     }
 
     fn with_voters(voters: u64, zones: &str) -> ClusterStatus {
+        on_machines(voters, zones, "")
+    }
+
+    /// Each digit of `machines` is the machine of a node.
+    fn on_machines(voters: u64, zones: &str, machines: &str) -> ClusterStatus {
         let mut status = ClusterStatus::of(&healthy());
         status.groups.iter_mut().for_each(|group| group.voters = (1..=voters).collect());
         let model = status.nodes[0].clone();
         let node = |(id, letter): (u64, char)| {
             let zone = (letter != '?').then(|| letter.to_ascii_lowercase().to_string().replace('-', ""));
-            NodeView { id, zone, alive: !letter.is_ascii_uppercase(), ..model.clone() }
+            let machine = machines.chars().nth(id as usize - 1).map(String::from);
+            NodeView { id, zone, machine, alive: !letter.is_ascii_uppercase(), ..model.clone() }
         };
         status.nodes = (1..).zip(zones.chars()).map(node).collect();
         status.diagnose_zones();
@@ -105,6 +143,19 @@ mod tests {
             let todo = with_voters(6, zones).todo;
             assert!(todo[0].contains(&format!("zone a holds {part} of the copies")), "{todo:?}");
         }
+    }
+
+    #[test]
+    fn machines_are_reported_with_and_without_zones() {
+        for zones in ["-------", "aaaaaaa", "aaabbbb"] {
+            let problems = on_machines(6, zones, "1112344").problems;
+            assert_eq!(problems, ["3 of 6 copies share machine 1: all groups"], "{zones}");
+            let unavoidable = on_machines(6, zones, "1112341");
+            assert_eq!(unavoidable.health, Health::Ok, "{zones}");
+            assert!(unavoidable.todo.iter().any(|it| it.contains("machine 1 holds half")), "{:?}", unavoidable.todo);
+        }
+        assert_eq!(on_machines(6, "aabbbba", "1122341").health, Health::Ok, "even zones would endanger machine 1");
+        assert_eq!(on_machines(3, "----", "1111").todo, Vec::<String>::new(), "there is only one machine");
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! The metrics of the whole cluster, derived from the status that this process sees.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
+use crate::cluster::status::rebuild::RebuildView;
 use crate::cluster::status::storage::StorageStatus;
 use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
 
@@ -11,6 +13,8 @@ use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGr
 type Gauge<Read> = (&'static str, &'static str, Read);
 /// Returns `None` if the node has not reported the value.
 type OfNode = fn(&NodeView) -> Option<u64>;
+/// Returns `None` while the value is unknown.
+type OfRebuild = fn(&RebuildView) -> Option<u64>;
 type OfGroup = fn(&RaftGroupView) -> u64;
 type OfMember = fn(&RaftGroupView, &MemberView) -> u64;
 
@@ -40,6 +44,15 @@ const NODES: &[Gauge<OfNode>] = &[
         Some(node.load.as_ref()?.memory_bytes)
     }),
     ("holdfast_node_in_flight", "Requests in flight on the node.", |node| Some(node.load.as_ref()?.in_flight.into())),
+];
+
+const REBUILDS: &[Gauge<OfRebuild>] = &[
+    ("holdfast_rebuild_bytes", "Size of the copies of a node that is down or was replaced.", |it| Some(it.bytes)),
+    ("holdfast_rebuild_remaining_bytes", "Bytes of those copies that are not rebuilt yet.", |it| Some(it.bytes_left)),
+    ("holdfast_rebuild_remaining_copies", "Groups in which that node still votes.", |it| Some(it.copies_left.into())),
+    ("holdfast_rebuild_expected_end_timestamp_seconds", "When the rebuild ends at its present rate, if known.", |it| {
+        Some(it.expected_end_ms? / 1000)
+    }),
 ];
 
 const GROUPS: &[Gauge<OfGroup>] = &[
@@ -81,6 +94,11 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
             help,
             status.nodes.iter().filter_map(|node| Some((vec![("node", node.name.clone())], read(node)?))),
         )?;
+    }
+    // A disk that replaced another may fail before the rebuild has ended. A name must have only one sample.
+    let newest: BTreeMap<&String, &RebuildView> = status.rebuilds.iter().map(|it| (&it.name, it)).collect();
+    for (name, help, read) in REBUILDS {
+        page.gauge(name, help, newest.values().filter_map(|it| Some((vec![("node", it.name.clone())], read(it)?))))?;
     }
     for (name, help, read) in GROUPS {
         page.gauge(name, help, status.groups.iter().map(|group| (vec![("group", group.id.to_string())], read(group))))?;

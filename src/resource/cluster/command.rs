@@ -54,7 +54,7 @@ enum ClusterAction {
         /// Print JSON, like `-o json`
         #[arg(long)]
         json: bool,
-        /// Go ahead even if one zone then holds more voters of a group than may fail
+        /// Go ahead even if one zone or machine then holds more voters of a group than may fail
         #[arg(long)]
         allow_shared_zones: bool,
     },
@@ -65,7 +65,7 @@ enum ClusterAction {
         /// Do not ask for confirmation
         #[arg(long)]
         yes: bool,
-        /// Go ahead even if one zone then holds more voters of a group than may fail
+        /// Go ahead even if one zone or machine then holds more voters of a group than may fail
         #[arg(long)]
         allow_shared_zones: bool,
     },

@@ -37,7 +37,7 @@ Turning it off again needs room for whole copies.";
 #[serde(deny_unknown_fields)]
 pub struct SwitchErasure {
     pub enabled: bool,
-    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    /// Go ahead even if one zone or machine then holds more voters of a group than may fail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_shared_zones: bool,
 }
@@ -47,7 +47,7 @@ pub struct SwitchErasure {
 #[serde(deny_unknown_fields)]
 pub struct ReplicationFactor {
     pub replicas: u8,
-    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    /// Go ahead even if one zone or machine then holds more voters of a group than may fail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_shared_zones: bool,
 }

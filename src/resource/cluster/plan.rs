@@ -113,10 +113,12 @@ impl ClusterPlan {
     /// Replaces node ids with names.
     pub fn of(balance: &Balance, view: &ClusterView) -> Self {
         let name = |id: NodeId| name(view, id);
+        let domains = balance.known_domains();
         let used = |busy: &holdfast_wire::balance::NodeUsage| {
             let [cpu, memory, disk, replicas, leaders] = busy.used;
             let (node, zone, weight) = (name(busy.node), busy.zone.clone(), busy.weight);
-            NodeUtilization { node, zone, weight, cpu, memory, disk, replicas, leaders }
+            let machine = domains.get(&busy.node).map(|domain| domain.machine.clone()).unwrap_or_default();
+            NodeUtilization { node, zone, machine, weight, cpu, memory, disk, replicas, leaders }
         };
         let planned = |step: &BalanceMove| {
             let (from, to) = (name(step.from), name(step.to));
@@ -132,7 +134,7 @@ impl ClusterPlan {
             paused: balance.paused,
             waits_for: balance.waits.clone(),
             nodes: balance.nodes.iter().map(used).collect(),
-            moves: balance.moves.iter().map(planned).collect(),
+            moves: balance.moves.iter().chain(balance.scattering.0.iter().flatten()).map(planned).collect(),
             split: balance.split.as_ref().map(|split| ShardSplit::of(split, view)),
             next_split: balance.next_split.map(PlannedSplit::of),
             replacements: replacements.map(PlacementNote::into_text).collect(),
@@ -196,13 +198,14 @@ impl fmt::Display for ClusterPlan {
             }
         }
         let rows = self.nodes.iter().map(|node| {
-            let zone = if node.zone.is_empty() { "–" } else { &node.zone };
-            let mut cells = vec![node.node.clone(), zone.to_owned(), node.weight.to_string()];
+            let or_dash = |name: &str| if name.is_empty() { "–" } else { name }.to_owned();
+            let mut cells = vec![node.node.clone(), or_dash(&node.zone), node.weight.to_string()];
             let used = [node.cpu, node.memory, node.disk, node.replicas, node.leaders];
             cells.extend(used.map(|percent| format!("{percent} %")));
+            cells.push(or_dash(&node.machine));
             cells
         });
-        let header = ["NODE", "ZONE", "WEIGHT", "CPU", "MEMORY", "DISK", "COPIES", "LEADERS"];
+        let header = ["NODE", "ZONE", "WEIGHT", "CPU", "MEMORY", "DISK", "COPIES", "LEADERS", "MACHINE"];
         write!(f, "\n{}", table(header, rows))
     }
 }
@@ -272,8 +275,11 @@ fn name(view: &ClusterView, id: NodeId) -> String {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeUtilization {
     pub node: String,
-    /// Its failure domain. If empty, the node is a failure domain of its own.
+    /// Its failure domain. If empty, its machine is a failure domain of its own.
     pub zone: String,
+    /// Its machine within the zone. If empty, the node shares none.
+    #[serde(default)]
+    pub machine: String,
     pub weight: u32,
     /// Averaged over the last minutes, as is `memory`.
     pub cpu: u32,
@@ -299,7 +305,8 @@ pub struct PlannedMove {
 fn why(why: MoveReason, from: &str, to: &str) -> String {
     match why {
         MoveReason::Draining => format!("{from} is being drained"),
-        MoveReason::Zones => format!("{from} is in the same zone as another copy"),
+        MoveReason::Zones => format!("{from} shares its zone or machine with another copy"),
+        MoveReason::Paired => format!("{from} shares too many groups with one other node for a fast rebuild"),
         MoveReason::Busier { with, from: much, to: less } => {
             let with = match with {
                 Resource::Cpu => "CPU",

@@ -1,4 +1,4 @@
-//! `holdfast cluster drain`, `drained`, `fit` and `remove`.
+//! `holdfast cluster drain`, `drained`, `rebuild`, `fit` and `remove`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Subcommand, value_parser};
 use tokio::time::{Instant, sleep};
 
-use super::{DrainNode, RemoveNode, ordinal, safety};
+use super::{DrainNode, RemoveNode, machine, ordinal, safety};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::RemovalRisk;
 use crate::cluster::status::drain::DrainProgress;
@@ -28,7 +28,7 @@ const NODE_IS_OLDER: &str = "the responding node runs an older release that can 
 pub enum NodeAction {
     /// Move all replicas and leaderships off a node, and wait for completion
     Drain {
-        /// Node name or id
+        /// Node name or id, or a machine for all its nodes
         node: String,
         /// Return immediately; use `cluster drained --wait` to wait later
         #[arg(long)]
@@ -36,13 +36,13 @@ pub enum NodeAction {
         /// Cancel the drain, so that the node receives replicas again
         #[arg(long)]
         cancel: bool,
-        /// Go ahead even if one zone then holds more voters of a group than may fail
+        /// Go ahead even if one zone or machine then holds more voters of a group than may fail
         #[arg(long)]
         allow_shared_zones: bool,
     },
     /// Check whether the drain of a node is complete; fails if the node is not being drained
     Drained {
-        /// Node name or id [default: the `name` setting]
+        /// Node name or id, or a machine for all its nodes [default: the `name` setting]
         node: Option<String>,
         /// Wait for the drain to complete, as a pod's stop hook; succeeds at once if the node is not being drained, so
         /// its success does not allow giving up the disk
@@ -53,16 +53,24 @@ pub enum NodeAction {
         #[arg(value_parser = value_parser!(u64).range(0..=600))]
         linger: u64,
     },
+    /// Rebuild the copies of a dead disk on the other nodes now, without waiting for `replace-after`
+    Rebuild {
+        /// Name or id of a node that is down, or a machine for all its nodes that are down
+        node: String,
+        /// Go ahead even if one zone or machine then holds more voters of a group than may fail
+        #[arg(long)]
+        allow_shared_zones: bool,
+    },
     /// Prepare to scale down a StatefulSet: drain the nodes numbered COUNT and above
     #[command(visible_alias = "scale-down")]
     Fit {
-        /// Number of nodes to keep: NAME-0 to NAME-(COUNT-1)
+        /// Number of nodes, or of machines with several disks, to keep: NAME-0 to NAME-(COUNT-1)
         #[arg(value_parser = value_parser!(u64).range(1..=1000))]
         count: u64,
         /// After the drain: remove each of these nodes from the cluster as soon as it has stopped
         #[arg(long)]
         remove: bool,
-        /// Go ahead even if one zone then holds more voters of a group than may fail
+        /// Go ahead even if one zone or machine then holds more voters of a group than may fail
         #[arg(long)]
         allow_shared_zones: bool,
     },
@@ -77,7 +85,7 @@ pub enum NodeAction {
         /// Remove the node immediately; objects whose only copy is on it are lost
         #[arg(long, visible_alias = "allow-data-loss")]
         lose_data: bool,
-        /// Go ahead even if one zone then holds more voters of a group than may fail
+        /// Go ahead even if one zone or machine then holds more voters of a group than may fail
         #[arg(long)]
         allow_shared_zones: bool,
     },
@@ -86,17 +94,25 @@ pub enum NodeAction {
 impl NodeAction {
     pub async fn run(self, client: &AdminClient) -> CommandResult {
         match self {
-            Self::Drain { node, cancel: true, .. } => client.post(DRAIN_PATH, &drain_request(&node, false)).await?,
-            Self::Drain { node, no_wait, allow_shared_zones, .. } => {
-                start_drains(client, &node, &[], allow_shared_zones).await?;
-                if !no_wait {
-                    watch(client, &node, WaitMode::JustStarted).await?;
+            Self::Drain { node, cancel: true, .. } => {
+                for node in select(client, &node).await? {
+                    client.post(DRAIN_PATH, &drain_request(&node.name, false)).await?;
                 }
             }
+            Self::Drain { node, no_wait, allow_shared_zones, .. } => {
+                let nodes = select(client, &node).await?;
+                start_drains(client, nodes.iter().collect(), allow_shared_zones).await?;
+                for node in nodes.iter().filter(|_| !no_wait) {
+                    watch(client, &node.name, WaitMode::JustStarted).await?;
+                }
+            }
+            Self::Rebuild { node, allow_shared_zones } => rebuild(client, &node, allow_shared_zones).await?,
             Self::Drained { node, wait, linger } => {
                 let node = node.as_deref().or(client.name());
                 let node = node.ok_or_else(|| failed("specify a node, or set HOLDFAST_NAME"))?;
-                watch(client, node, if wait { WaitMode::Wait } else { WaitMode::Once }).await?;
+                for node in select(client, node).await? {
+                    watch(client, &node.name, if wait { WaitMode::Wait } else { WaitMode::Once }).await?;
+                }
                 sleep(Duration::from_secs(linger)).await;
             }
             Self::Fit { count, remove: false, allow_shared_zones } => {
@@ -139,14 +155,38 @@ fn drain_request(node: &str, drain: bool) -> DrainNode {
     DrainNode { node: node.to_owned(), drain, together_with: Vec::new(), allow_shared_zones: false }
 }
 
-/// Starts draining `node` together with `others`.
+/// The node with this name or id, or all nodes of the machine with this name.
+async fn select(client: &AdminClient, text: &str) -> Result<Vec<NodeView>, CommandError> {
+    Ok(machine::select(&client.status().await?, text).map_err(failed)?.into_iter().cloned().collect())
+}
+
+/// Drains the selected nodes that are down. Their copies can then only be rebuilt.
+async fn rebuild(client: &AdminClient, text: &str, allow_shared_zones: bool) -> Result<(), CommandError> {
+    let mut nodes = select(client, text).await?;
+    nodes.retain(|node| !node.alive);
+    if nodes.is_empty() {
+        return Err(failed(format!("{text} is not down: run `holdfast cluster drain {text}` to move its copies")));
+    }
+    start_drains(client, nodes.iter().collect(), allow_shared_zones).await?;
+    for NodeView { name, .. } in nodes {
+        Stdout.line(format!(
+            "{name} is being drained, so its copies are rebuilt now: `holdfast cluster status` shows the progress"
+        ));
+    }
+    Ok(())
+}
+
+/// Starts draining all `nodes`, or none.
 async fn start_drains(
     client: &AdminClient,
-    node: &str,
-    others: &[String],
+    mut nodes: Vec<&NodeView>,
     allow_shared_zones: bool,
 ) -> Result<(), CommandError> {
-    let (status, nodes) = (client.status().await?, || std::iter::once(node).chain(others.iter().map(String::as_str)));
+    // Nodes that are down come first, because they can block the drain of a live node until they are draining.
+    nodes.sort_by_key(|node| node.alive);
+    let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
+    let Some((node, others)) = names.split_first() else { return Ok(()) };
+    let (status, nodes) = (client.status().await?, || names.iter());
     nodes().try_for_each(|node| leaving(&status, node).map(drop))?;
     let request = DrainNode { together_with: others.to_vec(), allow_shared_zones, ..drain_request(node, true) };
     match client.post(DRAIN_PATH, &request).await {
@@ -217,12 +257,8 @@ async fn drain_from(client: &AdminClient, count: u64, allow_shared_zones: bool) 
     let beyond = ordinal::beyond(&status, count).map_err(failed)?;
     // Start all drains before waiting, so that no replicas move to a node that is also leaving.
     // A drain that has lost its target may be waiting for the consent to shared zones.
-    let mut starting: Vec<_> = beyond.iter().filter(|node| !node.draining || allow_shared_zones).collect();
-    // Nodes that are down come first, because they can block the drain of a live node until they are draining.
-    starting.sort_by_key(|node| node.alive);
-    if let [first, others @ ..] = &starting.iter().map(|node| node.name.clone()).collect::<Vec<_>>()[..] {
-        start_drains(client, first, others, allow_shared_zones).await?;
-    }
+    let starting = beyond.iter().copied().filter(|node| !node.draining || allow_shared_zones).collect();
+    start_drains(client, starting, allow_shared_zones).await?;
     for node in &beyond {
         watch(client, &node.name, WaitMode::JustStarted).await?;
     }

@@ -2,6 +2,7 @@
 //! handover test.
 
 pub mod command;
+mod machine;
 mod ordinal;
 pub mod routes;
 mod safety;
@@ -30,7 +31,7 @@ pub struct DrainNode {
     /// Further nodes, by name or id. Either all drains start or none does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub together_with: Vec<String>,
-    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    /// Go ahead even if one zone or machine then holds more voters of a group than may fail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_shared_zones: bool,
 }
@@ -50,7 +51,7 @@ pub struct RemoveNode {
     /// Take one step and respond with the progress. The node is removed only when `state` is `removed`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub no_wait: bool,
-    /// Go ahead even if one zone then holds more voters of a group than may fail.
+    /// Go ahead even if one zone or machine then holds more voters of a group than may fail.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_shared_zones: bool,
 }

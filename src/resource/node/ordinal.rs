@@ -1,4 +1,5 @@
 //! Finds the nodes that a scale-down removes, if they are numbered like the pods of a StatefulSet (`holdfast-0`, …).
+//! The nodes of a pod with several disks (`holdfast-0-disk1`, …) have the number of their machine.
 
 use crate::cluster::status::{ClusterStatus, NodeView};
 
@@ -14,12 +15,15 @@ pub enum NodeNumberingError {
 
 /// The nodes numbered `count` and above, highest first.
 pub fn beyond(status: &ClusterStatus, count: u64) -> Result<Vec<&NodeView>, NodeNumberingError> {
-    if count < u64::from(status.copies) {
-        return Err(NodeNumberingError::TooFew { wanted: count, copies: status.copies });
+    // The number of nodes that stay, or that there will be once the cluster has grown.
+    let per_pod = status.nodes.iter().filter(|node| pod_name(node) == pod_name(&status.nodes[0])).count().max(1);
+    let wanted = count.saturating_mul(per_pod as u64);
+    if wanted < u64::from(status.copies) {
+        return Err(NodeNumberingError::TooFew { wanted, copies: status.copies });
     }
     let mut numbered = Vec::new();
     for node in &status.nodes {
-        let split = node.name.rsplit_once('-').and_then(|(series, number)| Some((series, number.parse().ok()?)));
+        let split = pod_name(node).rsplit_once('-').and_then(|(series, number)| Some((series, number.parse().ok()?)));
         let (series, number): (&str, u64) = split.ok_or_else(|| NodeNumberingError::Name(node.name.clone()))?;
         numbered.push((series, number, node));
     }
@@ -31,6 +35,11 @@ pub fn beyond(status: &ClusterStatus, count: u64) -> Result<Vec<&NodeView>, Node
     numbered.retain(|(_, number, _)| *number >= count);
     numbered.sort_by_key(|(_, number, _)| std::cmp::Reverse(*number));
     Ok(numbered.into_iter().map(|(.., node)| node).collect())
+}
+
+fn pod_name(node: &NodeView) -> &str {
+    let names_it = |machine: &&str| node.name.strip_prefix(machine).is_some_and(|disk| disk.starts_with('-'));
+    node.machine.as_deref().filter(|machine| !machine.is_empty()).filter(names_it).unwrap_or(&node.name)
 }
 
 #[cfg(test)]
@@ -45,6 +54,15 @@ mod tests {
         status.nodes = names.iter().enumerate().map(named).collect();
         status.copies = 3;
         status
+    }
+
+    #[test]
+    fn the_disks_of_a_pod_leave_together() {
+        let mut pods = status(&["db-0-disk1", "db-0-disk2", "db-1-disk1", "db-1-disk2", "db-2-disk1", "db-2-disk2"]);
+        assert!(matches!(beyond(&pods, 3), Err(NodeNumberingError::Name(_))), "their machines are not known yet");
+        pods.nodes.iter_mut().for_each(|node| node.machine = Some(node.name[..4].to_owned()));
+        assert_eq!(Vec::from_iter(beyond(&pods, 2).unwrap().iter().map(|node| node.id)), [4, 5]);
+        assert_eq!(beyond(&pods, 1), Err(NodeNumberingError::TooFew { wanted: 2, copies: 3 }));
     }
 
     #[test]

@@ -130,7 +130,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::PutOnMajority
         | PlantedBug::FallbackSkipped
         | PlantedBug::SeatsUnchecked => Finder::Seeds(Scenario::Recode),
-        PlantedBug::ZonesIgnored | PlantedBug::SpaceIgnored => Finder::Seeds(Scenario::Zones),
+        PlantedBug::ZonesIgnored | PlantedBug::MachinesIgnored | PlantedBug::SpaceIgnored => {
+            Finder::Seeds(Scenario::Zones)
+        }
         PlantedBug::LostAsFetching => Finder::Seeds(Scenario::Recode),
         PlantedBug::MarkerIgnored => Finder::Seeds(Scenario::Disks),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),

@@ -1,6 +1,7 @@
-//! Checks every change of the shard map against the true zones and disks, with arithmetic of its own.
+//! Checks every change of the shard map against the true zones, machines and disks, with arithmetic of its own.
 //!
-//! *Zones spread*: no change makes the loss of one zone worse for a group when a better node could have been chosen.
+//! *Zones spread*: no change makes the loss of one zone or machine worse for a group when a better node could have been
+//! chosen.
 //! *Homes fit*: no shard is sent to a disk that is too small for it.
 
 use holdfast_wire::heartbeat::Layout;
@@ -37,10 +38,31 @@ impl HomeChecker {
     }
 }
 
-/// The most of `voters` that the loss of one zone takes.
-pub fn worst_loss(cluster: &Cluster, voters: &[NodeId]) -> usize {
-    let zones: Vec<u8> = voters.iter().filter_map(|id| Some(cluster.setup.zone(machine(cluster, *id)?))).collect();
-    zones.iter().map(|zone| zones.iter().filter(|other| *other == zone).count()).max().unwrap_or(0)
+/// The most voters of a group that the loss of one zone takes, and the most that the loss of one machine takes.
+#[derive(Clone, Copy, Debug)]
+pub struct WorstLoss {
+    zone: usize,
+    machine: usize,
+}
+
+impl WorstLoss {
+    /// Whether it is worse in either respect.
+    pub fn is_worse_than(self, other: Self) -> bool {
+        self.zone > other.zone || self.machine > other.machine
+    }
+
+    fn at_least(self, other: Self) -> Self {
+        Self { zone: self.zone.max(other.zone), machine: self.machine.max(other.machine) }
+    }
+}
+
+pub fn worst_loss(cluster: &Cluster, voters: &[NodeId]) -> WorstLoss {
+    let [zone, machine] = [0, 1].map(|kind| {
+        let domains: Vec<u8> =
+            voters.iter().filter_map(|id| cluster.setup.domain(machine(cluster, *id)?)[kind]).collect();
+        domains.iter().map(|one| domains.iter().filter(|other| *other == one).count()).max().unwrap_or(0)
+    });
+    WorstLoss { zone, machine }
 }
 
 fn machine(cluster: &Cluster, node: NodeId) -> Option<usize> {
@@ -78,14 +100,15 @@ fn spreads(
     let is_better = |spare: &NodeId| {
         let voters: Vec<_> =
             place.voters.iter().map(|voter| if *voter == newcomer { *spare } else { *voter }).collect();
-        worst_loss(cluster, &voters) < loss
+        let other = worst_loss(cluster, &voters);
+        !other.is_worse_than(loss) && loss.is_worse_than(other.at_least(worst_loss(cluster, before)))
     };
     match layout.nodes.iter().map(|node| node.id).filter(is_spare).find(is_better) {
-        Some(better) if loss > worst_loss(cluster, before) => Err(format!(
-            "zones spread: group {} goes from {before:?} to {:?}, of which one zone has {loss}, although node {better} \
+        Some(better) => Err(format!(
+            "zones spread: group {} goes from {before:?} to {:?}, with {loss:?}, although node {better} \
              would be better than node {newcomer}",
             place.group, place.voters
         )),
-        _ => Ok(()),
+        None => Ok(()),
     }
 }

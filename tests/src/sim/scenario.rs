@@ -72,7 +72,8 @@ pub enum Scenario {
     Sites,
     /// Erasure coding is turned on, off and on again while syncs hang, and shards then grow, heal, move or split.
     Recode,
-    /// Nodes in uneven zones, some with small disks, join, are drained and are removed, and shards get more voters.
+    /// Nodes in uneven zones and machines, some with small disks, join, are drained and are removed, and shards get
+    /// more voters.
     Zones,
     /// Nodes have their blobs on a second disk, and either disk is lost, rolled back, swapped or unmounted.
     Disks,

@@ -13,6 +13,17 @@ pub const MACHINES_MAX: usize = 9;
 /// The size of a small disk in bytes. No shard fits on it.
 pub const SMALL_DISK: u64 = 64 << 10;
 
+/// Which failure domains the nodes are configured with. The nodes are drawn into three sets.
+#[derive(Clone, Copy, Debug)]
+enum DomainPlan {
+    /// A set is a zone.
+    Zones,
+    /// A set is a machine, and there are no zones.
+    Machines,
+    /// A set is a machine. The first is in one zone, and the other two in another.
+    Nested,
+}
+
 /// How a cluster is set up.
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
@@ -37,8 +48,9 @@ pub struct Setup {
     pub ack_all: bool,
     /// The slowest disk's time per blob, in milliseconds. Uploads alone keep it less than half busy.
     slowest_ms: u64,
-    /// The zone of each machine.
+    /// The set of each node, and what it stands for.
     zones: [u8; MACHINES_MAX],
+    domains: DomainPlan,
     /// Which machines have a [`SMALL_DISK`].
     small: [bool; MACHINES_MAX],
     /// The seed of the run.
@@ -64,6 +76,7 @@ impl Setup {
             ack_all: rng.percent(50),
             slowest_ms: *rng.pick(&[1, 10, 40]),
             zones: std::array::from_fn(|at| at as u8 % 3),
+            domains: DomainPlan::Zones,
             small: [false; MACHINES_MAX],
             seed,
         };
@@ -81,6 +94,8 @@ impl Setup {
                 backlog: 6,
                 slowest_ms: 5,
                 zones,
+                domains: [DomainPlan::Zones, DomainPlan::Machines, DomainPlan::Zones, DomainPlan::Nested]
+                    [seed as usize % 4],
                 small,
                 ..fixed
             };
@@ -123,9 +138,15 @@ impl Setup {
         Self { nodes, peers: nodes, replicas, gateways, shards: 1, ..Self::draw(options) }
     }
 
-    /// The zone of machine `at`.
-    pub fn zone(&self, at: usize) -> u8 {
-        self.zones[at % MACHINES_MAX]
+    /// The settings `zone` and `machine` of node `at`, as numbers. Nodes with the same `machine` are simulated apart,
+    /// because the scenario that has them stops none.
+    pub fn domain(&self, at: usize) -> [Option<u8>; 2] {
+        let set = self.zones[at % MACHINES_MAX];
+        match self.domains {
+            DomainPlan::Zones => [Some(set), None],
+            DomainPlan::Machines => [None, Some(set)],
+            DomainPlan::Nested => [Some(set.min(1)), Some(set)],
+        }
     }
 
     /// The size of the disk of machine `at` in bytes, if it is limited.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::balance::FailureDomain;
 use crate::bucket::Bucket;
 use crate::configuration::{BucketChange, Document};
 use crate::erasure::ErasureRefusal;
@@ -18,7 +19,7 @@ use crate::trailing::TrailingField;
 use crate::usage::QuotaShare;
 
 /// What placement needs to know about a node that sends no heartbeats yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinReport {
     pub zone: String,
     /// The size of the disk in bytes; 0 if it is unknown.
@@ -27,6 +28,13 @@ pub struct JoinReport {
     pub disk_free: u64,
     /// The disk of the log and the index, if the blobs have their own.
     pub index_disk: TrailingField<IndexDisk>,
+    pub machine: TrailingField<String>,
+}
+
+impl JoinReport {
+    pub fn domain(&self) -> FailureDomain {
+        FailureDomain { zone: self.zone.clone(), machine: self.machine.0.clone().unwrap_or_default() }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

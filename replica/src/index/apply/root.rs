@@ -57,8 +57,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         RootCommand::Join { node } => Ok(join(draft, node)),
         RootCommand::RemoveNode { node } => erasure::keeping_voters(draft, |draft| remove_node(draft, node)),
         RootCommand::SetVoters { group, voters } => {
-            erasure::keeping_voters(draft, |draft| set_voters(draft, group, voters))
+            erasure::keeping_voters(draft, |draft| set_voters(draft, vec![(group, voters)]))
         }
+        RootCommand::SetVotersOfGroups { voters } => erasure::keeping_voters(draft, |draft| set_voters(draft, voters)),
         RootCommand::UpdateNode { node } => update_node(draft, node),
         RootCommand::DrainNode { node, drain } => {
             erasure::keeping_voters(draft, |draft| drain_node(draft, node, drain))
@@ -370,25 +371,26 @@ fn unseat(layout: &mut Layout, node: NodeId) -> Result<(), RootRefusal> {
     Ok(())
 }
 
-fn set_voters(draft: &mut Draft<'_>, group: GroupId, mut voters: Vec<NodeId>) -> Result<CommandOutcome, RootRefusal> {
+fn set_voters(draft: &mut Draft<'_>, wanted: Vec<(GroupId, Vec<NodeId>)>) -> Result<CommandOutcome, RootRefusal> {
     let root = draft.root();
-    let Some(place) = root.layout.map.group(group) else { return Ok(CommandOutcome::None) };
-    if voters.is_empty() {
-        return Err(RootRefusal::TooFewNodes);
+    let nodes: BTreeSet<NodeId> = root.layout.nodes.iter().map(|known| known.id).collect();
+    let mut changes = BTreeMap::new();
+    for (group, mut voters) in wanted {
+        let Some(place) = root.layout.map.group(group) else { return Ok(CommandOutcome::None) };
+        if voters.is_empty() {
+            return Err(RootRefusal::TooFewNodes);
+        }
+        if !voters.iter().all(|voter| nodes.contains(voter)) {
+            return Err(RootRefusal::NoSuchNode);
+        }
+        voters.sort_unstable();
+        voters.dedup();
+        if place.voters != voters {
+            changes.insert(group, voters);
+        }
     }
-    if !voters.iter().all(|voter| root.layout.nodes.iter().any(|known| known.id == *voter)) {
-        return Err(RootRefusal::NoSuchNode);
-    }
-    voters.sort_unstable();
-    voters.dedup();
-    if place.voters != voters {
-        change_layout(draft, root, |place| {
-            let ours = place.group == group;
-            if ours {
-                place.voters.clone_from(&voters);
-            }
-            ours
-        });
+    if !changes.is_empty() {
+        change_layout(draft, root, |place| changes.remove(&place.group).map(|voters| place.voters = voters).is_some());
     }
     Ok(CommandOutcome::Done)
 }

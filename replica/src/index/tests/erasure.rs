@@ -34,13 +34,30 @@ fn no_shard_gets_fewer_voters_while_erasure_coding_is_on() {
 
     let before = cluster.index.layout();
     let fewer = |group| RootCommand::SetVoters { group, voters: vec![NodeId(2), NodeId(3)] };
-    for command in [remove(2), fewer(GroupId(1))] {
+    let both = |shard: &[u64]| RootCommand::SetVotersOfGroups {
+        voters: vec![(GroupId::ROOT, vec![NodeId(2)]), (GroupId(1), shard.iter().copied().map(NodeId).collect())],
+    };
+    assert_eq!(cluster.apply(both(&[2, 3, 9])), CommandOutcome::RootRefused(RootRefusal::NoSuchNode));
+    for command in [remove(2), fewer(GroupId(1)), both(&[2, 3])] {
         assert_eq!(cluster.apply(command), refused(ErasureRefusal::FewerVoters));
         assert_eq!(cluster.index.layout(), before);
     }
     assert_eq!(cluster.apply(fewer(GroupId::ROOT)), CommandOutcome::Done, "the root group has no fragments");
     cluster.apply(RootCommand::SetErasure { enabled: false });
     assert_eq!(cluster.apply(remove(2)), CommandOutcome::Done);
+}
+
+#[test]
+fn one_entry_changes_the_voters_of_several_groups() {
+    let mut cluster = Cluster::new(4, &[1, 2, 3]);
+    let (before, wanted) = (cluster.index.layout().map, [2, 3, 4].map(NodeId).to_vec());
+    let voters = before.groups.iter().map(|place| (place.group, wanted.clone())).collect();
+    assert_eq!(cluster.apply(RootCommand::SetVotersOfGroups { voters }), CommandOutcome::Done);
+    let after = cluster.index.layout().map;
+    assert_eq!(after.epoch.0, before.epoch.0 + 1);
+    for (old, new) in before.groups.iter().zip(&after.groups) {
+        assert_eq!((&new.voters, new.epoch.0), (&wanted, old.epoch.0 + 1));
+    }
 }
 
 #[test]

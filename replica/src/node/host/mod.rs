@@ -113,7 +113,7 @@ impl Host {
             settings: ReportedSettings {
                 bootstraps: config.bootstrap == Bootstrap::Auto,
                 commit: config.commit.clone(),
-                zone: config.zone.clone(),
+                domain: config.domain(),
                 weight: config.weight,
                 cpu_millis: config.cpu_millis,
                 memory_limit: config.memory_limit,
@@ -229,7 +229,8 @@ impl Host {
     /// Announces a graceful shutdown and transfers every leadership, for at most two seconds.
     pub async fn hand_over(&self) {
         self.handler.health.set_stopping();
-        transfer_all(self.member()).await;
+        // The other nodes of this machine are probably stopping too.
+        transfer_all(self.member(), &self.handler.balancing.domains.on_machine(&self.config.domain())).await;
     }
 
     /// Ends the heartbeats, stops the groups and closes the log.

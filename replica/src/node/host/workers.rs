@@ -52,6 +52,7 @@ impl Host {
         workers.spawn(EncodingWorker::new(erasure()));
         workers.spawn(Planner {
             member: member(),
+            coordinator: handler.coordinator.clone(),
             balancing: handler.balancing.clone(),
             splitting: handler.splitting.clone(),
             blobs: blobs(),

@@ -111,3 +111,30 @@ async fn groups_grow_one_by_one_to_a_raised_replication_factor() {
     cluster.whole_again(4).await;
     assert!(stand.has(0, SHARD));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_root_leader_knows_the_machine_that_is_down_after_a_restart_of_all() {
+    // Four machines with two disks each.
+    let mut cluster = Cluster::prepare(8, NodeConfig { replace_after: AFTER, ..NodeConfig::default() });
+    let start = async |cluster: &mut Cluster, nodes: std::ops::Range<usize>| {
+        for at in nodes {
+            cluster.config.machine = format!("m{}", at / 2);
+            cluster.start_node(at).await;
+        }
+    };
+    start(&mut cluster, 0..8).await;
+    cluster.wait_ready().await;
+    let all_know = |cluster: &Cluster| (0..8).all(|at| cluster.host(at).handler.balancing.domains.all().len() == 8);
+    cluster.until_planned("every node knows the machines", |_| all_know(&cluster)).await;
+    (0..8).for_each(|at| cluster.cut_power(at));
+    start(&mut cluster, 2..8).await;
+    let domains = cluster.balance(None).await.known_domains();
+    assert_eq!([1, 2].map(|node| &domains[&NodeId(node)].machine[..]), ["m0", "m0"]);
+
+    let is_lost = |balance: &Balance| balance.rebuilds.0.iter().flatten().any(|it| it.name.as_deref() == Some("n1"));
+    cluster.until_planned("its copies are missed", is_lost).await;
+    cluster.until_planned("they are rebuilt", |balance| balance.rebuilds.0 == Some(Vec::new())).await;
+    for place in &cluster.host(2).member().layout().map.groups {
+        assert_eq!(Vec::from_iter(place.voters.iter().map(|voter| (voter.0 - 1) / 2)), [1, 2, 3]);
+    }
+}

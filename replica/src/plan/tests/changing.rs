@@ -104,8 +104,9 @@ fn a_new_cluster_spreads_each_group_over_its_machines_and_uses_all_of_them() {
         layout.copies = copies;
         layout.map.groups.iter_mut().for_each(|place| place.voters.clear());
         let machine = |node: &NodeId| (node.0 - 1) / 12;
-        let zones = layout.nodes.iter().map(|node| (node.name.clone(), machine(&node.id).to_string())).collect();
-        first::place(&mut layout, &zones);
+        let report = |node: &NodeId| JoinReport { zone: machine(node).to_string(), ..JoinReport::default() };
+        let reports = layout.nodes.iter().map(|node| (node.name.clone(), report(&node.id))).collect();
+        first::place(&mut layout, &reports, &BTreeMap::new()).unwrap();
         for place in &layout.map.groups {
             let mut counts = BTreeMap::<u64, usize>::new();
             place.voters.iter().for_each(|voter| *counts.entry(machine(voter)).or_default() += 1);

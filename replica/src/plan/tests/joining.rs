@@ -20,12 +20,13 @@ fn joined(zones: &str, voters: &[u64]) -> World {
 }
 
 #[test]
-fn a_replacement_keeps_the_copies_for_which_it_is_a_safe_place() {
+fn a_replacement_keeps_its_share_of_the_copies_for_which_it_is_a_safe_place() {
     let moved = |groups: &[u32]| Ok(groups.iter().map(|group| (*group, ids(&[1, 2, 4]))).collect());
     let too_small = Err(DiskTooSmall { needed: 3 << 30, usable: 2 << 30 });
     for (case, zones, gib, expected) in [
-        ("an emptier node is no reason to move", "abcc", 4.0, moved(&[])),
-        ("another node takes what exceeds 80 %", "abcc", 3.0, moved(&[2])),
+        ("another node shares the rebuild", "abcc", 100.0, moved(&[1])),
+        ("another node takes what exceeds 80 %", "abcc", 2.0, moved(&[1, 2])),
+        ("no other node is as safe", "abca", 100.0, moved(&[])),
         ("it is in the zone of another voter", "abac", 100.0, moved(&[0, 1, 2])),
         ("redundancy comes before the limit", "abc", 3.0, moved(&[])),
         ("its disk cannot hold them", "abc", 2.0, too_small.clone()),

@@ -11,8 +11,8 @@ use crate::plan::replace::{ReplacementPlan, redirect, replace, too_many_down};
 use crate::plan::silence::SilenceTimers;
 use crate::plan::targets::{PlanInput, VoterChanges};
 
-const AFTER: Duration = Duration::from_secs(60);
-pub static NO_ZONES: BTreeMap<NodeId, String> = BTreeMap::new();
+pub const AFTER: Duration = Duration::from_secs(60);
+pub static NO_DOMAINS: BTreeMap<NodeId, FailureDomain> = BTreeMap::new();
 
 pub fn ids(nodes: &[u64]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
@@ -21,13 +21,13 @@ pub fn ids(nodes: &[u64]) -> Vec<NodeId> {
 impl World {
     pub fn input(&self) -> PlanInput<'_> {
         let (layout, nodes, groups) = (&self.layout, &self.nodes[..], &self.groups[..]);
-        PlanInput { layout, nodes, groups, zones: &NO_ZONES, hold: None, splitting: None }
+        PlanInput { layout, nodes, groups, domains: &NO_DOMAINS, hold: None, splitting: None }
     }
 
     /// Gives each node the zone of its letter, and returns the zones.
-    pub fn locate(&mut self, zones: &str) -> BTreeMap<NodeId, String> {
-        self.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.to_string());
-        self.nodes.iter().map(|node| (node.node, node.zone.clone())).collect()
+    pub fn locate(&mut self, zones: &str) -> BTreeMap<NodeId, FailureDomain> {
+        self.nodes.iter_mut().zip(zones.chars()).for_each(|(node, zone)| node.domain.zone = zone.to_string());
+        self.nodes.iter().map(|node| (node.node, node.domain.clone())).collect()
     }
 
     pub fn without(mut self, down: &[u64]) -> Self {
@@ -45,7 +45,7 @@ impl World {
 }
 
 /// The plan after the nodes that are down have been watched for `seconds`.
-fn watched(input: PlanInput<'_>, seconds: u64, after: Duration) -> ReplacementPlan {
+pub fn watched(input: PlanInput<'_>, seconds: u64, after: Duration) -> ReplacementPlan {
     let live = input.live();
     let down = input.layout.nodes.iter().filter(|node| !live.contains(&node.id));
     let down: Vec<_> = down.map(|node| (node.id, None)).collect();
@@ -105,7 +105,7 @@ fn zones_decide_where_a_copy_may_go() {
         let mut world = World::new(5, &[[1, 2, 3]]);
         let last_seen = world.locate(zones);
         let world = world.without(&[3]);
-        let input = PlanInput { zones: if known { &last_seen } else { &NO_ZONES }, ..world.input() };
+        let input = PlanInput { domains: if known { &last_seen } else { &NO_DOMAINS }, ..world.input() };
         assert_eq!(outcome(input), expected, "{zones}, known: {known}");
     }
 }
@@ -121,7 +121,7 @@ fn a_disk_or_one_of_four_machines_is_replaced_but_not_one_of_three() {
         let mut world = World::new(zones.len() as u64, &[[1, 3, 5], [2, 4, 6]]);
         let last_seen = world.locate(zones);
         let world = world.without(down);
-        assert_eq!(outcome(PlanInput { zones: &last_seen, ..world.input() }), expected, "{zones} without {down:?}");
+        assert_eq!(outcome(PlanInput { domains: &last_seen, ..world.input() }), expected, "{zones} without {down:?}");
     }
 }
 
@@ -228,7 +228,7 @@ fn one_of_four_machines_with_twelve_disks_is_replaced_but_not_two_halves() {
     let outcome_without = |down: Vec<u64>| {
         let mut world = World::new(48, &groups);
         let last_seen = world.locate(&zones);
-        outcome(PlanInput { zones: &last_seen, ..world.without(&down).input() })
+        outcome(PlanInput { domains: &last_seen, ..world.without(&down).input() })
     };
     assert_eq!(outcome_without((1..=12).collect()), Ok(vec![13, 25, 37]));
     let halves = (1..=6).chain(19..=24).collect();

@@ -38,15 +38,15 @@ fn world() -> World {
     let old = NODES - NEW;
     let voters: Vec<[u64; 3]> = (0..u64::from(GROUPS))
         .map(|group| {
-            // Three zones, filled round-robin.
-            let seat = |zone: u64| 1 + zone * (old / 3) + group % (old / 3);
+            // Three zones, filled round-robin. Each round pairs other nodes.
+            let seat = |zone: u64| 1 + zone * (old / 3) + (group + zone * (group / (old / 3))) % (old / 3);
             [seat(0), seat(1), seat(2)]
         })
         .collect();
     let mut world = World::new(NODES, &voters);
     for node in &mut world.nodes {
         let zone = if node.node.0 > old { node.node.0 % 3 } else { (node.node.0 - 1) * 3 / old };
-        node.zone = format!("zone {zone}");
+        node.domain.zone = format!("zone {zone}");
         node.has = Amounts { cpu: 16_000.0, memory: 64.0 * GIB, disk: DISK };
         node.free = DISK;
     }

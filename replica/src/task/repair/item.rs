@@ -48,7 +48,8 @@ pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>
 
 /// `coded` tells that a fragment is called for, or is in the way of a copy.
 async fn transfer(custody: &Custody, group: &RaftGroup, blob: BlobId, corrupt: bool, coded: bool) -> RepairOutcome {
-    let (ask, sources) = (BlobQuery { group: group.id(), blob }, sources(custody, group.id()));
+    let ask = BlobQuery { group: group.id(), blob };
+    let sources = sources(custody, ask);
     let has_seats = || !group.index().coding().seats.is_empty();
     if !coded {
         match fetch_copy(custody, ask, corrupt, &sources).await {

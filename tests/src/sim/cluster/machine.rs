@@ -116,8 +116,18 @@ impl Cluster {
     /// The configuration of replica number `at`.
     pub fn node_config(&self, at: usize) -> NodeConfig {
         let (name, address) = peer(at);
-        let zone = format!("zone-{}", self.setup.zone(at));
-        NodeConfig { name, data: "/data".into(), zone, listen: address.clone(), address, ..self.config.clone() }
+        let [zone, machine] = self.setup.domain(at);
+        let zone = zone.map(|zone| format!("zone-{zone}")).unwrap_or_default();
+        let machine = machine.map(|machine| format!("machine-{machine}")).unwrap_or_default();
+        NodeConfig {
+            name,
+            data: "/data".into(),
+            zone,
+            machine,
+            listen: address.clone(),
+            address,
+            ..self.config.clone()
+        }
     }
 
     /// Starts a replica that is not running.

@@ -55,7 +55,7 @@ impl JobContext {
     }
 
     /// `holdfast cluster drain` without flags; whether it was accepted. It must not cost a group its tolerance of a lost
-    /// zone, and a refusal must change nothing.
+    /// zone or machine, and a refusal must change nothing.
     async fn drain_safely(&self, at: usize, id: NodeId) -> Result<bool, String> {
         let (subject, before) = (format!("drain {} safely", name(at)), self.layout());
         let refusal = loop {
@@ -74,13 +74,16 @@ impl JobContext {
         let worse = self.with_cluster(move |site| {
             let mut places = before.map.groups.iter().zip(after.map.groups);
             places
-                .find(|(old, new)| worst_loss(site.cluster, &new.voters) > worst_loss(site.cluster, &old.voters))
+                .find(|(old, new)| {
+                    worst_loss(site.cluster, &new.voters).is_worse_than(worst_loss(site.cluster, &old.voters))
+                })
                 .map(|(_, new)| new)
         });
         match worse.await {
-            Some(place) => {
-                Err(format!("zones spread: the drain of {} shares a zone without consent: {place:?}", name(at)))
-            }
+            Some(place) => Err(format!(
+                "zones spread: the drain of {} shares a zone or machine without consent: {place:?}",
+                name(at)
+            )),
             None => Ok(refusal.is_none()),
         }
     }

@@ -1,0 +1,126 @@
+//! Measures how far the copies of each lost node have been rebuilt, and estimates the rest.
+//!
+//! A copy is complete once its group no longer has the lost node as a voter. Until then, the bytes count that its
+//! successor has fetched. The totals live in the root leader's memory, so a new leader begins with what is left.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use holdfast_wire::balance::{RebuildProgress, Replacement};
+use holdfast_wire::id::{GroupId, NodeId};
+
+use super::GroupReport;
+use super::replace::is_stuck;
+use super::targets::PlanInput;
+
+/// The rate is the mean over this time.
+const WINDOW_MS: u64 = 300_000;
+
+/// The bytes that each node has fetched for each of its groups.
+pub type FetchedBytes = BTreeMap<(NodeId, GroupId), u64>;
+
+/// The nodes that are down or were replaced, and that still vote somewhere.
+#[derive(Debug, Default)]
+pub struct RebuildTracker {
+    /// A node that has been replaced is no longer in the layout.
+    names: BTreeMap<NodeId, String>,
+    lost: BTreeMap<NodeId, LostNode>,
+}
+
+#[derive(Debug, Default)]
+struct LostNode {
+    copies: BTreeMap<GroupId, LostCopy>,
+    /// The time in milliseconds and the rebuilt bytes of the recent rounds in which copies were moving.
+    samples: VecDeque<(u64, u64)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LostCopy {
+    bytes: u64,
+    fetched: u64,
+    successor: Option<NodeId>,
+    complete: bool,
+}
+
+impl RebuildTracker {
+    /// Adds a round of the planner, at `now_ms` on a monotonic clock.
+    pub fn observe(
+        &mut self,
+        input: PlanInput<'_>,
+        fetched: &FetchedBytes,
+        replacements: &[Replacement],
+        now_ms: u64,
+    ) -> Vec<RebuildProgress> {
+        let live = input.live();
+        self.lost.retain(|node, _| !live.contains(node));
+        for (node, lost) in &mut self.lost {
+            for (group, copy) in &mut lost.copies {
+                copy.complete = input.report(*group).map_or(copy.complete, |report| !report.voters.contains(node));
+                copy.successor = None;
+            }
+        }
+        for report in input.groups {
+            for &node in report.voters.iter().filter(|voter| !live.contains(voter)) {
+                let (bytes, successor) = (report.takes.disk as u64, successor(input, report, node));
+                let successor = successor.filter(|successor| live.contains(successor));
+                let fetched = successor.and_then(|successor| fetched.get(&(successor, report.group)));
+                let copy =
+                    LostCopy { bytes, fetched: fetched.map_or(0, |it| bytes.min(*it)), successor, complete: false };
+                self.lost.entry(node).or_default().copies.insert(report.group, copy);
+            }
+        }
+        self.lost.retain(|_, lost| lost.copies.values().any(|copy| !copy.complete));
+        self.names.retain(|node, _| self.lost.contains_key(node));
+        self.names.extend(input.layout.nodes.iter().map(|node| (node.id, node.name.clone())));
+        // A group without a leader may have a copy of any size on a lost node.
+        let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
+        let progress = self.lost.iter_mut().map(|(&node, lost)| {
+            let can_end = all_report && !replacements.iter().any(|state| state.node == node && is_stuck(state));
+            lost.progress(node, self.names.get(&node).cloned(), can_end, now_ms)
+        });
+        progress.collect()
+    }
+}
+
+/// The node that is to take the vote of `lost`. Voters that leave and that arrive are matched in the order of their IDs.
+fn successor(input: PlanInput<'_>, report: &GroupReport, lost: NodeId) -> Option<NodeId> {
+    let wanted = &input.layout.map.group(report.group)?.voters;
+    let position = report.voters.iter().filter(|voter| !wanted.contains(voter)).position(|voter| *voter == lost)?;
+    wanted.iter().copied().filter(|voter| !report.voters.contains(voter)).nth(position)
+}
+
+impl LostNode {
+    fn progress(&mut self, node: NodeId, name: Option<String>, can_end: bool, now_ms: u64) -> RebuildProgress {
+        let left: Vec<LostCopy> = self.copies.values().copied().filter(|copy| !copy.complete).collect();
+        let successors: Vec<NodeId> = left.iter().filter_map(|copy| copy.successor).collect();
+        let bytes: u64 = self.copies.values().map(|copy| copy.bytes).sum();
+        let bytes_left: u64 = left.iter().map(|copy| copy.bytes - copy.fetched).sum();
+        let bytes_per_second = match successors.is_empty() {
+            true => {
+                self.samples.clear();
+                None
+            }
+            false => self.rate(now_ms, bytes - bytes_left),
+        };
+        RebuildProgress {
+            node,
+            name,
+            copies: self.copies.len() as u32,
+            copies_left: left.len() as u32,
+            copies_moving: successors.len() as u32,
+            receivers: BTreeSet::from_iter(successors).len() as u32,
+            bytes,
+            bytes_left,
+            bytes_per_second,
+            seconds_left: bytes_per_second.filter(|rate| can_end && *rate > 0).map(|rate| bytes_left.div_ceil(rate)),
+        }
+    }
+
+    /// Adds a sample, and returns the bytes per second since the oldest one.
+    fn rate(&mut self, now_ms: u64, rebuilt: u64) -> Option<u64> {
+        // The figure falls when a successor restarts, or a shard shrinks. Earlier samples then say nothing.
+        self.samples.retain(|(at_ms, before)| at_ms + WINDOW_MS >= now_ms && *before <= rebuilt);
+        self.samples.push_back((now_ms, rebuilt));
+        let (since_ms, before) = self.samples[0];
+        ((rebuilt - before) * 1000).checked_div(now_ms - since_ms)
+    }
+}

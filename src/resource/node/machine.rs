@@ -1,0 +1,54 @@
+//! Finds the nodes that a command means by the name of a node or of a machine.
+
+use std::collections::BTreeSet;
+
+use crate::cluster::status::{ClusterStatus, NodeView};
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SelectionError {
+    #[error("node {0} does not exist")]
+    Unknown(String),
+    /// Leaving that node out could make a drain look complete.
+    #[error("node {wanted} does not exist, and the machine of {node} is not known yet: try again in 20 seconds")]
+    Unreported { wanted: String, node: String },
+    #[error("several zones have a machine {0}: name its nodes one by one")]
+    Ambiguous(String),
+}
+
+/// The node with this name or id, or else all nodes of the machine with this name.
+pub fn select<'a>(status: &'a ClusterStatus, text: &str) -> Result<Vec<&'a NodeView>, SelectionError> {
+    if let Some(node) = status.node(text) {
+        return Ok(vec![node]);
+    }
+    let is_on_it = |node: &&NodeView| !text.is_empty() && node.machine.as_deref() == Some(text);
+    let nodes: Vec<&NodeView> = status.nodes.iter().filter(is_on_it).collect();
+    if let Some(node) = status.nodes.iter().find(|node| node.alive && node.machine.is_none()) {
+        return Err(SelectionError::Unreported { wanted: text.to_owned(), node: node.name.clone() });
+    }
+    match BTreeSet::from_iter(nodes.iter().map(|node| &node.zone)).len() {
+        0 => Err(SelectionError::Unknown(text.to_owned())),
+        1 => Ok(nodes),
+        _ => Err(SelectionError::Ambiguous(text.to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::status::tests::healthy;
+
+    #[test]
+    fn a_machine_means_all_its_nodes_or_none() {
+        let mut status = ClusterStatus::of(&healthy());
+        status.nodes.iter_mut().zip(["a", "a"]).for_each(|(node, machine)| node.machine = Some(machine.to_owned()));
+        let ids =
+            |status: &ClusterStatus, text| select(status, text).map(|all| Vec::from_iter(all.iter().map(|it| it.id)));
+        assert_eq!(ids(&status, "n2"), Ok(vec![2]));
+        assert!(matches!(ids(&status, "a"), Err(SelectionError::Unreported { .. })));
+        status.nodes[2].machine = Some(String::new());
+        assert_eq!(ids(&status, "a"), Ok(vec![1, 2]));
+        assert_eq!(ids(&status, ""), Err(SelectionError::Unknown(String::new())));
+        status.nodes[0].zone = Some("east".to_owned());
+        assert_eq!(ids(&status, "a"), Err(SelectionError::Ambiguous("a".to_owned())));
+    }
+}
