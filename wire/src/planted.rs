@@ -156,7 +156,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 73] = [
+    pub const ALL: [(&'static str, Self); 74] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
