@@ -48,6 +48,9 @@ pub fn main(release: Release) -> ExitCode {
     if minio::is_selected(arguments.first()) {
         return process::minio::main(release, &arguments[1..]);
     }
+    if arguments.get(1).is_some_and(|command| command == process::machine::node::COMMAND) {
+        return process::machine::node::main(release);
+    }
     let command = match Cli::parse(release, arguments) {
         Ok(command) => command,
         Err(error) if error.exit_code() == 0 || error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {

@@ -19,10 +19,12 @@ const KEPT = 150;
 /** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number, members: {lost_blobs?: number}[]}} Group */
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
-/** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage}} Status */
+/** @typedef {{machine: string, path: string, node: string, state: "ok" | "starting" | "failed" | "unknown", detail: string | null}} Disk */
+/** @typedef {{name: string, bytes: number, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
+/** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
 
 const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
-const STATES = /** @type {const} */ ({ silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
+const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
 
 /** CPU usage of each node since the page was opened.
  * @type {Map<string, number[]>} */
@@ -61,26 +63,43 @@ async function watchLags(box, left) {
 }
 
 /** @param {Status} status */
-function shown({ health, problems, doing, todo, nodes, groups, storage }) {
+function shown({ health, problems, doing, todo, nodes, groups, storage, disks = [], rebuilds = [] }) {
   const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, line)))) : null;
   const shards = groups.filter(({ kind }) => kind !== "root");
   const whole = groups.filter(({ copies, copies_wanted, members }) => copies >= copies_wanted && !members.some(({ lost_blobs }) => lost_blobs)).length;
   return [
     el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
     el("div", { class: "troubles" }, part("Problems", problems), part("In progress", doing), part("Action required", todo)),
+    repairs(disks, rebuilds),
     el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Node"), el("th", { scope: "col" }, "CPU"),
       el("th", { scope: "col", class: "minor number" }, "Memory"), el("th", { scope: "col" }, "Disk"), el("th", { scope: "col", class: "minor number" }, "Groups led"))),
-    el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length)))),
+    el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length, disks.find((disk) => disk.node === node.name))))),
     el("p", { class: "hint" }, `${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
     storage?.object_bytes ? el("p", { class: "hint" }, `Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
   ];
 }
 
-/** @param {Node} node @param {number} leads */
-function row({ name, alive, draining, not_ready, version, load }, leads) {
-  const state = !alive ? "silent" : not_ready ? "starting" : draining ? "leaving" : "well";
+/** Failed disks, and the progress of rebuilding the data of lost nodes.
+ * @param {Disk[]} disks @param {Rebuild[]} rebuilds */
+function repairs(disks, rebuilds) {
+  const failed = disks.filter(({ state }) => state === "failed");
+  if (!failed.length && !rebuilds.length) return null;
+  const named = (/** @type {Disk} */ { path, machine }) => `${path} on ${machine}`;
+  const rebuild = (/** @type {Rebuild} */ { name, bytes_left, percent, expected_end_ms }) => {
+    const disk = disks.find(({ node }) => node === name);
+    const end = expected_end_ms ? `expected to end by ${exact(expected_end_ms)}` : "the end is not known yet";
+    return el("label", {}, `Rebuild of ${disk ? named(disk) : name}: ${percent}% complete, ${size(bytes_left)} left; ${end}.`, el("progress", { max: 100, value: percent }));
+  };
+  return el("section", { class: "card" }, el("h2", {}, "Failed disks and rebuilds"),
+    failed.map((disk) => el("p", {}, el("strong", {}, named(disk)), ` has failed: ${disk.detail}`)), rebuilds.map(rebuild));
+}
+
+/** @param {Node} node @param {number} leads @param {Disk | undefined} disk */
+function row({ name, alive, draining, not_ready, version, load }, leads, disk) {
+  const state = disk?.state === "failed" ? "failed" : !alive ? "silent" : not_ready ? "starting" : draining ? "leaving" : "well";
   const used = load ? load.disk_total_bytes - load.disk_free_bytes : 0;
-  return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]} · ${version}`)),
+  return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]} · ${version}`),
+    disk ? el("small", {}, `${disk.machine}:${disk.path}`) : null),
     el("td", {}, load && alive ? [plot(seen.get(name) ?? []), `${(load.cpu_millis / 1000).toFixed(1)} cores`] : "–"),
     el("td", { class: "minor number" }, load && alive ? size(load.memory_bytes) : "–"),
     el("td", {}, load && load.disk_total_bytes ? [el("meter", { min: 0, max: load.disk_total_bytes, high: 0.85 * load.disk_total_bytes, optimum: 0, value: used, "aria-label": `${size(used)} of ${size(load.disk_total_bytes)} used` }), `${size(load.disk_free_bytes)} free`, load.index_disk_free_bytes == null ? "" : `, index disk ${size(load.index_disk_free_bytes)} free`] : "–"),

@@ -189,7 +189,8 @@ def restricted(form, where, document):
     for volume in spec.get("volumes", []):
         kinds = set(volume) - {"name"}
         must(len(kinds) == 1 and kinds <= allowed, f"volume {volume['name']} must be of one allowed kind, is {kinds}")
-    volumes |= {claim["metadata"]["name"] for claim in document["spec"].get("volumeClaimTemplates", [])}
+    claims = {claim["metadata"]["name"] for claim in document["spec"].get("volumeClaimTemplates", [])}
+    volumes |= claims
     for container in spec["containers"] + spec.get("initContainers", []):
         context = container.get("securityContext", {})
         must(context.get("allowPrivilegeEscalation") is False, "must not allow privilege escalation")
@@ -203,7 +204,7 @@ def restricted(form, where, document):
         must("memory" in container["resources"]["limits"], "must limit memory")
         for mount in container.get("volumeMounts", []):
             must(mount["name"] in volumes, f"mounts {mount['name']}, which is no volume")
-            must(mount["name"] == "data" or mount.get("readOnly"), f"must mount {mount['name']} read-only")
+            must(mount["name"] in {"data", *claims} or mount.get("readOnly"), f"must mount {mount['name']} read-only")
         names = [entry["name"] for entry in container.get("env", [])]
         must(len(names) == len(set(names)), "names an environment variable twice")
         for at, entry in enumerate(container.get("env", [])):

@@ -95,6 +95,28 @@ def volumes():
     must(("Job", "shop-pre-upgrade") in grown, "drain surplus pods while the StatefulSet is deleted")
 
 
+def disks():
+    two = {"disks": 2, "metadata": {"storage": "1Gi"}}
+    made, single = render({"replicas": two}, KUBERNETES, {}), render({}, KUBERNETES, {})
+    container = pod(made)["containers"][0]
+    env = {entry["name"]: entry.get("value") for entry in container["env"]}
+    claims = [claim["metadata"]["name"] for claim in made["StatefulSet", "shop"]["spec"]["volumeClaimTemplates"]]
+    mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
+    must([mounts[claim] for claim in claims] == ["/disks/disk1", "/disks/disk2", env["HOLDFAST_DISKS_METADATA"]], "mount every volume")
+    must(env["HOLDFAST_DISKS"] == "/disks/disk{1...2}", "list the disks")
+    must(not {"HOLDFAST_DATA", "HOLDFAST_SHARDS", "HOLDFAST_DISKS_CHECK"} & set(env), "leave the defaults of `disks` alone")
+
+    def change(release, **values):
+        return upgrade(release, replicas(release), {"replicas": values})
+
+    must(isinstance(change(made, **two), dict), "upgrade a release with several disks")
+    must("--cascade=orphan" in change(made, **two | {"disks": 3}), "say how to add disks")
+    must("grep /metadata-" in change(made, disks=2, metadata={"storage": "2Gi"}), "grow only the metadata volumes")
+    kept = render({"replicas": two, "secretName": "ours"}, cluster={"PersistentVolumeClaim/data-shop-0": {"metadata": {}}})
+    for refused in (change(single, disks=2), change(made), change(made, disks=2), kept):
+        must("would not find their data" in refused, "refuse a change of layout")
+
+
 def scale_down():
     made = render({"replicas": {"count": 5}}, KUBERNETES, {})
 
@@ -111,4 +133,5 @@ def check():
     if shutil.which("helm"):
         peer_tls()
         volumes()
+        disks()
         scale_down()

@@ -1805,6 +1805,21 @@ spec:
       for: 5m
       labels:
         severity: warning
+    - alert: HoldfastDiskFailed
+      annotations:
+        description: '{{ with printf "holdfast_disk_failure_info{node=%q}" $labels.node
+          | query }}Cause: {{ first . | label "cause" }}.{{ end }} {{- with printf
+          "min(100 * (1 - holdfast_rebuild_remaining_bytes{node=%q} / (holdfast_rebuild_bytes
+          > 0)))" $labels.node | query }} Its data is {{ first . | value | printf
+          "%.0f" }}% rebuilt.{{ end }} {{- with printf "max(holdfast_rebuild_expected_end_timestamp_seconds{node=%q})"
+          $labels.node | query }} The rebuild is expected to end at {{ first . | value
+          | humanizeTimestamp }}.{{ end }}'
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfailed
+        summary: Disk {{ $labels.path }} of machine {{ $labels.machine }} has failed.
+      expr: max by (machine, path, node) (holdfast_disk_failed) == 1
+      for: 1m
+      labels:
+        severity: warning
     - alert: HoldfastNoLeader
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnoleader

@@ -120,7 +120,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 27] = [
+const PAGES: [&str; 28] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -137,6 +137,7 @@ const PAGES: [&str; 27] = [
     include_str!("../../docs/install-linux.md"),
     include_str!("../../docs/install-openshift.md"),
     include_str!("../../docs/moving-in.md"),
+    include_str!("../../docs/one-service-per-disk.md"),
     include_str!("../../docs/operations.md"),
     include_str!("../../docs/other-clusters.md"),
     include_str!("../../docs/performance.md"),

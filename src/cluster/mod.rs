@@ -2,6 +2,7 @@
 
 mod error;
 pub mod keys;
+pub mod machines;
 mod place;
 mod samplers;
 pub mod status;

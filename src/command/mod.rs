@@ -24,6 +24,9 @@ pub const FAILED: u8 = 1;
 /// The exit code for invalid arguments or settings.
 pub const USAGE_ERROR: u8 = 2;
 
+/// The start of the line with which a command or process fails.
+pub const ERROR_PREFIX: &str = "holdfast: ";
+
 pub type AnyError = Box<dyn std::error::Error>;
 pub type CommandResult = Result<ExitCode, CommandError>;
 
@@ -70,7 +73,7 @@ pub fn failed(error: impl Into<AnyError>) -> CommandError {
 
 /// Prints the error to stderr and returns the exit code.
 pub fn print_error(code: u8, error: &dyn fmt::Display) -> ExitCode {
-    Stderr.line(format!("holdfast: {error}"));
+    Stderr.line(format!("{ERROR_PREFIX}{error}"));
     ExitCode::from(code)
 }
 

@@ -6,7 +6,7 @@ use holdfast_replica::index::engine::RedisUrlError;
 use holdfast_wire::id::BucketNameError;
 
 use super::peers::ParsePeersError;
-use super::{CacheConfigError, SECRET_MIN};
+use super::{CacheConfigError, DiskListError, SECRET_MIN};
 use crate::text::TextFileError;
 
 /// An invalid configuration. `name` is always the setting as the user wrote it.
@@ -38,6 +38,10 @@ pub enum ConfigError {
     Choice { name: String, expected: &'static str, found: String },
     #[error("{name}: {error}")]
     Peers { name: String, error: ParsePeersError },
+    #[error("{name}: {error}")]
+    Disks { name: String, error: DiskListError },
+    #[error("{name} is for a single node; with disks, set disks-metadata to keep the logs and indexes on an SSD")]
+    BlobsWithDisks { name: String },
     #[error("{name}: {found:?}: {error}")]
     Bucket { name: String, found: String, error: BucketNameError },
     #[error("{name}: expected ADDRESS or ADDRESS/BITS, found {found:?}")]
@@ -64,7 +68,9 @@ pub enum ConfigError {
     #[error("{name}: {error}")]
     Cache { name: String, error: CacheConfigError },
     /// The memory budget is malformed or too small.
-    #[error("{name}: expected a size like 2GiB, at least {least_mib}MiB with the caches that are set; found {found:?}")]
+    #[error(
+        "{name}: expected a size like 2GiB, at least {least_mib}MiB with the caches and disks that are set; found {found:?}"
+    )]
     Memory { name: String, least_mib: u64, found: String },
     #[error("{field} is required: {why} (set --{flag} or {variable})")]
     Required { field: String, flag: String, variable: String, why: &'static str },

@@ -18,6 +18,9 @@ const DEFAULT_BUDGET: u64 = 1 << 30;
 const FIXED: u64 = 128 << 20;
 /// The minimum budget, excluding caches whose size is set.
 const BUDGET_MIN: u64 = 256 << 20;
+/// The minimum and the default for the process of one of `disks`, which has no gateway.
+const NODE_MIN: u64 = 128 << 20;
+const NODE_DEFAULT: u64 = 512 << 20;
 /// One request may be in flight for this many bytes of the budget for bodies, which is a quarter of the whole. Any
 /// request can turn out to be a download, which holds about 350 KiB.
 const BODIES_PER_REQUEST: u64 = 128 << 10;
@@ -81,13 +84,58 @@ impl MemoryBudget {
         })
     }
 
-    pub(super) fn read(from: &ConfigReader<'_>, cache: &[CacheTier]) -> Result<Self, ConfigError> {
+    /// The sizes of the index's block cache, if that is set, and of the body caches in memory.
+    fn caches(from: &ConfigReader<'_>, cache: &[CacheTier]) -> Result<(Option<u64>, u64), ConfigError> {
         let index_cache = match from.set("cache-bytes") {
             Some(_) => Some(from.number("cache-bytes", 1 << 20, 1 << 40)?),
             None => None,
         };
         let body_cache: u64 =
             cache.iter().map(|tier| if let CacheTier::Memory(bytes) = tier { *bytes } else { 0 }).sum();
+        Ok((index_cache, body_cache))
+    }
+
+    /// Divides a machine's budget: a quarter for the supervisor with its gateway, and equal shares for the nodes. The
+    /// error is the minimum budget.
+    fn shares(budget: u64, nodes: u64, index_cache: Option<u64>, body_cache: u64) -> Result<(Self, Self), u64> {
+        let caches = body_cache.saturating_add(nodes * index_cache.unwrap_or(0));
+        let rest = budget.saturating_sub(caches);
+        if rest < BUDGET_MIN + nodes * NODE_MIN {
+            return Err(caches.saturating_add(BUDGET_MIN + nodes * NODE_MIN));
+        }
+        let own = (rest / 4).clamp(BUDGET_MIN, rest - nodes * NODE_MIN);
+        let node = (rest - own) / nodes + index_cache.unwrap_or(0);
+        // The smallest node has the caches of the smallest server.
+        let sized = Self::new(Some(node + BUDGET_MIN - NODE_MIN), index_cache, 0)?;
+        Ok((Self::new(Some(own + body_cache), None, body_cache)?, Self { budget: node, ..sized }))
+    }
+
+    /// The budgets of a supervisor and of each of its `nodes`.
+    pub(super) fn read_shares(
+        from: &ConfigReader<'_>,
+        cache: &[CacheTier],
+        nodes: u64,
+    ) -> Result<(Self, Self), ConfigError> {
+        let (index_cache, body_cache) = Self::caches(from, cache)?;
+        let shares = |budget| Self::shares(budget, nodes, index_cache, body_cache);
+        let (name, found) = from.set("memory").unwrap_or_default();
+        let divided = if is_default(from.layer, "memory") {
+            let added = body_cache.saturating_add(nodes * (NODE_DEFAULT + index_cache.unwrap_or(0)));
+            let (limit, usual) = (MemoryLimit::read(from.read), DEFAULT_BUDGET.saturating_add(added));
+            shares(limit.lowest.filter(|lowest| limit.own.is_some() || *lowest < usual).unwrap_or(usual))
+                .or_else(shares)
+        } else {
+            shares(size::quantity(found).unwrap_or(0))
+        };
+        divided.map_err(|least| ConfigError::Memory {
+            name,
+            least_mib: least.div_ceil(1 << 20),
+            found: found.to_owned(),
+        })
+    }
+
+    pub(super) fn read(from: &ConfigReader<'_>, cache: &[CacheTier]) -> Result<Self, ConfigError> {
+        let (index_cache, body_cache) = Self::caches(from, cache)?;
         let (name, found) = from.set("memory").unwrap_or_default();
         let bytes = size::quantity(found);
         let budget = match is_default(from.layer, "memory") {
@@ -120,6 +168,16 @@ mod tests {
         for shares in [[256, 4, 1, 4, 36], [1024, 32, 8, 32, 256], [8192, 288, 32, 288, 2304]] {
             assert_eq!(MemoryBudget::new(Some(shares[0] * MIB), None, 0).map(mib), Ok(shares));
         }
+    }
+
+    #[test]
+    fn the_shares_of_a_machine_add_up_to_its_budget() {
+        let shares = |budget: u64, nodes, caches: u64| {
+            let divided = MemoryBudget::shares(budget * MIB, nodes, None, caches * MIB).map_err(|least| least / MIB);
+            divided.map(|(own, node)| (own.budget / MIB, node.budget / MIB))
+        };
+        assert_eq!([shares(16384, 12, 0), shares(2048, 4, 1024)], [Ok((4096, 1024)), Ok((1280, 192))]);
+        assert_eq!([shares(1792, 12, 0), shares(1791, 12, 0)], [Ok((256, 128)), Err(1792)]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod cache;
 pub mod cgroup;
 mod client;
 pub mod console;
+mod disks;
 mod error;
 mod example;
 pub mod key;
@@ -30,6 +31,7 @@ use std::time::Duration;
 pub use cache::{CacheConfigError, CacheTier};
 pub use client::{ClientConfig, ImportConfig, ProbeAddress, ops};
 pub use console::{ConsoleConfig, WebAddress};
+pub use disks::{Disk, DiskCheck, DiskListError, DisksConfig, check_apart};
 pub use error::ConfigError;
 pub use example::example;
 use holdfast_gateway::access_log::AccessLog;
@@ -84,6 +86,10 @@ pub struct Config {
     pub data: PathBuf,
     /// The directory of blob files, if it is outside `data`.
     pub blobs: Option<PathBuf>,
+    /// Set if the process supervises one node for each disk. `name` and `peers` then name machines.
+    pub disks: Option<DisksConfig>,
+    /// Whether this is the process of one of those nodes. No setting sets it.
+    pub is_supervised: bool,
     /// The initial nodes of the cluster.
     pub peers: Vec<ConfiguredPeer>,
     /// Whether this node may create a new cluster.
@@ -287,7 +293,15 @@ impl Config {
         }
         let index = from.index()?;
         let cache = if role.has_gateway() { from.cache(index.as_ref())? } else { Vec::new() };
-        let memory = MemoryBudget::read(&from, &cache)?;
+        let (memory, disks) = match disks::list(&from, role, &name)? {
+            None => (MemoryBudget::read(&from, &cache)?, None),
+            Some(disks) => {
+                let (own, of_node) = MemoryBudget::read_shares(&from, &cache, disks.len() as u64)?;
+                (own, Some(disks::config(&from, role, disks, of_node)?))
+            }
+        };
+        let machine =
+            if disks.is_some() && from.set("machine").is_none() { name.clone() } else { from.text("machine") };
         let changes_max = from.size("changes-max")?.or(index.as_ref().map(|_| CHANGES_MAX_IN_REDIS));
         let threads = from.set("threads").is_some();
         let balanced = role != CommandRole::Dev && role.has_gateway();
@@ -301,6 +315,8 @@ impl Config {
             name,
             data: PathBuf::from(from.text("data")),
             blobs: from.path("blobs"),
+            disks,
+            is_supervised: false,
             peers,
             peer_listen,
             peer_address,
@@ -314,7 +330,7 @@ impl Config {
             shards: from.number("shards", 1, 256)? as u32,
             replicas: from.number("replicas", 1, 7)? as u8,
             zone: from.text("zone"),
-            machine: from.text("machine"),
+            machine,
             weight: from.number("weight", 1, 1000)? as u32,
             rebalance_rest: from.number("rebalance-rest-seconds", 1, 86_400)?,
             replace_after: from.duration("replace-after")?,

@@ -197,6 +197,15 @@ impl ConfigReader<'_> {
         }
     }
 
+    /// The default name of a machine with `disks`: its host name, without the domain unless `peers` has it so.
+    fn host_name(&self, peers: &[ConfiguredPeer]) -> Option<String> {
+        self.set("disks")?;
+        let full = String::from_utf8((self.read)("/proc/sys/kernel/hostname".as_ref()).ok()??).ok()?;
+        let is_listed = |name: &str| peers.iter().any(|peer| peer.name == name);
+        let name = if is_listed(full.trim()) { full.trim() } else { full.trim().split('.').next()? };
+        (is_listed(name) || self.set("peer-address").is_some() && peers::is_name(name)).then(|| name.to_owned())
+    }
+
     /// The node's name, its peers, its peer listen address and its advertised address.
     pub(super) fn place(
         &self,
@@ -226,7 +235,9 @@ impl ConfigReader<'_> {
                 return Err(ConfigError::Peers { name, error });
             }
             None if peers.is_empty() => "n1".to_owned(),
-            None => return Err(required("name", "it identifies this node in the list of peers")),
+            None => self
+                .host_name(&peers)
+                .ok_or_else(|| required("name", "it identifies this node in the list of peers"))?,
         };
         let own = peers.iter().find(|peer| peer.name == name).map(|peer| peer.address.clone());
         let listen = self.address("peer-listen")?;

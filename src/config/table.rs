@@ -30,15 +30,22 @@ macro_rules! key {
 /// All keys; those that most installations set come first.
 pub const KEYS: &[ConfigKey] = &[
     key!(usual "config", "FILE", "", ALL, "Configuration file. Default: `./holdfast.toml`, if it exists."),
-    key!(usual "name", "NAME", "", NAMED, "Node name, unique in the cluster. Default for a single node: `n1`."),
-    key!(usual "data", "DIR", "holdfast-data", REPLICA, "Data directory of this node."),
     key!(
-        "blobs",
-        "DIR",
+        usual "name",
+        "NAME",
         "",
         NAMED,
-        "Directory for the files of large objects, on a disk of its own (docs/several-disks.md). Default: `blobs` in \
-         the data directory."
+        "Node name, unique in the cluster; with `disks`, the machine's name. Default: `n1` without `peers`, otherwise \
+         the host name if `disks` is set."
+    ),
+    key!(usual "data", "DIR", "holdfast-data", REPLICA, "Data directory of this node."),
+    key!(
+        usual "disks",
+        "DIR,…",
+        "",
+        NAMED,
+        "Mount points of this machine's disks, instead of `data`, like `/srv/holdfast/disk{1...12}`. One node runs on \
+         each, and `name` and `peers` then name machines (docs/several-disks.md)."
     ),
     key!(
         usual "peers",
@@ -114,6 +121,30 @@ pub const KEYS: &[ConfigKey] = &[
         "info",
         RUNNING,
         "Log level: `error`, `warn`, `info`, `debug`, `trace`, or filters like `info,holdfast_replica=debug`."
+    ),
+    key!(
+        "blobs",
+        "DIR",
+        "",
+        NAMED,
+        "Directory for the files of large objects, on a disk of its own (docs/several-disks.md). Default: `blobs` in \
+         the data directory."
+    ),
+    key!(
+        "disks-metadata",
+        "DIR",
+        "",
+        NAMED,
+        "Directory on an SSD for the logs and indexes of all nodes of `disks`, which then hold only blobs. Default: \
+         each disk holds its own."
+    ),
+    key!(
+        "disks-check",
+        "CHECK",
+        "separate",
+        NAMED,
+        "What each path of `disks` must be: `separate` (the mount point of its own file system), `mounted` (a mount \
+         point that may share a file system) or `off` (any directory, for testing)."
     ),
     key!(
         "peer-listen",
@@ -217,7 +248,13 @@ pub const KEYS: &[ConfigKey] = &[
         "How long to wait for members of an existing cluster before bootstrapping a new one. 0 is safe only on the \
          very first start."
     ),
-    key!("shards", "COUNT", "4", REPLICA, "Initial number of shards of a new cluster (1 to 256)."),
+    key!(
+        "shards",
+        "COUNT",
+        "4",
+        REPLICA,
+        "Initial number of shards of a new cluster (1 to 256). With `disks`, the default is 4 for each disk of the cluster."
+    ),
     key!("replicas", "COUNT", "3", NAMED, "Replication factor: copies of each shard (1 to 7)."),
     key!(
         "zone",
@@ -441,7 +478,8 @@ pub const KEYS: &[ConfigKey] = &[
         "",
         RUNNING,
         "Memory budget of the process, at least 256MiB, shared by caches, buffers and concurrent uploads. Default: \
-         the limit of its container or systemd unit, otherwise 1GiB plus the caches whose size is set."
+         the limit of its container or systemd unit, otherwise 1GiB plus the caches whose size is set. With `disks`, \
+         it covers all nodes, and each adds 128MiB to the minimum and 512MiB to the default."
     ),
     key!(
         "cache-bytes",

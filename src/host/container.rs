@@ -1,10 +1,11 @@
 //! Detects running in a container, where data may be ephemeral and clients connect from outside.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use holdfast_replica::file::Files;
 
 use crate::host;
+use crate::host::mounts::MountTable;
 
 /// Whether the container was started for this process, which is then PID 1. Marker files are not used: they also exist
 /// in development containers and in VMs built from images, where loopback is the right default.
@@ -37,12 +38,9 @@ impl DataLocation {
     }
 }
 
-/// Whether a file system other than the root's is mounted at `place` or above it: proc_pid_mountinfo(5), field 5.
+/// Whether a file system other than the root's is mounted at `place` or above it.
 fn is_mounted(mounts: &str, place: &Path) -> bool {
-    let points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
-    points
-        .map(|point| PathBuf::from(point.replace("\\040", " ")))
-        .any(|point| point != Path::new("/") && place.starts_with(&point))
+    MountTable::parse(mounts).holding(place).is_some_and(|mount| mount.point != Path::new("/"))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 pub mod clock;
 pub mod container;
+pub mod mounts;
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -57,8 +57,8 @@ pub fn translate(
     let (directory, certs) = (from.directory()?, from.certs());
     let flags = from.flags(&directory, certs.as_deref())?;
     let mut settings = config::settings(flags, variables.all(), machine.read)?;
-    if !is_default(&settings, "peers") {
-        return Err(MinioError::Distributed("HOLDFAST_PEERS".to_owned()));
+    if let Some(key) = ["peers", "disks"].into_iter().find(|key| !is_default(&settings, key)) {
+        return Err(MinioError::Distributed(format!("HOLDFAST_{}", key.to_uppercase())));
     }
     let defaults = DEFAULTS.into_iter().filter(|(key, _)| is_default(&settings, key));
     let defaults = layer::flags(defaults.map(|(key, value)| (key.to_owned(), value.to_owned())))?;

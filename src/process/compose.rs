@@ -35,6 +35,7 @@ use crate::audit::activity::{AuditExchange, AuditForwarder};
 use crate::audit::log::AuditLog;
 use crate::cluster::Cluster;
 use crate::cluster::keys::GatewayReporter;
+use crate::cluster::machines::{MachineSampler, OwnMachine};
 use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
 use crate::config::key::CommandRole;
@@ -47,6 +48,7 @@ use crate::minio::webhooks;
 use crate::process::announce::Announcer;
 use crate::process::error::StartError;
 use crate::process::initial::{DefaultBuckets, KeyRenewal, Provisioner};
+use crate::process::machine::Machine;
 use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::minio::buckets::{BucketCreator, StartupBuckets};
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
@@ -69,6 +71,8 @@ pub struct ProcessPlan {
     pub config: Config,
     /// Its replicas: none for a gateway, several for `dev`.
     pub nodes: Vec<NodeConfig>,
+    /// Supervises the replicas instead, if they are processes of their own.
+    pub machine: Option<Arc<Machine>>,
     pub sockets: Arc<Sockets>,
     /// Certificates. Those of the listeners are already installed.
     pub tls: Arc<Tls>,
@@ -77,6 +81,7 @@ pub struct ProcessPlan {
 /// A running process.
 pub struct Process {
     nodes: Vec<Node>,
+    machine: Option<Arc<Machine>>,
     membership: Arc<Membership>,
     gateway: Option<S3Components>,
     /// The workers that [`supervise`](Self::supervise) runs, until it takes them.
@@ -104,7 +109,7 @@ struct S3Components {
 impl Process {
     /// Starts everything. Returns when every part runs; the cluster may take longer to be ready.
     pub async fn start(plan: ProcessPlan, seams: Seams, files: Arc<dyn Files>) -> Result<Process, StartError> {
-        let ProcessPlan { config, nodes: planned, sockets, tls: certificates } = plan;
+        let ProcessPlan { config, nodes: planned, machine, sockets, tls: certificates } = plan;
         let reading = tls::Sources { files: files.clone(), clock: seams.clock.clone() };
         let proxy = ProxySettings::of(&host::variable);
         let providers = gateway::provider_nets(&config, seams.net.clone(), &proxy, reading.clone())?;
@@ -116,6 +121,7 @@ impl Process {
         let names: Vec<_> = planned.iter().map(|node| node.name.clone()).collect();
         let mut seeds: Vec<_> = config.peers.iter().map(|peer| peer.address.clone()).collect();
         seeds.extend(planned.iter().map(|node| node.address.clone()));
+        seeds.extend(machine.iter().flat_map(|machine| machine.report().disks).map(|disk| disk.address));
         seeds.sort();
         seeds.dedup();
         // The faults of the one node of a `server` are those of its gateway too.
@@ -222,23 +228,35 @@ impl Process {
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
-        let mut supervised = cluster.samplers(&workers);
+        if let Some((machine, own)) = machine.as_ref().and_then(|it| Some((it, sockets.take(&config.peer_listen)?))) {
+            machine.start(own, (&cluster, &client), &seams, &workers);
+        }
+        // Only its supervisor reports on the cluster, so the node of a disk samples nothing.
+        let (samples, mut supervised) = (!config.is_supervised, Vec::new());
+        if samples {
+            let peers = config.peers.iter().filter(|peer| peer.name != config.name).map(|peer| peer.address.clone());
+            let own = machine.clone().map(|machine| Arc::new(move || machine.report()) as OwnMachine);
+            supervised = cluster.samplers(&workers);
+            supervised.push(workers.run(MachineSampler::new(cluster.clone(), peers.collect(), own)).boxed());
+        }
         supervised.push(workers.run(certificates.clone().reloader()).boxed());
         let reporter = gateway.is_some().then(|| {
             let (own, name, listen) = (master_keys.clone(), gateway::name(&config, &*files), config.s3_listen.clone());
             let websites = config.website.is_served();
             let kms = master_keys.kms().cloned();
             let listed = move |until| kms.iter().for_each(|kms| kms.listed_until(until));
-            let is_node = !nodes.is_empty();
+            let is_node = !nodes.is_empty() || machine.is_some();
             let current = move || {
                 let report = own.report(&name, &listen, websites);
                 if is_node { report } else { distinguished(report) }
             };
             GatewayReporter::new(cluster.clone(), workers.clone(), current, listed)
         });
-        let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
-        supervised.push(workers.run(replication.clone()).boxed());
-        registry.register(move |page| replication.collect(page));
+        if samples {
+            let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
+            supervised.push(workers.run(replication.clone()).boxed());
+            registry.register(move |page| replication.collect(page));
+        }
         let startup = (config.role != CommandRole::Dev).then(|| {
             let others = config.peers.iter().filter(|peer| peer.name != config.name);
             let announcer = Announcer {
@@ -259,8 +277,8 @@ impl Process {
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason);
         let waiting = waiting.chain(startup.iter().map(|startup| Box::new(startup.waiting()) as WaitReason)).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, registry);
-        let ops = ops.with_profiles(profiles).with_waiting(waiting);
-        let ops = Arc::new(ops);
+        let ops = ops.with_profiles(profiles).with_waiting(waiting).with_machine(machine.clone());
+        let ops = Arc::new(if samples { ops.with_cluster_metrics() } else { ops });
         let replicator = match &keys {
             Some((_, service)) => service.replicator(),
             None => gateway::standalone_replicator(&config, cluster.router(), common.clone(), &master_keys, &seams),
@@ -335,6 +353,7 @@ impl Process {
         worker_tasks.close();
         Ok(Process {
             nodes,
+            machine,
             membership,
             gateway,
             supervised: Mutex::new(supervised),
@@ -361,7 +380,9 @@ impl Process {
                 })
                 .await;
         }
-        while self.nodes.iter().any(|node| node.not_ready().is_some()) {
+        while self.nodes.iter().any(|node| node.not_ready().is_some())
+            || self.machine.as_ref().is_some_and(|machine| machine.waiting().is_some())
+        {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         if let Some(startup) = &self.startup {
@@ -389,6 +410,27 @@ impl Process {
         select_all(self.nodes.iter().map(|node| node.failed().boxed_local())).await.0
     }
 
+    /// What the process is waiting for before it has finished starting.
+    pub fn waiting(&self) -> Option<String> {
+        Some(self.ops.waiting().join("; ")).filter(|reasons| !reasons.is_empty())
+    }
+
+    /// Whether a node of this process has an identity in a cluster.
+    pub fn is_member(&self) -> bool {
+        self.membership.view().nodes().any(|node| node.link.local)
+    }
+
+    /// The metrics of this process, as text.
+    pub fn metrics(&self) -> String {
+        self.ops.own_metrics()
+    }
+
+    /// Announces a shutdown and transfers the leaderships of all nodes. They keep serving requests.
+    pub async fn hand_over(&self) {
+        join_all(self.nodes.iter().map(Node::hand_over)).await;
+        join_all(self.machine.iter().map(|machine| machine.hand_over())).await;
+    }
+
     /// Makes health checks report that the process is draining. It keeps serving requests.
     pub fn leave(&self) {
         self.ops.drain();
@@ -402,7 +444,7 @@ impl Process {
         self.leave();
         self.stop.cancel();
         // Transfer leadership first, so that writes through other gateways do not wait for this one's slowest request.
-        join_all(self.nodes.iter().map(Node::hand_over)).await;
+        self.hand_over().await;
         self.initial_tasks.wait().await;
         self.worker_tasks.wait().await;
         if let Some(S3Components { server, tasks, .. }) = self.gateway {
@@ -417,6 +459,7 @@ impl Process {
             }
         }
         join_all(self.nodes.into_iter().map(Node::stop)).await;
+        join_all(self.machine.iter().map(|machine| machine.stop())).await;
         self.membership.stop().await;
         join_all(self.servers.into_iter().map(Front::stop)).await;
     }

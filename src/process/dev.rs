@@ -141,7 +141,7 @@ pub async fn plan(
             ..common.clone()
         })
         .collect();
-    Ok(ProcessPlan { config, nodes, sockets, tls })
+    Ok(ProcessPlan { config, nodes, machine: None, sockets, tls })
 }
 
 /// An access key id of 20 and a secret of 40 characters, like those of AWS.

@@ -40,6 +40,11 @@ pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterEr
     Ok(())
 }
 
+/// Whether this value of `log-format` makes this process log text.
+pub fn is_text(format: Option<&str>) -> bool {
+    format == Some("text") || (format != Some("json") && io::stderr().is_terminal())
+}
+
 /// Formats the message and the fields of a text line.
 struct PrintableFields;
 

@@ -8,6 +8,7 @@ pub mod error;
 pub mod gateway;
 pub mod initial;
 pub mod logging;
+pub mod machine;
 pub mod metrics;
 pub mod minio;
 pub mod ops;

@@ -24,6 +24,7 @@ use serde_json::json as object;
 use crate::cluster::Cluster;
 use crate::cluster::status::Health;
 use crate::http::{Access, HttpBody, HttpHandler, error, json, text};
+use crate::process::machine::Machine;
 use crate::process::metrics;
 use crate::process::metrics::process::ProcessStats;
 use crate::process::profile::Profiles;
@@ -38,6 +39,8 @@ pub struct Ops {
     metrics: MetricsRegistry,
     /// One callback for each node of this process, and one for its startup gate.
     waiting: Vec<WaitReason>,
+    /// Supervises the nodes that are processes of their own.
+    machine: Option<Arc<Machine>>,
     draining: AtomicBool,
     profiles: Option<Profiles>,
 }
@@ -46,7 +49,7 @@ pub struct Ops {
 pub type WaitReason = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 impl Ops {
-    /// `own` names the nodes in this process; the build, process and cluster metrics are added to `registry`.
+    /// `own` names the nodes in this process; the build and process metrics are added to `registry`.
     pub fn new(
         version: &'static str,
         cluster: Cluster,
@@ -55,13 +58,34 @@ impl Ops {
         mut registry: MetricsRegistry,
     ) -> Self {
         let (waiting, draining) = (Vec::new(), AtomicBool::new(false));
-        let observed = cluster.clone();
         registry.register(move |page| {
             metrics::build(page, version)?;
-            ProcessStats::read(&*files).map_or(Ok(()), |stats| stats.collect(page))?;
-            observed.status().map_or(Ok(()), |status| metrics::cluster::collect(page, &status))
+            ProcessStats::read(&*files).map_or(Ok(()), |stats| stats.collect(page))
         });
-        Self { cluster, own, metrics: registry, waiting, draining, profiles: None }
+        Self { cluster, own, metrics: registry, waiting, machine: None, draining, profiles: None }
+    }
+
+    /// Adds the metrics of the whole cluster.
+    pub fn with_cluster_metrics(mut self) -> Self {
+        let observed = self.cluster.clone();
+        self.metrics
+            .register(move |page| observed.status().map_or(Ok(()), |status| metrics::cluster::collect(page, &status)));
+        self
+    }
+
+    /// Includes the nodes of a machine in the metrics and the readiness.
+    pub fn with_machine(self, machine: Option<Arc<Machine>>) -> Self {
+        Self { machine, ..self }
+    }
+
+    /// The metrics without those of a machine's nodes.
+    pub fn own_metrics(&self) -> String {
+        self.metrics.render()
+    }
+
+    /// What the nodes and the startup gate of this process are waiting for.
+    pub fn waiting(&self) -> Vec<String> {
+        self.waiting.iter().filter_map(|waiting| waiting()).collect()
     }
 
     /// Adds the callbacks that explain why nodes are still starting.
@@ -128,7 +152,10 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<HttpBody> {
             Some(profiles) => profiles.answer(request.uri(), request.headers()).await,
             None => error(StatusCode::NOT_FOUND, "profiling is disabled; set HOLDFAST_PROFILES=true to enable it"),
         },
-        "/metrics" => text(StatusCode::OK, CONTENT_TYPE, ops.metrics.render()),
+        "/metrics" => match &ops.machine {
+            Some(machine) => text(StatusCode::OK, CONTENT_TYPE, machine.with_node_metrics(&ops.own_metrics()).await),
+            None => text(StatusCode::OK, CONTENT_TYPE, ops.own_metrics()),
+        },
         "/load" => match load::utilization(&ops.cluster).await {
             Some(used) => json(StatusCode::OK, &used),
             None => error(StatusCode::SERVICE_UNAVAILABLE, "no cluster state has been received yet"),
@@ -137,7 +164,15 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<HttpBody> {
         "/health/ready" => {
             let view = ops.cluster.view();
             let mut reasons = not_ready(view.as_deref(), &ops.own, ops.draining.load(Ordering::Relaxed));
-            reasons.extend(ops.waiting.iter().filter_map(|waiting| waiting()));
+            reasons.extend(ops.waiting());
+            if let Some(machine) = &ops.machine {
+                reasons.extend(machine.waiting());
+                // A failed disk is a reason only on a machine that can serve nothing.
+                if !view.as_deref().is_some_and(serves_any_group) {
+                    reasons.push("this machine reaches no quorum of any group".to_owned());
+                    reasons.extend(machine.failures());
+                }
+            }
             let ready = reasons.is_empty();
             // A process can be ready while the cluster is unhealthy: it serves the shards that are available.
             let (health, problems) = match ops.cluster.status() {

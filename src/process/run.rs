@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use holdfast_replica::file::RealFiles;
 use holdfast_wire::seam::{Net, Scheduler, Seams, TcpNet};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -22,6 +23,8 @@ use crate::data_dir::lock::DataLock;
 use crate::host::container::{self, DataLocation};
 use crate::host::{self, clock};
 use crate::process::compose::{Process, ProcessPlan};
+use crate::process::machine::Machine;
+use crate::process::machine::node::SupervisorLink;
 use crate::process::sockets::Sockets;
 use crate::process::traces::{self, Exporter};
 use crate::release::Release;
@@ -52,11 +55,11 @@ pub fn run(release: Release, role: CommandRole, nodes: usize, flags: Flags) -> E
             config.console.listen = "[::]:9004".to_owned();
         }
     }
-    serve(Config { release, ..config }, &log, nodes)
+    serve(Config { release, ..config }, &log, nodes, None)
 }
 
-/// Like [`run`], with a finished configuration.
-pub fn serve(config: Config, log: &LogConfig, nodes: usize) -> ExitCode {
+/// Like [`run`], with a finished configuration. The node of one of a machine's disks has a `supervisor`.
+pub fn serve(config: Config, log: &LogConfig, nodes: usize, supervisor: Option<SupervisorLink>) -> ExitCode {
     let (config, exporter) = match configure(config, log) {
         Ok(configured) => configured,
         Err(error) => return print_error(USAGE_ERROR, &error),
@@ -81,7 +84,7 @@ pub fn serve(config: Config, log: &LogConfig, nodes: usize) -> ExitCode {
     let code = runtime.block_on(async {
         let stop = CancellationToken::new();
         let exporting = exporter.map(|(exporter, net)| tokio::spawn(exporter.run(net, stop.clone())));
-        let code = live(config, nodes, seams).await;
+        let code = live(config, nodes, seams, supervisor.as_ref()).await;
         stop.cancel();
         if let Some(exporting) = exporting {
             // The exporter has its own timeout, and a panic in it has already been logged.
@@ -150,7 +153,7 @@ impl Signals {
     }
 }
 
-async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
+async fn live(config: Config, nodes: usize, seams: Seams, supervisor: Option<&SupervisorLink>) -> ExitCode {
     let began = Instant::now();
     let mut signals = match Signals::listen() {
         Ok(signals) => signals,
@@ -158,8 +161,8 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
     };
     let starting = async {
         let lock = || DataLock::for_node(&RealFiles, &config.data, config.blobs.as_deref());
-        let lock = config.role.has_replica().then(lock).transpose()?;
-        let plan = plan(config, nodes).await?;
+        let lock = (config.role.has_replica() && config.disks.is_none()).then(lock).transpose()?;
+        let plan = plan(config, nodes, supervisor).await?;
         let (config, nodes) = (plan.config.clone(), plan.nodes.len());
         let process = Process::start(plan, seams, Arc::new(RealFiles)).await?;
         Ok::<_, AnyError>((process, config, nodes, lock))
@@ -183,7 +186,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
         "started"
     );
     let home = DataLocation::of(&RealFiles, &config.data);
-    if home == DataLocation::Container && matches!(config.role, CommandRole::Server | CommandRole::Replica) {
+    if home == DataLocation::Container && nodes > 0 && config.role != CommandRole::Dev {
         tracing::warn!(data = %config.data.display(), "no volume is mounted; data is deleted with the container");
     }
     let ready = async {
@@ -206,6 +209,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
             }
             () = ready => {}
             () = process.supervise() => {}
+            Some(()) = OptionFuture::from(supervisor.map(|link| link.serve(&process))) => {}
         }
     };
     let mut at_work = Box::pin(at_work);
@@ -234,7 +238,7 @@ async fn live(config: Config, nodes: usize, seams: Seams) -> ExitCode {
 }
 
 /// Binds every listener, and loads the certificates for them.
-async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError> {
+async fn plan(mut config: Config, nodes: usize, supervisor: Option<&SupervisorLink>) -> Result<ProcessPlan, AnyError> {
     let seams = Seams::real();
     clock::check(&*seams.clock)?;
     let sources = tls::Sources { files: Arc::new(RealFiles), clock: seams.clock.clone() };
@@ -245,7 +249,14 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
     }
     let plan = if config.role == CommandRole::Dev {
         dev::plan(config, nodes, sockets, certificates, &RealFiles, &*seams.random).await?
+    } else if let Some(supervisor) = supervisor {
+        sockets.adopt(&config.peer_listen, supervisor.listener(&config.peer_listen)?);
+        ProcessPlan { nodes: vec![node_config(&config)], config, machine: None, sockets, tls: certificates }
     } else {
+        let machine = match config.disks.clone() {
+            Some(disks) => Some(Machine::open(&mut config, disks, &sockets).await?),
+            None => None,
+        };
         if config.role.has_gateway() {
             config.s3_listen = sockets.bind(&config.s3_listen, "S3").await?;
         }
@@ -267,11 +278,11 @@ async fn plan(mut config: Config, nodes: usize) -> Result<ProcessPlan, AnyError>
         config.admin_listen = sockets.bind(&config.admin_listen, "the admin API").await?;
         config.ops_listen = sockets.bind(&config.ops_listen, "metrics and health").await?;
         let mut nodes = Vec::new();
-        if config.role.has_replica() {
+        if config.role.has_replica() && machine.is_none() {
             config.peer_listen = sockets.bind(&config.peer_listen, "peers").await?;
             nodes.push(node_config(&config));
         }
-        ProcessPlan { config, nodes, sockets, tls: certificates }
+        ProcessPlan { config, nodes, machine, sockets, tls: certificates }
     };
     protect(&plan);
     Ok(plan)
@@ -298,13 +309,13 @@ fn protect(plan: &ProcessPlan) {
     }
     match tls.peers() {
         Some(acceptor) => sockets.protect(&config.peer_listen, acceptor),
-        None if config.peer_listen.is_empty() || peers::is_loopback(&config.peer_listen) => {}
+        None if config.is_supervised || config.peer_listen.is_empty() || peers::is_loopback(&config.peer_listen) => {}
         None => tracing::warn!(
             address = config.peer_listen,
             "traffic between nodes is not encrypted; set peer-tls to prefer on every process, and then to require"
         ),
     }
-    if config.tls.peers.as_ref().is_some_and(|peers| peers.allows_plaintext) {
+    if !config.is_supervised && config.tls.peers.as_ref().is_some_and(|peers| peers.allows_plaintext) {
         tracing::warn!(
             "peer-tls is prefer, which still allows plaintext; set it to require once no process has it off"
         );

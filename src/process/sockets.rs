@@ -56,6 +56,11 @@ impl Sockets {
         Ok(bound)
     }
 
+    /// Keeps a listener that was made elsewhere, as if it had been bound for `address`.
+    pub fn adopt(&self, address: &str, listener: Box<dyn Listener>) {
+        self.bound.lock().insert(address.to_owned(), listener);
+    }
+
     /// Enables TLS on the listener bound for `address`.
     pub fn protect(&self, address: &str, acceptor: Arc<Acceptor>) {
         let mut bound = self.bound.lock();

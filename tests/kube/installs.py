@@ -60,6 +60,11 @@ def apart(release, _options):
     start(release, "--set form=apart")
 
 
+def several_disks(release, _options):
+    """The volumes of a test cluster share a file system."""
+    start(release, "--set replicas.disks=2,replicas.allowSharedFileSystem=true,cluster.shards=3", count=6)
+
+
 def crowded(release, _options):
     """Allows more pods than the cluster has nodes, and lists the nodes' zones as a value."""
     listed = {node: zone for node, zone in zones().items() if zone}

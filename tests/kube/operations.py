@@ -15,7 +15,7 @@ def identities(release):
     return {pod["metadata"]["uid"] for pod in release.pods().values()}
 
 
-def restart(release, times):
+def restart(release, times, nodes=3):
     with release.load() as clients:
         for number in range(times):
             clients.during = f"restart {number + 1}"
@@ -26,7 +26,7 @@ def restart(release, times):
             assert not before & identities(release), "a pod was not replaced"
             if clients.failures:
                 break
-    release.healthy()
+    release.healthy(nodes)
     return f"{times} × 3 pods; longest time without a write {clients.gap[0]:.1f} s"
 
 
@@ -37,6 +37,10 @@ def rolling_restart(release, options):
 
 def rolling_restart_once(release, _options):
     return restart(release, 1)
+
+
+def restart_disks(release, _options):
+    return restart(release, 1, nodes=6)
 
 
 def upgrade(release, _options):

@@ -49,6 +49,19 @@ def lost_volume(release, _options):
         replace(release, "holdfast-1", pages.code("delete pod holdfast-1\n"))
 
 
+def lost_disk(release, _options):
+    """Only the node of that disk gets a new identity."""
+    def ids():
+        return {node["name"]: node["id"] for node in release.healthy(6)["nodes"]}
+
+    before = ids()
+    with release.load():
+        release.sh(pages.code("delete pvc disk2-holdfast-1"))
+        until("the disk has a new node", lambda: ids() != before, TIMEOUT)
+    changed = [name for name, new in ids().items() if before[name] != new]
+    assert changed == ["holdfast-1-disk2"], changed
+
+
 def dead_machine(release, options):
     """Requests may fail until Kubernetes notices, because the Service still routes to the dead pod. None may fail afterwards."""
     if not options.machines:

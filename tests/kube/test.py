@@ -28,6 +28,7 @@ PARTS = {
     "scale": [installs.crowded, operations.scale_up, checks.zones_are_distinct, operations.scale_down],
     "zones": [installs.five_pods, operations.read_zones, checks.zones_are_distinct],
     "volumes": [installs.servers, recovery.lost_volume, operations.grow_volumes],
+    "disks": [installs.several_disks, operations.restart_disks, recovery.lost_disk],
     "machine": [installs.servers, recovery.dead_machine],
     "backup": [installs.servers, installs.second_release, recovery.backup, recovery.restore],
     "certificates": [installs.own_certificates, checks.helm_test, checks.peer_mtls],

@@ -26,6 +26,16 @@ replicas:
   # To grow the volumes later, see docs/install-kubernetes.md.
   storage: 100Gi
   storageClass: ""
+  # Several volumes of that size in each pod, with one storage node for each (docs/several-disks.md). 0 means one volume
+  # and one node. It cannot be turned on or off after the installation. The memory limit must be at least 256Mi, plus
+  # 128Mi for each disk.
+  disks: 0
+  # Accept that volumes of a pod share a file system, as those of local-path do. They then fail and fill up together.
+  allowSharedFileSystem: false
+  # With `disks`: one more volume, on an SSD, for the logs and indexes of all nodes of the pod. No size means none.
+  metadata:
+    storage: ""
+    storageClass: ""
   # Require each replica to run on a different machine. Set `false` only for testing with fewer machines than replicas.
   apart: true
   resources:
@@ -41,7 +51,8 @@ gateways:
     limits: {memory: 1Gi}
 
 cluster:
-  # Initial number of shards, and the replication factor. Both apply when the cluster is bootstrapped.
+  # Initial number of shards, and the replication factor. Both apply when the cluster is bootstrapped. With
+  # `replicas.disks`, the default of 4 shards means 4 for each disk of the initial pods.
   shards: 4
   copies: 3
   # `true` turns erasure coding on, in the provisioning Job. Read docs/erasure.md first. `false` leaves it as it is: only

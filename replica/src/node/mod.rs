@@ -54,6 +54,7 @@ use crate::task::invite::INVITE;
 
 pub use crate::format;
 pub use audit::SplitStep;
+pub use bootstrap::HELLO;
 pub use cluster_mismatch::ClusterMismatch;
 pub use config::{Bootstrap, NodeConfig};
 pub use host::NodeMetrics;
@@ -64,7 +65,7 @@ pub use salvage::{LostObject, RebuildPreview, Salvage, SalvageError, SurvivingDa
 pub use stamp::Hello;
 
 use blob_dir::{BlobDirError, BlobDirState};
-use bootstrap::{BEGIN, BOOTSTRAP_PATH, HELLO};
+use bootstrap::{BEGIN, BOOTSTRAP_PATH};
 use faults::FaultInjector;
 use format::{Format, FormatError};
 use host::Host;

@@ -11,7 +11,7 @@ use holdfast_cluster::worker::Grid;
 use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, UnreadableBlobs};
 use holdfast_wire::request::TrailingField;
-use holdfast_wire::seam::Clock;
+use holdfast_wire::seam::{Clock, split_disk};
 use holdfast_wire::usage::Usage;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -145,7 +145,14 @@ impl Reporter {
             [] => name == own,
             peers => peers.iter().any(|(peer, _)| peer == name),
         };
-        self.settings.bootstraps && in_peers(own) && layout.nodes.iter().any(|node| !in_peers(&node.name))
+        // A machine in `peers` stands for all its disks, also for those that this node did not know at its start.
+        let on_listed_machine = |address: &str| match split_disk(address) {
+            (port, Some(_)) => self.member.configured_peers().iter().any(|(_, peer)| split_disk(peer).0 == port),
+            (_, None) => false,
+        };
+        self.settings.bootstraps
+            && in_peers(own)
+            && layout.nodes.iter().any(|node| !in_peers(&node.name) && !on_listed_machine(&node.address))
     }
 
     /// The status of every group on this node.

@@ -34,6 +34,7 @@ impl ClusterStatus {
             self.problem(Health::Unavailable, "the cluster has no shard map yet: it is still bootstrapping".to_owned());
         }
         self.diagnose_unreadable();
+        self.diagnose_failed_disks();
         for node in self.nodes.clone() {
             self.diagnose_node(&node);
         }
@@ -53,7 +54,16 @@ impl ClusterStatus {
         }
     }
 
+    /// Without a quorum, or with unreachable objects, the disk of a node that is down may have the only copy of some data.
+    pub(super) fn can_lose_disk(&self, node: &NodeView) -> bool {
+        self.groups.iter().filter(|group| group.voters.contains(&node.id)).all(|group| self.has_majority(group))
+            && self.groups.iter().all(|group| self.unreachable_blobs(group) == 0)
+    }
+
     fn diagnose_node(&mut self, node: &NodeView) {
+        if self.has_failed_disk(&node.name) {
+            return;
+        }
         let name = self.name(node.id);
         if !node.alive {
             let mut since = match node.heartbeat_age_ms {
@@ -69,10 +79,7 @@ impl ClusterStatus {
                 "check the process, machine and network of {short}. It catches up automatically when it \
                  returns."
             );
-            // Without a quorum, or with unreachable objects, its disk may have the only copy of some data.
-            if self.groups.iter().filter(|group| group.voters.contains(&node.id)).all(|group| self.has_majority(group))
-                && self.groups.iter().all(|group| self.unreachable_blobs(group) == 0)
-            {
+            if self.can_lose_disk(node) {
                 advice += &format!(
                     " If its disk is lost, start it on an empty one to replace it, or run `holdfast cluster rebuild \
                      {short}` to rebuild its copies on other nodes now. If it is permanently gone, run `holdfast cluster remove {short}`"

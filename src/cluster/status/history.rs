@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_wire::balance::{Balance, FailureDomain, Growth, RebuildProgress, Replacement};
 
 use super::ClusterStatus;
+use super::disks::MachineReport;
 
 /// A blob that has been missing for this long is not merely in transit.
 const OLD_BLOB_MS: u64 = 2000;
@@ -20,6 +21,8 @@ pub struct StatusHistory {
     full: BTreeMap<u64, u64>,
     /// The connection errors of nodes that are down.
     unreachable: BTreeMap<u64, String>,
+    /// The last report of each machine with several disks.
+    pub(super) machines: Vec<MachineReport>,
     /// The last known failure domain of each node. Heartbeats do not carry it.
     domains: BTreeMap<u64, FailureDomain>,
     /// The root leader's last plan for the nodes that are down.
@@ -34,6 +37,10 @@ impl StatusHistory {
     /// Stores the connection errors of the nodes that are down.
     pub fn silent(&mut self, unreachable: BTreeMap<u64, String>) {
         self.unreachable = unreachable;
+    }
+
+    pub fn set_machines(&mut self, machines: Vec<MachineReport>) {
+        self.machines = machines;
     }
 
     /// Stores the root leader's plan. Nodes that it omits keep their last known failure domains.

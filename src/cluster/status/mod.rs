@@ -2,6 +2,7 @@
 
 mod clocks;
 mod diagnosis;
+pub mod disks;
 pub mod drain;
 mod facts;
 pub mod feeds;
@@ -22,6 +23,7 @@ use holdfast_wire::heartbeat::ClusterView;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use disks::DiskView;
 pub use facts::leader;
 use feeds::FeedView;
 use history::StatusHistory;
@@ -74,6 +76,9 @@ pub struct ClusterStatus {
     pub todo: Vec<String>,
     /// The current nodes, sorted by id.
     pub nodes: Vec<NodeView>,
+    /// The disks of the machines that have `disks`, sorted by machine and path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<DiskView>,
     /// The Raft groups, starting with the root group.
     pub groups: Vec<RaftGroupView>,
     /// The rebuilds of the nodes that are down or were replaced, sorted by id.
@@ -250,6 +255,7 @@ impl ClusterStatus {
             doing: Vec::new(),
             todo: Vec::new(),
             nodes: facts::nodes(view),
+            disks: Vec::new(),
             groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
             rebuilds: Vec::new(),
             storage: None,
@@ -259,6 +265,7 @@ impl ClusterStatus {
             replication: Vec::new(),
         };
         since.update(&mut status, now_ms);
+        status.add_disks(&since.machines);
         status.diagnose();
         status.diagnose_placement(&since.replacements, since.growth);
         status.add_rebuilds(&since.rebuilds, now_ms);

@@ -5,6 +5,7 @@ use std::fmt;
 
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
 
+use crate::cluster::status::disks::{DiskState, DiskView};
 use crate::cluster::status::rebuild::RebuildView;
 use crate::cluster::status::storage::StorageStatus;
 use crate::cluster::status::{ClusterStatus, Health, MemberView, NodeView, RaftGroupView};
@@ -95,6 +96,7 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
             status.nodes.iter().filter_map(|node| Some((vec![("node", node.name.clone())], read(node)?))),
         )?;
     }
+    disks(page, &status.disks)?;
     // A disk that replaced another may fail before the rebuild has ended. A name must have only one sample.
     let newest: BTreeMap<&String, &RebuildView> = status.rebuilds.iter().map(|it| (&it.name, it)).collect();
     for (name, help, read) in REBUILDS {
@@ -124,6 +126,26 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         page.gauge(name, help, samples)?;
     }
     storage(page, status.storage.as_ref())
+}
+
+/// The disks of a machine that does not respond have no samples.
+fn disks(page: &mut MetricsPage<'_>, disks: &[DiskView]) -> fmt::Result {
+    let labels = |disk: &DiskView| {
+        vec![("machine", disk.machine.clone()), ("path", disk.path.clone()), ("node", disk.node.clone())]
+    };
+    let known = disks.iter().filter(|disk| disk.state != DiskState::Unknown);
+    page.gauge(
+        "holdfast_disk_failed",
+        "Whether the machine cannot run a node on the disk.",
+        known.map(|disk| (labels(disk), u64::from(disk.state == DiskState::Failed))),
+    )?;
+    let failed = disks.iter().filter(|disk| disk.state == DiskState::Failed);
+    let cause = |disk: &DiskView| vec![("cause", disk.detail.clone().unwrap_or_default())];
+    page.gauge(
+        "holdfast_disk_failure_info",
+        "The cause of a disk's failure, while it lasts.",
+        failed.map(|disk| ([labels(disk), cause(disk)].concat(), 1_u64)),
+    )
 }
 
 /// Sizes have no samples as long as erasure coding has never been on.

@@ -24,7 +24,7 @@ use crate::tls::{Port, Tls};
 /// Runs MinIO's command line, without the program's name.
 pub fn main(release: Release, arguments: &[OsString]) -> ExitCode {
     match minio::configure(release, arguments) {
-        Ok(Some((config, log))) => run::serve(config, &log, 0),
+        Ok(Some((config, log))) => run::serve(config, &log, 0, None),
         Ok(None) => ExitCode::SUCCESS,
         Err(error) => print_error(USAGE_ERROR, &error),
     }
@@ -66,7 +66,7 @@ pub async fn plan(
         let guards = Guards { silence_after_restart: false, ..Guards::default() };
         node = NodeConfig { guards, secret: config.shared_secret(), ..node };
     }
-    Ok(ProcessPlan { config, nodes: vec![node], sockets, tls })
+    Ok(ProcessPlan { config, nodes: vec![node], machine: None, sockets, tls })
 }
 
 /// Binds `address`. If it is the default and in use, for example by a second instance, binds any free port.

@@ -33,7 +33,8 @@ pub fn examine(config: &Config, files: &dyn Files) -> Vec<Check> {
         found.push(at_least(Some(backlog), BACKLOG, CheckStatus::Warn, what));
     }
     if let Some(memory) = MemoryLimit::read(&host::read).lowest {
-        found.push(memory_check(memory, config.memory.budget));
+        let nodes = config.disks.as_ref().map_or(0, |it| it.disks.len() as u64 * it.node_memory.budget);
+        found.push(memory_check(memory, config.memory.budget + nodes));
     }
     found
 }

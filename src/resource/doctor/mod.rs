@@ -17,7 +17,8 @@ use holdfast_wire::seam::{Clock, Net, Seams};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 
-use crate::config::{Config, Secret};
+use crate::config::{Config, DiskCheck, DisksConfig, Secret};
+use crate::host::mounts::MountTable;
 use crate::tls::{PeerTls, Sources, Tls, TlsConfig};
 
 /// The number of fsync calls that are measured.
@@ -60,8 +61,10 @@ fn check(what: &'static str, status: CheckStatus, found: impl Into<String>) -> C
 pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, clock: Arc<dyn Clock>) -> Vec<Check> {
     let mut found = Vec::new();
     if config.role.has_replica() {
-        found.extend(disk(&*files, &config.data, SYNC_SLOW));
-        found.extend(blobs(&*files, config));
+        match &config.disks {
+            Some(disks) => found.extend(several_disks(&*files, disks)),
+            None => found.extend(disk(&*files, &config.data, SYNC_SLOW).into_iter().chain(blobs(&*files, config))),
+        }
         found.extend(config.index.as_ref().map(redis));
     }
     found.push(time(&*clock));
@@ -97,6 +100,27 @@ pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, 
     let seams = Seams { net, clock: sources.clock.clone(), ..Seams::real() };
     found.extend(kms::examine(config, &seams, sources).await);
     found.extend(limits::examine(config, &*files));
+    found
+}
+
+/// Checks the mount of each disk, and writes only to those that pass.
+fn several_disks(files: &dyn Files, disks: &DisksConfig) -> Vec<Check> {
+    let (table, mut devices, mut found) = (MountTable::read().unwrap_or_default(), Vec::new(), Vec::new());
+    for path in disks.disks.iter().map(|disk| table.resolve(&disk.path)) {
+        let fail = |why: &str| check("disk", CheckStatus::Fail, format!("{}: {why}", path.display()));
+        match disks.check.mount(&table, &path) {
+            Err(why) => found.push(fail(&why)),
+            Ok(Some(mount)) if disks.check == DiskCheck::Separate && devices.contains(&mount.device) => {
+                found.push(fail("it is on the same file system as another disk"));
+            }
+            Ok(_) if !path.is_dir() => found.push(fail("the directory does not exist or is unreadable")),
+            Ok(mount) => {
+                devices.extend(mount.map(|mount| mount.device));
+                found.extend(disk(files, &path, if disks.metadata.is_some() { BLOB_SYNC_SLOW } else { SYNC_SLOW }));
+            }
+        }
+    }
+    found.extend(disks.metadata.iter().flat_map(|path| disk(files, path, SYNC_SLOW)));
     found
 }
 

@@ -1,5 +1,5 @@
-//! Runs the documented recipe for three machines with two disks each, from the page's configuration and the unit's
-//! command line.
+//! Runs the documented recipe with one service for each disk, from the page's configuration and the unit's command
+//! line.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -16,7 +16,7 @@ use holdfast_tests::{body, wait};
 use http::{Method, StatusCode};
 use serde_json::Value;
 
-const PAGE: &str = include_str!("../../../docs/several-disks.md");
+const PAGE: &str = include_str!("../../../docs/one-service-per-disk.md");
 const UNIT: &str = include_str!("../../../packaging/holdfast@.service");
 const PLAIN_UNIT: &str = include_str!("../../../packaging/holdfast.service");
 const ROOT_SECRET: &str = "a-root-secret-for-disks";

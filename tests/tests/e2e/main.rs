@@ -35,6 +35,7 @@ mod lifecycle;
 mod limits;
 mod listeners;
 mod lists;
+mod machines;
 mod mc_admin;
 mod members;
 mod migrate;

@@ -7,7 +7,7 @@ const WRITERS: [(&str, &[&str]); 6] = [
     ("print!(", &[]),
     ("println!(", &[]),
     ("stdout()", &["src/command/print.rs"]),
-    ("stderr", &["src/command/print.rs", "src/process/logging.rs"]),
+    ("stderr", &["src/command/print.rs", "src/process/logging.rs", "src/process/machine/child.rs"]),
     (".verbatim(", &["src/command/print.rs", "src/cli/manual.rs"]),
     (".set_message(", &["src/import/progress.rs"]),
 ];

@@ -7,6 +7,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::shared_port::{select_disk, split_disk};
+
 /// A two-way byte stream.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
@@ -26,17 +28,19 @@ pub trait Listener: Send + Sync {
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
-/// Makes connections and listeners. Addresses are `host:port`; names are resolved at every connect.
+/// Makes connections and listeners. Addresses are `host:port`, or `host:port/disk` for a node behind a
+/// [`SharedPort`](super::SharedPort). Names are resolved at every connect.
 pub trait Net: Send + Sync + 'static {
     /// Connects to `address`. No deadline of its own: callers set one.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>>;
     /// Like [`connect`](Self::connect), as if the host name in `address` resolved to `ip`. A network that wraps another
     /// one or uses the name, as TLS does, must override this.
     fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+        let (endpoint, disk) = address.split_at(split_disk(address).0.len());
+        let port = endpoint.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
         Box::pin(async move {
             let resolved = SocketAddr::new(ip, port.ok_or(io::ErrorKind::InvalidInput)?);
-            self.connect(&resolved.to_string()).await
+            self.connect(&format!("{resolved}{disk}")).await
         })
     }
     /// Binds `address`. `[::]` means all interfaces on both IPv4 and IPv6, or on whichever of them the machine
@@ -76,7 +80,7 @@ pub fn is_outside(address: IpAddr) -> bool {
 pub use tcp::local_ip_towards;
 
 #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "this is the network seam")]
-mod tcp {
+pub(super) mod tcp {
     use std::time::Duration;
 
     use socket2::{SockRef, TcpKeepalive};
@@ -120,7 +124,7 @@ mod tcp {
     /// The IP address from which this machine would connect to `address`. Nothing is sent there.
     pub fn local_ip_towards(address: &str) -> BoxFuture<'_, io::Result<IpAddr>> {
         Box::pin(async move {
-            let remote = lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
+            let remote = lookup_host(split_disk(address).0).await?.next().ok_or(io::ErrorKind::NotFound)?;
             let any: IpAddr =
                 if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
             let socket = UdpSocket::bind((any, 0)).await?;
@@ -151,21 +155,29 @@ mod tcp {
 
     impl Net for TcpNet {
         fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-            Box::pin(connect(address))
+            Box::pin(async move {
+                let (endpoint, disk) = split_disk(address);
+                let mut stream = connect(endpoint).await?;
+                if let Some(disk) = disk {
+                    select_disk(&mut *stream, disk).await?;
+                }
+                Ok(stream)
+            })
         }
 
         fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
-            Box::pin(async move {
-                let listener = match address.strip_prefix("[::]:").map(str::parse) {
-                    Some(Ok(port)) => everywhere(port)?,
-                    _ => TcpListener::bind(address).await?,
-                };
-                Ok(Box::new(listener) as Box<dyn Listener>)
-            })
+            Box::pin(async move { Ok(Box::new(bind(address).await?) as Box<dyn Listener>) })
         }
     }
 
-    fn taken(stream: TcpStream, from: SocketAddr) -> io::Result<Accepted> {
+    pub async fn bind(address: &str) -> io::Result<TcpListener> {
+        match address.strip_prefix("[::]:").map(str::parse) {
+            Some(Ok(port)) => everywhere(port),
+            _ => TcpListener::bind(address).await,
+        }
+    }
+
+    pub fn taken(stream: TcpStream, from: SocketAddr) -> io::Result<Accepted> {
         stream.set_nodelay(true)?;
         SockRef::from(&stream).set_tcp_keepalive(&alive())?;
         Ok((Box::new(SlowReaderSocket::new(stream)), (from.ip().to_canonical(), from.port()).into()))

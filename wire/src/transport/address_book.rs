@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::handshake::PeerIdentity;
 use crate::id::{ClusterId, NodeId};
-use crate::seam::is_outside;
+use crate::seam::{is_outside, split_disk};
 
 /// The path on which two processes swap [`Announcement`]s. Older releases reject it, and rely on DNS.
 pub const ANNOUNCE: &str = "/announce";
@@ -175,7 +175,7 @@ impl AddressBookState {
 
 /// A hint only stands in for a DNS record, so it never overrides a configured IP address.
 fn is_usable(address: &str, ip: IpAddr) -> bool {
-    let is_name = address.len() <= NAME_MAX && address.parse::<SocketAddr>().is_err();
+    let is_name = address.len() <= NAME_MAX && split_disk(address).0.parse::<SocketAddr>().is_err();
     is_name && is_outside(ip) && !ip.is_unspecified() && !ip.is_multicast()
 }
 

@@ -58,6 +58,19 @@ groups:
         annotations:
           summary: 'Node {{ $labels.node }} has been down for 5 minutes.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastnodedown
+      - alert: HoldfastDiskFailed
+        expr: max by (machine, path, node) (holdfast_disk_failed) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Disk {{ $labels.path }} of machine {{ $labels.machine }} has failed.'
+          description: >-
+            {{ with printf "holdfast_disk_failure_info{node=%q}" $labels.node | query }}Cause: {{ first . | label "cause" }}.{{ end }}
+            {{- with printf "min(100 * (1 - holdfast_rebuild_remaining_bytes{node=%q} / (holdfast_rebuild_bytes > 0)))" $labels.node | query }}
+            Its data is {{ first . | value | printf "%.0f" }}% rebuilt.{{ end }}
+            {{- with printf "max(holdfast_rebuild_expected_end_timestamp_seconds{node=%q})" $labels.node | query }}
+            The rebuild is expected to end at {{ first . | value | humanizeTimestamp }}.{{ end }}
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskfailed
       - alert: HoldfastNoLeader
         expr: max by (group) (holdfast_group_has_leader) == 0
         for: 30s

@@ -39,19 +39,23 @@ pods stand in for it.
 {{- define "holdfast.checkVolumes" -}}
 {{- $name := .Release.Name }}
 {{- $do := printf "kubectl -n %s" .Release.Namespace }}
-{{- $wanted := .Values.replicas }}
+{{- include "holdfast.checkDisks" . }}
+{{- $claims := dict }}
+{{- range include "holdfast.claims" . | fromYamlArray }}{{ $_ := set $claims .name . }}{{ end }}
 {{- range dig "spec" "volumeClaimTemplates" list .Values.resolved.installed.set }}
+{{- $wanted := get $claims .metadata.name }}
+{{- $only := ternary (ternary " grep /metadata- |" " grep /disk |" (eq $wanted.name "metadata")) "" (hasKey $claims "metadata") }}
 {{- $size := .spec.resources.requests.storage | toString }}
 {{- $class := .spec.storageClassName | default "" }}
 {{- $growth := sub (include "holdfast.bytes" $wanted.storage) (include "holdfast.bytes" $size) }}
 {{- $orphan := printf "%s delete statefulset %s --cascade=orphan" $do $name }}
 {{- if gt $growth 0 }}
-{{- $patch := printf `%s get pvc -l app.kubernetes.io/instance=%s,app.kubernetes.io/component=replica -o name | xargs %s patch -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` $do $name $do $wanted.storage }}
-{{- fail (printf "replicas.storage grows from %s to %s, but a StatefulSet's volume template is immutable. Run these commands, which keep the pods running, then repeat the upgrade:\n  %s\n  %s" $size $wanted.storage $patch $orphan) }}
+{{- $patch := printf `%s get pvc -l app.kubernetes.io/instance=%s,app.kubernetes.io/component=replica -o name |%s xargs %s patch -p '{"spec":{"resources":{"requests":{"storage":"%s"}}}}'` $do $name $only $do $wanted.storage }}
+{{- fail (printf "%s.storage grows from %s to %s, but a StatefulSet's volume template is immutable. Run these commands, which keep the pods running, then repeat the upgrade:\n  %s\n  %s" $wanted.value $size $wanted.storage $patch $orphan) }}
 {{- else if lt $growth 0 }}
-{{- fail (printf "replicas.storage is %s, but the release has %s and volumes cannot shrink. Set replicas.storage=%s." $wanted.storage $size $size) }}
+{{- fail (printf "%s.storage is %s, but the release has %s and volumes cannot shrink. Set %s.storage=%s." $wanted.value $wanted.storage $size $wanted.value $size) }}
 {{- else if ne $class $wanted.storageClass }}
-{{- fail (printf "replicas.storageClass is %q, but the release has %q and existing PVCs cannot change their class. To use it for new PVCs only, run this command, which keeps the pods running, then repeat the upgrade:\n  %s" $wanted.storageClass $class $orphan) }}
+{{- fail (printf "%s.storageClass is %q, but the release has %q and existing PVCs cannot change their class. To use it for new PVCs only, run this command, which keeps the pods running, then repeat the upgrade:\n  %s" $wanted.value $wanted.storageClass $class $orphan) }}
 {{- end }}
 {{- end }}
 {{- end }}

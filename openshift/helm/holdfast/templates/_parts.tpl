@@ -56,7 +56,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - {name: HOLDFAST_NAME, value: $(POD_NAME)}
 - {name: HOLDFAST_PEER_LISTEN, value: "[::]:9003"}
 - {name: HOLDFAST_PEER_ADDRESS, value: "$(POD_NAME).{{ .Release.Name }}-peers.$(POD_NAMESPACE).svc:9003"}
-- {name: HOLDFAST_DATA, value: /data}
+{{ include "holdfast.dataEnv" . }}
 # Pods inherit their node's zone label from Kubernetes 1.35. On older versions this is empty, and the file
 # from `zones` applies.
 - name: HOLDFAST_ZONE
@@ -65,7 +65,10 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 - name: NODE_NAME
   valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
 {{- end }}
+{{- /* With several disks, the default follows their number. */}}
+{{- if not (and .Values.replicas.disks (eq (int .Values.cluster.shards) 4)) }}
 - {name: HOLDFAST_SHARDS, value: {{ .Values.cluster.shards | quote }}}
+{{- end }}
 - {name: HOLDFAST_REPLICAS, value: {{ .Values.cluster.copies | quote }}}
 {{- /* The number 0 is a value too. After `--reuse-values`, the key may be missing. */}}
 {{- with dig "replaceAfter" "" .Values.cluster | toString }}

@@ -54,8 +54,9 @@ Fills in the values that depend on the cluster. Every template includes this fir
 {{- if not $values.secretName }}
 {{- $_ := set $values "secretName" (dig "secret" "secret" "secretName" $prefix $volumes) }}
 {{- $generate = and $connected (not (lookup "v1" "Secret" $namespace $values.secretName)) }}
-{{- if and $generate (or .Release.IsUpgrade (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-0" $name))) }}
-{{- fail (printf "The Secret %s is missing, but this release or its PVCs exist, and their data needs the original cluster secret. Restore the Secret, or set secretName. To discard the data, uninstall the release and delete the PVCs data-%s-*." $values.secretName $name) }}
+{{- $claim := (include "holdfast.claims" . | fromYamlArray | first).name }}
+{{- if and $generate (or .Release.IsUpgrade (lookup "v1" "PersistentVolumeClaim" $namespace (printf "%s-%s-0" $claim $name))) }}
+{{- fail (printf "The Secret %s is missing, but this release or its PVCs exist, and their data needs the original cluster secret. Restore the Secret, or set secretName. To discard the data, uninstall the release and delete the PVCs %s-%s-*." $values.secretName (ternary "data" "*" (eq $claim "data")) $name) }}
 {{- end }}
 {{- end }}
 {{- $_ := set $values.resolved "generateSecret" $generate }}

@@ -1,5 +1,6 @@
 {{- include "holdfast.resolve" . }}
 {{- include "holdfast.checkVolumes" . }}
+{{- $claims := include "holdfast.claims" . | fromYamlArray }}
 {{- $servers := eq .Values.form "servers" }}
 {{- $parts := dict "root" . "s3" $servers "component" "replica" }}
 apiVersion: apps/v1
@@ -67,7 +68,9 @@ spec:
           resources:
             {{- toYaml .Values.replicas.resources | nindent 12 }}
           volumeMounts:
-            - {name: data, mountPath: /data}
+            {{- range $claims }}
+            - {name: {{ .name }}, mountPath: {{ .path }}}
+            {{- end }}
             {{- if .Values.resolved.zones }}
             - {name: zones, mountPath: /etc/holdfast/zone, subPathExpr: $(NODE_NAME), readOnly: true}
             {{- end }}
@@ -84,14 +87,16 @@ spec:
         {{- end }}
         {{- include "holdfast.volumes" $parts | nindent 8 }}
   volumeClaimTemplates:
+    {{- range $claims }}
     - metadata:
-        name: data
+        name: {{ .name }}
         labels:
-          {{- include "holdfast.selector" . | nindent 10 }}
+          {{- include "holdfast.selector" $ | nindent 10 }}
           app.kubernetes.io/component: replica
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.replicas.storageClass }}
+        {{- with .storageClass }}
         storageClassName: {{ . }}
         {{- end }}
-        resources: {requests: {storage: {{ .Values.replicas.storage }}}}
+        resources: {requests: {storage: {{ .storage }}}}
+    {{- end }}

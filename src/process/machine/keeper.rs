@@ -1,0 +1,184 @@
+//! Keeps a node running on one disk: starts its process, notices how it fails, and starts it again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::backoff::Backoff;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::Machine;
+use super::child::ChildProcess;
+use super::message::{Assignment, NodeMemory, NodeSpec, Report};
+use super::node::PROBE_INTERVAL;
+use super::peers::NodeList;
+use super::slot::{DiskSlot, PendingOrder};
+use crate::config::MemoryBudget;
+use crate::host::mounts::Mount;
+use crate::process::logging;
+
+const RESTART: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
+/// A node that has run for this long is restarted without the delays of its earlier failures.
+const STABLE_AFTER: Duration = Duration::from_secs(60);
+/// A disk that takes this long to sync one block has failed.
+const HUNG_AFTER: Duration = Duration::from_secs(30);
+/// The timeout of a node's graceful shutdown when the machine stops.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same when only this node stops.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub struct DiskKeeper {
+    machine: Arc<Machine>,
+    at: usize,
+    /// A killed process that is blocked in the kernel, and the mount that blocks it.
+    stuck: Option<(ChildProcess, Option<Mount>)>,
+}
+
+/// Why a node's process has ended or must end.
+enum End {
+    MachineStops,
+    /// The node has not joined a cluster yet, and the list of nodes with which it would bootstrap one has changed.
+    PeersChanged,
+    Unmounted,
+    Hung,
+    Exited,
+}
+
+impl DiskKeeper {
+    pub fn new(machine: Arc<Machine>, at: usize) -> Self {
+        Self { machine, at, stuck: None }
+    }
+
+    fn slot(&self) -> &DiskSlot {
+        &self.machine.slots[self.at]
+    }
+
+    pub async fn run(mut self) {
+        let (machine, mut backoff) = (self.machine.clone(), RESTART);
+        let (slot, stop) = (&machine.slots[self.at], &machine.stop_nodes);
+        let mut lists = machine.nodes.subscribe();
+        while !stop.is_cancelled() {
+            let resolved = async { lists.wait_for(Option::is_some).await.ok()?.clone() };
+            let Some(nodes) = stop.run_until_cancelled(resolved).await.flatten() else { return };
+            let (began, mount) = (Instant::now(), machine.layout.mount(&slot.path));
+            let Err(cause) = self.run_once(&nodes, &mount).await else { continue };
+            slot.fail(cause);
+            if began.elapsed() >= STABLE_AFTER {
+                backoff = RESTART;
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                () = sleep(backoff.next_delay()) => {}
+                () = machine.layout.changed(&slot.path, &mount) => backoff = RESTART,
+            }
+        }
+    }
+
+    /// Runs one process to its end. The error is the cause of the disk's failure.
+    async fn run_once(&mut self, nodes: &NodeList, mount: &Option<Mount>) -> Result<(), String> {
+        self.machine.layout.claim(&self.slot().path)?;
+        if self.stuck.as_mut().is_some_and(|(child, blocking)| blocking == mount && child.is_running()) {
+            return Err(hung());
+        }
+        let (assignment, logs_text) = self.assignment(nodes);
+        let spawned = ChildProcess::spawn(&assignment, logs_text).await;
+        let mut child = spawned.map_err(|error| format!("cannot start the node's process: {error}"))?;
+        let end = self.watch(&mut child, nodes, mount).await;
+        match end {
+            End::MachineStops => child.terminate(STOP_TIMEOUT).await,
+            End::PeersChanged | End::Unmounted => child.terminate(RESTART_TIMEOUT).await,
+            End::Hung | End::Exited => {}
+        }
+        self.slot().detach();
+        let (last_error, exit) = (child.last_error(), child.finish().await);
+        self.stuck = child.is_running().then(|| (child, mount.clone()));
+        match end {
+            End::MachineStops | End::PeersChanged => Ok(()),
+            End::Unmounted => Err("it was unmounted while in use".to_owned()),
+            End::Hung => Err(last_error.unwrap_or_else(hung)),
+            End::Exited => Err(exit.unwrap_or_else(hung)),
+        }
+    }
+
+    async fn watch(&self, child: &mut ChildProcess, nodes: &NodeList, mount: &Option<Mount>) -> End {
+        let (machine, slot) = (&self.machine, self.slot());
+        let (mut orders, mut responder) = (None::<mpsc::Receiver<PendingOrder>>, None::<oneshot::Sender<Report>>);
+        let (mut lists, mut is_inspected) = (machine.nodes.subscribe(), false);
+        let mut deadline = Instant::now() + HUNG_AFTER;
+        let mut unmounted = std::pin::pin!(machine.layout.changed(&slot.path, mount));
+        loop {
+            if is_inspected && !slot.is_member() && lists.borrow_and_update().as_ref() != Some(nodes) {
+                return End::PeersChanged;
+            }
+            tokio::select! {
+                // Reports come before the deadline, in case this process was the one that stalled.
+                biased;
+                () = machine.stop_nodes.cancelled() => return End::MachineStops,
+                report = child.report() => match report {
+                    None => return End::Exited,
+                    Some(Report::Inspected(found)) => {
+                        is_inspected = true;
+                        slot.set_member(found.cluster.is_some());
+                    }
+                    Some(Report::Responsive) => {
+                        deadline = Instant::now() + PROBE_INTERVAL + HUNG_AFTER;
+                        orders.get_or_insert_with(|| slot.attach(child.connections.clone()));
+                    }
+                    Some(Report::Running { waiting, is_member }) => {
+                        slot.set_member(is_member || slot.is_member());
+                        slot.set_running(waiting);
+                    }
+                    Some(response @ (Report::Metrics(_) | Report::HandedOver)) => {
+                        // Whoever asked may have given up.
+                        responder.take().and_then(|respond| respond.send(response).ok());
+                    }
+                },
+                () = &mut unmounted => return End::Unmounted,
+                () = sleep_until(deadline) => return End::Hung,
+                _ = lists.changed() => {}
+                // One order at a time, so that a node that is busy starting cannot fill its socket.
+                Some((order, respond)) = async { orders.as_mut()?.recv().await }, if responder.is_none() => {
+                    if !respond.is_closed() && child.send(&order).await.is_ok() {
+                        responder = Some(respond);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The assignment of the node's process, and whether it logs text.
+    fn assignment(&self, nodes: &NodeList) -> (Assignment, bool) {
+        let Machine { config, disks, .. } = &*self.machine;
+        let inherited = |key: &str| disks.inherited.iter().find(|(name, _)| *name == key).map(|(_, it)| it.reveal());
+        let logs_text = logging::is_text(inherited("log-format"));
+        let threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
+        let threads = (2 * threads / disks.disks.len()).min(threads).clamp(2, 256);
+        let defaults = [("shards", nodes.default_shards().to_string()), ("threads", threads.to_string())];
+        let format = if logs_text { "text" } else { "json" };
+        let fixed = [("name", &config.name[..]), ("machine", &config.machine[..]), ("log-format", format)];
+        let settings: BTreeMap<&str, &str> = (defaults.iter().map(|(key, value)| (*key, &value[..])))
+            .chain(disks.inherited.iter().map(|(key, value)| (*key, value.reveal())))
+            .chain(fixed)
+            .collect();
+        let MemoryBudget { budget, index, log, .. } = disks.node_memory;
+        let spec = NodeSpec {
+            settings: settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+            peers: nodes.0.clone(),
+            address: self.slot().address(&config.peer_address),
+            listen: self.machine.listen,
+            memory: NodeMemory {
+                budget,
+                index_cache: index.cache_bytes,
+                index_buffer: index.buffer_bytes,
+                log_cache: log,
+            },
+            cluster: self.machine.layout.cluster,
+        };
+        (Assignment { run: Some(spec), ..self.slot().assignment() }, logs_text)
+    }
+}
+
+fn hung() -> String {
+    format!("the disk or its node has not responded for {} s", HUNG_AFTER.as_secs())
+}
