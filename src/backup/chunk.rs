@@ -3,6 +3,10 @@
 use bytes::{Buf, Bytes, BytesMut};
 use holdfast_replica::index::IndexError;
 
+use super::store::BackupStore;
+use super::trailer::CheckedFile;
+use super::{BackupError, manifest};
+
 /// The maximum size of a chunk, in bytes.
 const CHUNK_MAX: usize = 64 << 20;
 
@@ -32,6 +36,35 @@ impl ChunkDecoder {
     /// Checks that the stream did not end inside a chunk.
     pub fn end(&self) -> Result<(), IndexError> {
         if self.0.is_empty() { Ok(()) } else { Err(IndexError::BrokenSnapshot) }
+    }
+}
+
+/// Reads the stored rows of a group.
+pub struct RowsFile {
+    group: u32,
+    file: CheckedFile,
+    chunks: ChunkDecoder,
+}
+
+impl RowsFile {
+    pub async fn open(store: &dyn BackupStore, backup: &str, group: u32) -> Result<Self, BackupError> {
+        let file = CheckedFile::open(store, manifest::group_path(backup, group)).await?;
+        Ok(Self { group, file, chunks: ChunkDecoder::default() })
+    }
+
+    /// Returns the next chunk; `None` once the whole file has been read and verified.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+        let group = self.group;
+        let wrong = |source| BackupError::Rows { group, source };
+        loop {
+            if let Some(chunk) = self.chunks.next().map_err(wrong)? {
+                return Ok(Some(chunk));
+            }
+            match self.file.next().await? {
+                Some(bytes) => self.chunks.push(&bytes),
+                None => return self.chunks.end().map(|()| None).map_err(wrong),
+            }
+        }
     }
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand, value_parser};
 use holdfast_replica::file::RealFiles;
-use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::Seams;
 use time::OffsetDateTime;
 use time::macros::format_description;
@@ -17,7 +16,7 @@ use crate::command::{
     CommandError, CommandResult, Program, Run, api, examples, failed, flags, on_two_threads, usage_error,
 };
 use crate::config::key::CommandRole;
-use crate::config::{Config, node_config};
+use crate::config::{Config, RestoreSettings, node_config};
 use crate::host;
 
 /// Back up the whole cluster, or restore a backup as a new cluster
@@ -48,7 +47,8 @@ enum BackupAction {
         #[command(flatten)]
         location: BackupLocation,
     },
-    /// Restore a backup into an empty data directory, as the first node of a new cluster
+    /// Restore a backup into one empty data directory, as the first node of a new cluster. To restore onto several
+    /// nodes at once, start them with the setting `restore-from`
     #[command(args = flags::of_role(CommandRole::Replica))]
     Restore {
         #[command(flatten)]
@@ -135,17 +135,17 @@ async fn remove(location: BackupLocation, choice: BackupSelection, output: Outpu
 }
 
 async fn restore(location: BackupLocation, name: Option<String>, flags: Flags, output: OutputArgs) -> CommandResult {
-    let config = node(flags)?;
-    let (store, seams) = (location.open()?, Seams::real());
-    let own = (config.name.clone(), config.data.clone(), config.address.clone());
-    let restored = super::restore(&*store, name.as_deref(), config, &seams, Arc::new(RealFiles)).await;
-    output.print(&restored.map_err(failed)?, |restored| summary(restored, &own))
-}
-
-/// The configuration of the restored node, which is the same as for `holdfast replica`.
-fn node(flags: Flags) -> Result<NodeConfig, CommandError> {
+    // The restored node has the same configuration as `holdfast replica`.
     let settings = flags.load().map_err(usage_error)?;
-    Ok(node_config(&Config::new(CommandRole::Replica, &settings, &host::read).map_err(usage_error)?))
+    let config = Config::new(CommandRole::Replica, &settings, &host::read).map_err(usage_error)?;
+    let (node, seams, given) = (node_config(&config), Seams::real(), config.restore);
+    let (url, endpoint) = (location.url.clone(), location.endpoint.or(given.endpoint.clone()));
+    BackupLocation { url: location.url, endpoint: endpoint.clone() }.open()?;
+    let settings = RestoreSettings { backup: name.or(given.backup.clone()), endpoint, ..given };
+    let own = (node.name.clone(), node.data.clone(), node.address.clone());
+    let restore = super::restore_config(url, &settings, Arc::new(RealFiles), &seams);
+    let restored = super::restore(restore, node, &seams, Arc::new(RealFiles)).await;
+    output.print(&restored.map_err(failed)?, |restored| summary(restored, &own))
 }
 
 fn line(manifest: &Manifest) -> String {
@@ -163,8 +163,14 @@ fn line(manifest: &Manifest) -> String {
 }
 
 fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String)) -> String {
+    let skipped = match restored.skipped_blobs {
+        0 => String::new(),
+        count => {
+            format!("Warning: {count} damaged blobs were skipped; `holdfast cluster status` names their objects.\n")
+        }
+    };
     format!(
-        "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{}{} is now node {name} \
+        "restored {} of cluster {}: {} groups, {} blobs of {} bytes, all verified\n{skipped}{}{} is now node {name} \
          ({address}) of a new cluster: start it first, and then the other nodes on empty directories\n",
         restored.name,
         restored.from_cluster,

@@ -4,7 +4,7 @@
 //! snapshot or is sent it again. Each snapshot is consistent and contains every write that was acknowledged before the
 //! backup began. The referenced blobs that the store lacks are then copied, while garbage collection is suspended.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt};
@@ -15,7 +15,9 @@ use holdfast_wire::seam::Seams;
 use indicatif::ProgressBar;
 use time::OffsetDateTime;
 use time::macros::format_description;
+use tokio::sync::Mutex;
 
+use super::blob_set::{BlobSet, ListedBlob};
 use super::chunk::ChunkDecoder;
 use super::manifest::{self, Manifest, ManifestGroup};
 use super::routes::{HoldRequest, INDEX};
@@ -56,17 +58,30 @@ async fn until_consistent<T, F: Future<Output = Result<T, BackupError>>>(
 }
 
 async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Result<Manifest, BackupError> {
-    let status = client.status().await?;
     let name = name_of(now_ms);
+    let wanted = Mutex::new(BlobSet::new(store, &name));
+    let made = copy_all(client, store, name, now_ms, &wanted).await;
+    wanted.into_inner().discard().await;
+    made
+}
+
+async fn copy_all(
+    client: &AdminClient,
+    store: &dyn BackupStore,
+    name: String,
+    now_ms: u64,
+    wanted: &Mutex<BlobSet<'_>>,
+) -> Result<Manifest, BackupError> {
+    let status = client.status().await?;
     let mut ids: Vec<u32> = status.groups.iter().map(|group| group.id).collect();
     // Root is group 0.
     ids.sort_unstable_by_key(|id| (*id == 0, *id));
-    let (mut groups, mut wanted, mut format) = (Vec::new(), BTreeMap::new(), 1);
+    let (mut groups, mut format) = (Vec::new(), 1);
     let (mut held_ranges, mut given) = (BTreeMap::new(), Vec::new());
     let bar = progress::counter("rows");
     for id in ids {
-        let GroupSnapshot { group, blobs, format: needed, ranges } =
-            anew(|| cut(client, store, &name, id, &bar)).await?;
+        let GroupSnapshot { group, format: needed, ranges } =
+            anew(|| cut(client, store, &name, id, wanted, &bar)).await?;
         match ranges {
             Some(Ranges::Held(range)) => drop(held_ranges.insert(GroupId(id), range)),
             Some(Ranges::Given(map)) => given = map,
@@ -74,7 +89,6 @@ async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Res
         }
         groups.push(group);
         format = needed.max(format);
-        wanted.extend(blobs.into_iter().map(|(blob, len)| (blob, (id, len))));
     }
     bar.finish_and_clear();
     let copied = |shard: &GroupId| groups.iter().any(|group| group.id == shard.0);
@@ -86,13 +100,7 @@ async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Res
     if remove::is_under_way(store).await? {
         return Err(BackupError::Removing(store.url().to_owned()));
     }
-    let held: HashSet<String> = store.list("blobs/").await?.into_iter().map(|(name, _)| name).collect();
-    wanted.retain(|blob, _| !held.contains(&manifest::blob_path(&blob.to_string())));
-    let copied_bytes = wanted.values().map(|(_, len)| len).sum();
-    let bar = progress::bar("blobs", copied_bytes);
-    let copies = wanted.iter().map(|(blob, (group, len))| anew(|| copy(client, store, *group, *blob, *len, &bar)));
-    futures::stream::iter(copies).buffer_unordered(PARALLEL).try_collect::<()>().await?;
-    bar.finish_and_clear();
+    let (copied_blobs, copied_bytes) = copy_missing(client, store, &mut *wanted.lock().await).await?;
     let manifest = Manifest {
         format: format.into(),
         name,
@@ -100,11 +108,35 @@ async fn make(client: &AdminClient, store: &dyn BackupStore, now_ms: u64) -> Res
         version: env!("CARGO_PKG_VERSION").to_owned(),
         created_ms: now_ms,
         groups,
-        copied_blobs: wanted.len() as u64,
+        copied_blobs,
         copied_bytes,
     };
     manifest.save(store).await?;
     Ok(manifest)
+}
+
+/// Copies the blobs that the store lacks. Returns their number and size.
+async fn copy_missing(
+    client: &AdminClient,
+    store: &dyn BackupStore,
+    wanted: &mut BlobSet<'_>,
+) -> Result<(u64, u64), BackupError> {
+    let (bar, mut count, mut bytes) = (progress::bar("blobs", 0), 0, 0);
+    while let Some(window) = wanted.next_window().await? {
+        let (mut is_held, mut pages) = (vec![false; window.blobs.len()], store.pages(&window.directory));
+        while let Some(page) = pages.try_next().await? {
+            let held = page.iter().filter_map(|(path, _)| window.position(manifest::blob_at(path)?));
+            held.for_each(|at| is_held[at] = true);
+        }
+        let missing = || window.blobs.iter().zip(&is_held).filter(|(_, is_held)| !**is_held).map(|(blob, _)| blob);
+        count += missing().count() as u64;
+        bytes += missing().map(|blob| blob.len).sum::<u64>();
+        bar.set_length(bytes);
+        let copies = missing().map(|blob| anew(|| copy(client, store, blob.group, blob.id, blob.len, &bar)));
+        futures::stream::iter(copies).buffer_unordered(PARALLEL).try_collect::<()>().await?;
+    }
+    bar.finish_and_clear();
+    Ok((count, bytes))
 }
 
 /// Retries a copy from the start if its stream is interrupted. The node may have died, and other replicas have the
@@ -128,35 +160,37 @@ fn name_of(now_ms: u64) -> String {
 /// A summary of a group's copied rows.
 struct GroupSnapshot {
     group: ManifestGroup,
-    /// The referenced blobs and their sizes.
-    blobs: Vec<(BlobId, u64)>,
     /// The format version that the rows require.
     format: u8,
     /// The hash ranges that the rows record.
     ranges: Option<Ranges>,
 }
 
-/// Copies a group's rows.
+/// Copies a group's rows, and adds the blobs that they reference to `wanted`.
 async fn cut(
     client: &AdminClient,
     store: &dyn BackupStore,
     name: &str,
     id: u32,
+    wanted: &Mutex<BlobSet<'_>>,
     bar: &ProgressBar,
 ) -> Result<GroupSnapshot, BackupError> {
     let (headers, mut stream) = client.stream(&format!("/v1/backup/groups/{id}")).await?;
     let index = headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
     let index = index.ok_or_else(|| client.unexpected_response())?;
     let mut writer = store.create(&manifest::group_path(name, id)).await?;
-    let (mut trailer, mut blobs, mut chunks) = (TrailerHasher::default(), Vec::new(), ChunkDecoder::default());
-    let (mut format, mut ranges) = (1, None);
+    let (mut trailer, mut chunks) = (TrailerHasher::default(), ChunkDecoder::default());
+    let (mut format, mut ranges, mut blobs, mut blob_bytes) = (1, None, 0, 0);
     let rows = |source| BackupError::Rows { group: id, source };
     while let Some(bytes) = stream.next().await.transpose()? {
         bar.inc(bytes.len() as u64);
         trailer.update(&bytes);
         chunks.push(&bytes);
         while let Some(chunk) = chunks.next().map_err(rows)? {
-            blobs.extend(transplant::blobs(&chunk).map_err(rows)?);
+            let listed = ListedBlob::all(id, transplant::blobs(&chunk).map_err(rows)?);
+            blobs += listed.len() as u64;
+            blob_bytes += listed.iter().map(|blob| blob.len).sum::<u64>();
+            wanted.lock().await.extend(listed).await?;
             format = transplant::format(&chunk).map_err(rows)?.unwrap_or(format);
             ranges = transplant::ranges(&chunk).map_err(rows)?.or(ranges);
         }
@@ -166,9 +200,8 @@ async fn cut(
     let rows_bytes = trailer.len();
     writer.write(trailer.trailer()).await?;
     writer.finish().await?;
-    let blob_bytes = blobs.iter().map(|(_, len)| len).sum();
-    let group = ManifestGroup { id, index, rows_bytes, blobs: blobs.len() as u64, blob_bytes };
-    Ok(GroupSnapshot { group, blobs, format, ranges })
+    let group = ManifestGroup { id, index, rows_bytes, blobs, blob_bytes };
+    Ok(GroupSnapshot { group, format, ranges })
 }
 
 async fn copy(

@@ -40,36 +40,34 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> BackupStoreError + use<> {
     move |source| BackupStoreError::File { path: path.clone(), source }
 }
 
-fn collect(files: &dyn Files, root: &Path, directory: &str, found: &mut Vec<(String, u64)>) -> io::Result<()> {
-    let entries = match files.read_dir(&root.join(directory)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        entries => entries?,
-    };
-    for entry in entries {
-        let name = format!("{directory}{}", entry.name);
-        match entry.is_dir {
-            true => collect(files, root, &format!("{name}/"), found)?,
-            false if name.ends_with(PART) => {}
-            false => found.push((name, entry.len)),
-        }
-    }
-    Ok(())
-}
-
 #[async_trait]
 impl BackupStore for DirectoryStore {
     fn url(&self) -> &str {
         &self.url
     }
 
-    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError> {
-        let (files, root, directory) = (self.files.clone(), self.root.clone(), directory.to_owned());
-        let failed = failed(&root.join(&directory));
-        let listed = self.lane.run(move || {
-            let mut found = Vec::new();
-            collect(&*files, &root, &directory, &mut found).map(|()| found)
-        });
-        listed.await.map_err(failed)
+    /// Each directory is a page.
+    fn pages(&self, directory: &str) -> BoxStream<'_, Result<Vec<(String, u64)>, BackupStoreError>> {
+        let page = move |mut directories: Vec<String>| async move {
+            let Some(directory) = directories.pop() else { return Ok(None) };
+            let (files, path) = (self.files.clone(), self.root.join(&directory));
+            let failed = failed(&path);
+            let entries = match self.lane.run(move || files.read_dir(&path)).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+                entries => entries.map_err(failed)?,
+            };
+            let mut page = Vec::new();
+            for entry in entries {
+                let name = format!("{directory}{}", entry.name);
+                match entry.is_dir {
+                    true => directories.push(name + "/"),
+                    false if name.ends_with(PART) => {}
+                    false => page.push((name, entry.len)),
+                }
+            }
+            Ok(Some((page, directories)))
+        };
+        futures::stream::try_unfold(vec![directory.to_owned()], page).boxed()
     }
 
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError> {

@@ -2,6 +2,7 @@
 
 use futures::TryStreamExt;
 use holdfast_replica::node::format::NEWEST;
+use holdfast_wire::id::BlobId;
 use serde::{Deserialize, Serialize};
 
 use super::store::BackupStore;
@@ -80,6 +81,12 @@ pub fn group_path(name: &str, group: u32) -> String {
 /// Returns the path of a blob.
 pub fn blob_path(blob: &str) -> String {
     format!("blobs/{}/{blob}", &blob[..2])
+}
+
+/// The blob whose path this is, if any.
+pub fn blob_at(path: &str) -> Option<BlobId> {
+    let blob: BlobId = path.rsplit('/').next()?.parse().ok()?;
+    (blob_path(&blob.to_string()) == path).then_some(blob)
 }
 
 async fn whole(store: &dyn BackupStore, name: &str) -> Result<Option<Vec<u8>>, BackupError> {

@@ -1,5 +1,5 @@
 //! Cluster backups. They are taken from a running cluster through its admin API, stored in a directory or an S3 bucket,
-//! and restored into an empty data directory.
+//! and restored onto empty nodes.
 //!
 //! ```text
 //! holdfast-backup                      format marker
@@ -7,10 +7,12 @@
 //! backups/<name>/group-<id>            a group's rows: chunks as the admin API streams them
 //! backups/<name>/manifest.json         written last; commits the backup
 //! removing                             exists while old backups are being deleted
+//! scratch/<command>/<2 hex>-<run>      lists of blobs that a running command cannot keep in memory
 //! ```
 //! Every file of rows and every blob ends with a trailer: the SHA-256 and length of its content, and an eight-byte
 //! magic number. A file that does not match its trailer is never restored.
 
+mod blob_set;
 mod chunk;
 pub mod command;
 mod create;
@@ -18,6 +20,7 @@ mod directory;
 mod hold;
 mod manifest;
 mod order;
+mod reader;
 mod remove;
 mod restore;
 pub mod routes;
@@ -37,6 +40,7 @@ use crate::data_dir::lock::LockError;
 
 pub use create::create;
 pub use manifest::{Manifest, list};
+pub use reader::restore_config;
 pub use remove::{BackupSelection, remove};
 pub use restore::{Restored, restore};
 pub use store::{BackupStore, BackupStoreError, open};
@@ -63,7 +67,7 @@ pub enum BackupError {
     Unavailable { blob: String, reason: String },
     #[error("{0} contains something other than backups of this format")]
     OtherFormat(String),
-    #[error("{name}: the file is damaged or truncated")]
+    #[error("{name}: the file is missing, damaged or truncated")]
     Damaged { name: String },
     #[error("there is no backup {0:?} (`holdfast backup list` shows the backups)")]
     NoSuchBackup(String),

@@ -4,16 +4,16 @@
 //! each other. Deletion writes a marker and then looks for rows without a manifest. Creation writes its rows and then
 //! looks for the marker. At least one of the two sees the other and aborts.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, TryStreamExt};
 use holdfast_replica::index::transplant;
 use serde::{Deserialize, Serialize};
 
-use super::chunk::ChunkDecoder;
+use super::blob_set::{BlobSet, ListedBlob};
+use super::chunk::RowsFile;
 use super::manifest::{self, Manifest};
 use super::store::BackupStore;
-use super::trailer::CheckedFile;
 use super::{BackupError, order};
 use crate::command::progress;
 
@@ -53,7 +53,9 @@ pub async fn remove(
 ) -> Result<RemovedBackups, BackupError> {
     manifest::check(store, false).await?;
     mark(store).await?;
-    let removed = under_mark(store, choose, now_ms).await;
+    let mut named = BlobSet::new(store, &format!("remove-{now_ms}"));
+    let removed = under_mark(store, choose, now_ms, &mut named).await;
+    named.discard().await;
     store.remove(MARK).await?;
     removed
 }
@@ -73,6 +75,7 @@ async fn under_mark(
     store: &dyn BackupStore,
     choose: &BackupSelection,
     now_ms: u64,
+    named: &mut BlobSet<'_>,
 ) -> Result<RemovedBackups, BackupError> {
     let mut files: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (path, _) in store.list("backups/").await? {
@@ -94,9 +97,10 @@ async fn under_mark(
     if let Some(unfinished) = files.keys().find(|name| !whole(name) && !go.contains(*name)) {
         return Err(BackupError::Unfinished(unfinished.clone()));
     }
+    BlobSet::discard_abandoned(store).await?;
     // Read the retained backups before deleting anything: damaged rows would make blobs look unreferenced.
     let stays: Vec<&Manifest> = manifests.iter().filter(|manifest| !go.contains(&manifest.name)).collect();
-    let named = named(store, &stays).await?;
+    collect(store, &stays, named).await?;
     for name in &go {
         let mut paths = files.remove(name).unwrap_or_default();
         // Delete the manifest first, so that a partly deleted backup is never listed.
@@ -105,42 +109,42 @@ async fn under_mark(
             store.remove(&path).await?;
         }
     }
-    let blobs = store.list("blobs/").await?;
-    let orphans: Vec<_> = blobs.into_iter().filter(|(path, _)| !named.contains(path)).collect();
-    let bytes = orphans.iter().map(|(_, len)| len).sum();
-    let bar = progress::bar("removing", bytes);
-    let removing = orphans.iter().map(async |(path, len)| {
-        store.remove(path).await?;
-        bar.inc(*len);
-        Ok::<_, BackupError>(())
-    });
-    futures::stream::iter(removing).buffer_unordered(PARALLEL).try_collect::<()>().await?;
-    bar.finish_and_clear();
-    Ok(RemovedBackups { backups: go.into_iter().collect(), blobs: orphans.len() as u64, bytes })
+    let (blobs, bytes) = remove_unnamed(store, named).await?;
+    Ok(RemovedBackups { backups: go.into_iter().collect(), blobs, bytes })
 }
 
-/// Returns the paths of all blobs that these backups reference.
-async fn named(store: &dyn BackupStore, manifests: &[&Manifest]) -> Result<HashSet<String>, BackupError> {
+/// Adds all blobs that these backups reference to `named`.
+async fn collect(store: &dyn BackupStore, manifests: &[&Manifest], named: &mut BlobSet<'_>) -> Result<(), BackupError> {
     let groups = || manifests.iter().flat_map(|manifest| manifest.groups.iter().map(|group| (&manifest.name, group)));
     let bar = progress::bar("rows", groups().map(|(_, group)| group.rows_bytes).sum());
-    let mut named = HashSet::new();
     for (name, group) in groups() {
-        let path = manifest::group_path(name, group.id);
-        let stream = store.read(&path).await?.ok_or_else(|| BackupError::Damaged { name: path.clone() })?;
-        let (mut file, mut chunks) = (CheckedFile::new(path, stream), ChunkDecoder::default());
-        let wrong = |source| BackupError::Rows { group: group.id, source };
-        while let Some(bytes) = file.next().await? {
-            bar.inc(bytes.len() as u64);
-            chunks.push(&bytes);
-            while let Some(chunk) = chunks.next().map_err(wrong)? {
-                let blobs = transplant::blobs(&chunk).map_err(wrong)?;
-                named.extend(blobs.iter().map(|(blob, _)| manifest::blob_path(&blob.to_string())));
-            }
+        let mut rows = RowsFile::open(store, name, group.id).await?;
+        while let Some(chunk) = rows.next().await? {
+            bar.inc(chunk.len() as u64);
+            let blobs = transplant::blobs(&chunk).map_err(|source| BackupError::Rows { group: group.id, source })?;
+            named.extend(ListedBlob::all(group.id, blobs)).await?;
         }
-        chunks.end().map_err(wrong)?;
     }
     bar.finish_and_clear();
-    Ok(named)
+    Ok(())
+}
+
+/// Deletes the files of all blobs that are not `named`. Returns their number and size.
+async fn remove_unnamed(store: &dyn BackupStore, named: &mut BlobSet<'_>) -> Result<(u64, u64), BackupError> {
+    let (bar, mut count, mut bytes) = (progress::counter("removing"), 0, 0);
+    while let Some(window) = named.next_window().await? {
+        let mut pages = store.pages(&window.directory);
+        while let Some(mut orphans) = pages.try_next().await? {
+            orphans.retain(|(path, _)| manifest::blob_at(path).is_none_or(|blob| window.rules_out(blob)));
+            let removing = orphans.iter().map(|(path, _)| store.remove(path));
+            futures::stream::iter(removing).buffer_unordered(PARALLEL).try_collect::<()>().await?;
+            count += orphans.len() as u64;
+            bytes += orphans.iter().map(|(_, len)| len).sum::<u64>();
+            bar.set_position(bytes);
+        }
+    }
+    bar.finish_and_clear();
+    Ok((count, bytes))
 }
 
 #[cfg(test)]
@@ -178,6 +182,27 @@ mod tests {
 
     async fn names(store: &dyn BackupStore) -> Vec<String> {
         manifest::list(store).await.unwrap().into_iter().map(|manifest| manifest.name).collect()
+    }
+
+    #[tokio::test]
+    async fn exactly_the_unnamed_blobs_go_when_the_names_exceed_memory() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = DirectoryStore::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
+        let ids = || (0..60_u128).map(|number| holdfast_wire::id::BlobId((number % 2) << 127 | number));
+        let (mut named, mut kept) = (BlobSet::new(&store, "test"), Vec::new());
+        for id in ids() {
+            let path = manifest::blob_path(&id.to_string());
+            put(&store, &path, vec![0]).await;
+            if id.0 % 3 > 0 {
+                named.extend(ListedBlob::all(1, vec![(id, 1); 2])).await.unwrap();
+                kept.push((path, 1));
+            }
+        }
+        assert!(!store.list("scratch/").await.unwrap().is_empty());
+        assert_eq!(remove_unnamed(&store, &mut named).await.unwrap().0 as usize, 60 - kept.len());
+        assert_eq!(BTreeSet::from_iter(store.list("blobs/").await.unwrap()), BTreeSet::from_iter(kept));
+        named.discard().await;
+        assert!(store.list("scratch/").await.unwrap().is_empty());
     }
 
     #[tokio::test]

@@ -64,21 +64,16 @@ impl BackupStore for S3BackupStore {
         &self.url
     }
 
-    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError> {
-        let (prefix, mut token, mut found) = (self.key(directory), None, Vec::new());
-        loop {
+    fn pages(&self, directory: &str) -> BoxStream<'_, Result<Vec<(String, u64)>, BackupStoreError>> {
+        let page = move |next: Option<(String, Option<String>)>| async move {
+            let Some((prefix, token)) = next else { return Ok(None) };
             let page = self.bucket().await.list(&prefix, token).await;
-            let (objects, next) = page.map_err(|error| failed(&self.name, &prefix, error))?;
-            found.extend(
-                objects
-                    .iter()
-                    .filter_map(|(key, listed)| Some((key.strip_prefix(&self.prefix)?.to_owned(), listed.size))),
-            );
-            if next.is_none() {
-                return Ok(found);
-            }
-            token = next;
-        }
+            let (objects, token) = page.map_err(|error| failed(&self.name, &prefix, error))?;
+            let named =
+                objects.iter().filter_map(|(key, it)| Some((key.strip_prefix(&self.prefix)?.to_owned(), it.size)));
+            Ok(Some((named.collect(), token.map(|token| (prefix, Some(token))))))
+        };
+        stream::try_unfold(Some((self.key(directory), None)), page).boxed()
     }
 
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::TryStreamExt;
 use futures::stream::BoxStream;
 use holdfast_replica::file::Files;
 
@@ -41,8 +42,13 @@ pub enum BackupStoreError {
 pub trait BackupStore: Send + Sync {
     /// The location as the user specified it.
     fn url(&self) -> &str;
-    /// Lists the names and lengths of all files under a directory, whose name must end with `/`.
-    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError>;
+    /// Lists the names and lengths of all files under a directory, whose name must end with `/`. They come in pages,
+    /// and in no particular order.
+    fn pages(&self, directory: &str) -> BoxStream<'_, Result<Vec<(String, u64)>, BackupStoreError>>;
+    /// All [`pages`](Self::pages) at once.
+    async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError> {
+        self.pages(directory).try_concat().await
+    }
     /// Creates a file. It becomes visible when its writer finishes, and never if the writer is dropped first.
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError>;
     /// Deletes a file. Succeeds if the file does not exist.

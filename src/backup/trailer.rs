@@ -6,7 +6,7 @@ use futures::stream::BoxStream;
 use sha2::{Digest, Sha256};
 
 use super::BackupError;
-use super::store::BackupStoreError;
+use super::store::{BackupStore, BackupStoreError};
 
 const MARK: &[u8; 8] = b"HFSEAL1\n";
 /// The length of a trailer, in bytes.
@@ -50,8 +50,16 @@ pub struct CheckedFile {
 }
 
 impl CheckedFile {
+    /// Opens a file. One that is missing is [`BackupError::Damaged`].
+    pub async fn open(store: &dyn BackupStore, name: String) -> Result<Self, BackupError> {
+        match store.read(&name).await? {
+            Some(stream) => Ok(Self::new(name, stream)),
+            None => Err(BackupError::Damaged { name }),
+        }
+    }
+
     /// Wraps the store's stream of the file `name`.
-    pub fn new(name: String, stream: BoxStream<'static, Result<Bytes, BackupStoreError>>) -> Self {
+    fn new(name: String, stream: BoxStream<'static, Result<Bytes, BackupStoreError>>) -> Self {
         Self { name, stream, held: BytesMut::new(), trailer: TrailerHasher::default() }
     }
 

@@ -19,6 +19,7 @@ pub mod oidc;
 pub mod peers;
 mod reader;
 pub mod reference;
+mod restore;
 mod secret;
 mod table;
 mod tls;
@@ -53,6 +54,7 @@ pub use minio::{DefaultBucket, MinioConfig, Webhook};
 pub use node::node_config;
 pub use peers::ConfiguredPeer;
 use reader::ConfigReader;
+pub use restore::RestoreSettings;
 pub use secret::{RootCredentials, Secret};
 pub use website::WebsiteConfig;
 
@@ -96,6 +98,7 @@ pub struct Config {
     pub bootstrap: Bootstrap,
     /// How long to wait for an existing cluster before bootstrapping a new one.
     pub bootstrap_wait: Duration,
+    pub restore: RestoreSettings,
     /// Listen address of the peer port.
     pub peer_listen: String,
     /// Address advertised to other nodes.
@@ -327,6 +330,7 @@ impl Config {
             website,
             bootstrap: from.bootstrap()?,
             bootstrap_wait: Duration::from_secs(from.number("bootstrap-wait-seconds", 0, 3600)?),
+            restore: RestoreSettings::read(&from)?,
             shards: from.number("shards", 1, 256)? as u32,
             replicas: from.number("replicas", 1, 7)? as u8,
             zone: from.text("zone"),

@@ -249,6 +249,36 @@ pub const KEYS: &[ConfigKey] = &[
          very first start."
     ),
     key!(
+        "restore-from",
+        "LOCATION",
+        "",
+        NAMED,
+        "Backup location (a directory or `s3://BUCKET/PREFIX`) that the empty nodes in `peers` restore together, in \
+         place of bootstrapping an empty cluster. A node that has data, or finds a running cluster, ignores it."
+    ),
+    key!("restore-backup", "NAME", "", NAMED, "Backup to restore. Default: the newest in `restore-from`."),
+    key!(
+        "restore-endpoint",
+        "URL",
+        "",
+        NAMED,
+        "S3 endpoint of `restore-from`, if the bucket is not on AWS. Default: `AWS_ENDPOINT_URL`."
+    ),
+    key!(
+        "restore-erasure",
+        "MODE",
+        "backup",
+        NAMED,
+        "Whether a restored cluster uses erasure coding: `on`, `off`, or `backup` (as the cluster that was backed up)."
+    ),
+    key!(
+        "restore-skip-damaged",
+        "BOOL",
+        "false",
+        NAMED,
+        "Finish a restore without the blobs that are damaged or missing in the backup. Their objects are lost."
+    ),
+    key!(
         "shards",
         "COUNT",
         "4",

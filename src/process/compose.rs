@@ -58,7 +58,7 @@ use crate::process::startup::{StartingNode, Startup};
 use crate::process::{gateway, metrics};
 use crate::resource::provision::Provision;
 use crate::tls::{self, Port, Tls};
-use crate::{cache, host, resource};
+use crate::{backup, cache, host, resource};
 
 /// Shutdown timeout for tasks that outlive their client's request.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -477,5 +477,7 @@ async fn start_node(
     NodeIdentity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
     let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
         .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
-    Ok(Node::start(node, seams.clone(), files.clone(), engine).await?)
+    let from = config.restore.from.clone().filter(|_| config.role != CommandRole::Dev);
+    let restore = from.map(|url| backup::restore_config(url, &config.restore, files.clone(), seams));
+    Ok(Node::start(NodeConfig { restore, ..node }, seams.clone(), files.clone(), engine).await?)
 }

@@ -62,6 +62,7 @@ cluster:
   # 30m.
   replaceAfter: ""
   # Whether pods with empty volumes may bootstrap a new cluster. Empty means `auto` on install and `never` on upgrade.
+  # It stays `auto` while `restore.from` is set.
   # If you deploy with `helm template` or Argo CD, set `never` once the cluster is running. Set `auto` to upgrade a
   # release that has never been ready, or one whose image predates this setting.
   bootstrap: ""
@@ -302,6 +303,22 @@ backup:
   region: us-east-1
   # Number of backups to keep.
   keep: 14
+  secretName: holdfast-backup
+
+# Restores a backup onto all replicas of a new release (docs/disaster-recovery.md). Clear `from` afterwards.
+restore:
+  # s3://BUCKET/PREFIX, or a directory that `extraVolumeMounts` provides.
+  from: ""
+  # The backup's name. Default: the newest.
+  backup: ""
+  # Whether to store the objects with erasure coding. Default: as the cluster that was backed up.
+  erasureCoding: null
+  # Whether to finish without blobs that are damaged in the backup. Their objects are lost.
+  skipDamaged: false
+  # As under `backup`.
+  endpoint: ""
+  port: 443
+  region: us-east-1
   secretName: holdfast-backup
 
 # Group that owns the data volume. Default: assigned by OpenShift, otherwise 1001.

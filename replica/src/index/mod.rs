@@ -62,12 +62,12 @@ pub use names::{BlobReference, ReferenceKind};
 pub use page::UploadPage;
 use parking_lot::{Mutex, RwLock};
 pub use reader::IndexReader;
-pub use reconcile::reconcile_buckets;
+pub use reconcile::{drop_deleted_buckets, reconcile_buckets};
 pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
 pub use requests::Remembered;
 pub use seals::CensusScan;
 pub use snapshot::{IndexSnapshot, Installer};
-pub use split::{is_in_force, middle};
+pub use split::{RowLocator, RowWeight, is_in_force, middle};
 use xxhash_rust::xxh3::Xxh3;
 
 use self::apply::EntryChanges;

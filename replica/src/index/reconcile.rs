@@ -2,7 +2,8 @@
 //! different point in time.
 //!
 //! Bucket IDs only increase. A bucket that a shard has and root lacks was therefore deleted if root has already
-//! assigned its ID. Otherwise it was created after root's copy was taken.
+//! assigned its ID. Otherwise it was created after root's copy was taken. That never happens in a backup, which
+//! copies root last, so a restore can treat each shard on its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,26 +29,7 @@ pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<
         })?;
     }
     for shard in shards {
-        let deleted: BTreeSet<_> =
-            shard.buckets().iter().map(|bucket| bucket.id).filter(|id| !live.contains_key(id)).collect();
-        if !deleted.is_empty() {
-            shard.remove_where(now_ms, |bucket, _| deleted.contains(&bucket), drop)?;
-        }
-        for id in deleted {
-            shard.edit(now_ms, |draft| apply::offline::remove_bucket(draft, id))?;
-        }
-        for row in shard.reader().rows().under(&key::table(Table::Gone)) {
-            let (suffix, _) = row?;
-            let id = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Gone as u8 })?;
-            next = next.max(BucketId(id.0 + 1));
-            // The deletion has not reached root. This row would make the shard reject the bucket forever.
-            if live.contains_key(&id) {
-                shard.edit(now_ms, |draft| {
-                    draft.remove(suffix.to_vec());
-                    Ok(())
-                })?;
-            }
-        }
+        next = next.max(drop_deleted_buckets(shard, |id| live.contains_key(&id), now_ms)?);
     }
     let next_bucket = live.keys().map(|id| BucketId(id.0 + 1)).fold(next, BucketId::max);
     root.edit(now_ms, |draft| {
@@ -56,6 +38,36 @@ pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<
         Ok(())
     })?;
     root.persist()
+}
+
+/// Removes the buckets that are not live from a shard, with their contents, and lets it accept those that are. Returns
+/// an ID above those of all buckets that it has removed. No group may be running on the index.
+pub fn drop_deleted_buckets(
+    shard: &Index,
+    is_live: impl Fn(BucketId) -> bool,
+    now_ms: u64,
+) -> Result<BucketId, IndexError> {
+    let deleted: BTreeSet<_> = shard.buckets().iter().map(|bucket| bucket.id).filter(|id| !is_live(*id)).collect();
+    if !deleted.is_empty() {
+        shard.remove_where(now_ms, |bucket, _| deleted.contains(&bucket), drop)?;
+    }
+    for id in deleted {
+        shard.edit(now_ms, |draft| apply::offline::remove_bucket(draft, id))?;
+    }
+    let mut next = BucketId(0);
+    for row in shard.reader().rows().under(&key::table(Table::Gone)) {
+        let (suffix, _) = row?;
+        let id = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Gone as u8 })?;
+        next = BucketId(id.0 + 1);
+        // The deletion has not reached root. This row would make the shard reject the bucket forever.
+        if is_live(id) {
+            shard.edit(now_ms, |draft| {
+                draft.remove(suffix.to_vec());
+                Ok(())
+            })?;
+        }
+    }
+    Ok(next)
 }
 
 /// The newest copy of each bucket that is not known to be deleted. Root has assigned all IDs below `next`.

@@ -135,6 +135,11 @@ impl Installer {
         Ok(())
     }
 
+    /// The prefix of the new generation's keys.
+    pub(super) fn prefix(&self) -> [u8; PREFIX] {
+        self.prefix
+    }
+
     /// The format version that the rows received so far require.
     pub fn format(&self) -> u8 {
         self.format

@@ -125,7 +125,7 @@ pub async fn settle(
     }
 }
 
-async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
+pub(super) async fn ask_hello(client: &Client, address: &str) -> Result<Hello, CallError> {
     let target = PeerTarget { address: address.to_owned(), cluster: None, node: None };
     let (head, _) = client.exchange(&target, HELLO, Bytes::new(), Body::empty(), REQUEST_TIMEOUT).await?;
     decode(&head)
@@ -368,6 +368,7 @@ mod tests {
                 begun: true,
                 refusal: Default::default(),
                 report: Default::default(),
+                restore: Default::default(),
             };
             futures::future::ready(Ok((encode(&hello), Body::empty()))).boxed()
         }

@@ -9,6 +9,7 @@ use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::request::{JoinReport, TrailingField};
 
 use super::faults::FaultInjector;
+use super::restore::RestoreConfig;
 use crate::file::{Files, NodeSpace};
 use crate::group::{Guards, Timings};
 use crate::log::LogOptions;
@@ -40,6 +41,8 @@ pub struct NodeConfig {
     /// How long the bootstrapping node waits for members of an existing cluster after all peers have reported that they
     /// are empty.
     pub bootstrap_wait: Duration,
+    /// The backup that the node restores in place of bootstrapping an empty cluster.
+    pub restore: Option<RestoreConfig>,
     /// Where to listen for peers.
     pub listen: String,
     /// Where peers reach this node, `host:port`.
@@ -138,6 +141,7 @@ impl Default for NodeConfig {
             peers: Vec::new(),
             bootstrap: Bootstrap::Auto,
             bootstrap_wait: Duration::from_secs(3),
+            restore: None,
             listen: "127.0.0.1:9003".to_owned(),
             address: "127.0.0.1:9003".to_owned(),
             secret: ClusterSecret::new(Vec::new()),

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::frozen::FrozenGroups;
-use super::{Host, NodeConfig, NodeError, NodeIdentity, NodeInner, blob_dir, bootstrap, faults};
+use super::{Host, NodeConfig, NodeError, NodeIdentity, NodeInner, blob_dir, bootstrap, faults, restore};
 use crate::blob::{BlobOptions, BlobStore};
 use crate::file::{Files, NodeSpace};
 use crate::format::Format;
@@ -98,6 +98,10 @@ impl HostFactory {
 
     async fn live(&self, log: Log, blobs: BlobStore, life: CancellationToken) -> Result<(), NodeError> {
         let Self { inner, config, seams, client, router, files, .. } = self;
+        if let Err(error) = Box::pin(restore::run(self, &log, &blobs)).await {
+            inner.failed.send_replace(Some(error.to_string()));
+            return Ok(());
+        }
         let holds_nothing = log.groups().is_empty();
         let identity =
             bootstrap::settle(&inner.stamp, config, client, router, &*seams.random, &**files, holds_nothing).await?;

@@ -59,7 +59,10 @@ pub use cluster_mismatch::ClusterMismatch;
 pub use config::{Bootstrap, NodeConfig};
 pub use host::NodeMetrics;
 pub use identity::{IdentityError, InitialLayout, NodeIdentity};
-pub use restore::{Restore, RestoreError};
+pub use restore::{
+    BackupGroup, BackupId, BackupSource, BackupSummary, MemoryBackup, RestoreConfig, RestoreError, RestoreProgress,
+    RestoreReport, RestoredNode, SourceError, SourceStream, restore_alone,
+};
 pub use room::{DiskRoom, NoDiskRoom};
 pub use salvage::{LostObject, RebuildPreview, Salvage, SalvageError, SurvivingData, SurvivingGroup};
 pub use stamp::Hello;
@@ -397,6 +400,7 @@ impl NodeInner {
             ANNOUNCE => {
                 Some(transport::decode(&head).map(|request| transport::encode(&self.addresses.answer(request))))
             }
+            restore::PLAN => Some(self.stamp.restore_plan().map(|plan| transport::encode(&plan))),
             BEGIN => Some(self.stamp.begin().map(|()| Bytes::new())),
             INVITE => Some(transport::decode(&head).map(|address| self.invited_by(address)).map(|()| Bytes::new())),
             _ => None,

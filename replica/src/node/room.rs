@@ -1,4 +1,4 @@
-//! Checks that the disk has room for whole copies of blobs before a restore or salvage writes any.
+//! Checks that the disk has room for whole copies of blobs before a salvage writes any.
 
 use std::io;
 

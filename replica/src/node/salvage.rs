@@ -20,14 +20,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_wire::id::{ClusterId, GroupId};
+use holdfast_wire::heartbeat::NodeInfo;
+use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::object::{Piece, PieceSource};
 use holdfast_wire::placement::{GroupPlacement, ShardMap};
 use holdfast_wire::seam::Seams;
 use holdfast_wire::split::Split;
 
 use super::identity::salvage_mark;
-use super::restore::settle;
 use super::{DiskRoom, NodeConfig, NodeIdentity, blob_dir, cluster_mismatch, log_salt, log_start};
 use crate::blob::BlobStore;
 use crate::file::{self, Files};
@@ -346,6 +346,26 @@ impl Salvage {
             )
             .map_err(|source| SalvageError::Index { group, source })?;
         Ok(LostObject::all(index, lost))
+    }
+}
+
+/// Rewrites the root state for the new cluster, in which this node alone holds every group.
+fn settle(root: &mut RootRecord, config: &NodeConfig, cluster: ClusterId) {
+    let id = root.next_node;
+    root.next_node = NodeId(id.0 + 1);
+    root.cluster = Some(cluster);
+    root.replicas = config.replicas;
+    root.layout.copies = config.replicas;
+    root.layout.nodes = vec![NodeInfo {
+        id,
+        name: config.name.clone(),
+        address: config.address.clone(),
+        version: config.version.clone(),
+    }];
+    root.layout.map.epoch.0 += 1;
+    for place in &mut root.layout.map.groups {
+        place.voters = vec![id];
+        place.epoch.0 += 1;
     }
 }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
 use super::identity::{IdentityError, NodeIdentity};
+use super::restore::{RestorePlan, RestoreReport, RestoreStage};
 use super::{Bootstrap, NodeConfig};
 use crate::file::Files;
 use crate::group::FormerGroup;
@@ -28,6 +29,8 @@ pub struct Hello {
     pub refusal: TrailingField<String>,
     /// The node's failure domain, and its disk when it started. Older releases do not report them.
     pub report: TrailingField<JoinReport>,
+    /// How far the node has come, if it was started to restore a backup.
+    pub restore: TrailingField<RestoreReport>,
 }
 
 /// The node's current identity. Every change goes through this type and is written to disk first.
@@ -49,12 +52,15 @@ pub struct IdentityStamp {
     callers: watch::Sender<BTreeSet<ClusterId>>,
     /// Peer addresses of the members that have invited this node.
     inviters: Mutex<BTreeSet<String>>,
+    /// Set from the start if the node has no identity and a backup to restore.
+    restore: Mutex<Option<RestoreStage>>,
 }
 
 impl IdentityStamp {
     /// Loads the identity of a data directory.
     pub fn load(files: Arc<dyn Files>, config: &NodeConfig) -> Result<Self, IdentityError> {
         let current = NodeIdentity::load(&*files, &config.data, &config.name)?;
+        let restores = current.is_none() && (config.restore.is_some() || RestorePlan::exists(&*files, &config.data));
         Ok(Self {
             report: config.join_report(&*files),
             files,
@@ -67,6 +73,7 @@ impl IdentityStamp {
             bootstrap: config.bootstrap,
             callers: watch::Sender::default(),
             inviters: Mutex::default(),
+            restore: Mutex::new(restores.then_some(RestoreStage::Blocked)),
         })
     }
 
@@ -118,9 +125,24 @@ impl IdentityStamp {
         self.inviters.lock().clone()
     }
 
-    /// Why this node takes no part in a bootstrap, if it refuses. Calls from the `offered` cluster itself do not count:
-    /// its founder may have restarted halfway through.
+    pub(super) fn set_restore_stage(&self, stage: RestoreStage) {
+        *self.restore.lock() = Some(stage);
+    }
+
+    /// Handles [`PLAN`](super::restore::PLAN).
+    pub(super) fn restore_plan(&self) -> Result<Option<RestorePlan>, CallError> {
+        RestorePlan::load(&*self.files, &self.data).map_err(CallError::unavailable)
+    }
+
+    /// Why this node takes no part in bootstrapping an empty cluster, if it refuses.
     pub(super) fn refusal(&self, offered: Option<ClusterId>) -> Option<String> {
+        let restores = self.restore.lock().is_some();
+        self.objection(offered).or_else(|| restores.then(|| "it restores a backup (`restore-from`)".to_owned()))
+    }
+
+    /// Why this node takes no part in creating any cluster, if it refuses. Calls from the `offered` cluster itself do
+    /// not count: its founder may have restarted halfway through.
+    pub(super) fn objection(&self, offered: Option<ClusterId>) -> Option<String> {
         let caller = self.callers.borrow().iter().copied().find(|caller| Some(*caller) != offered);
         match (caller, self.bootstrap) {
             (Some(cluster), _) => Some(format!("a process of the existing cluster {cluster} has connected to it")),
@@ -183,7 +205,10 @@ impl IdentityStamp {
         let begun = identity.as_ref().is_some_and(|it| it.founding.as_ref().is_none_or(|founding| founding.begun));
         let cluster = identity.map(|identity| identity.cluster);
         let (refusal, report) = (TrailingField(self.refusal(None)), TrailingField(Some(self.report.clone())));
-        Hello { name: self.name.clone(), cluster, begun, refusal, report }
+        let stage = self.restore.lock().clone();
+        let restore =
+            TrailingField(stage.map(|stage| RestoreReport { stage, status: self.waiting().unwrap_or_default() }));
+        Hello { name: self.name.clone(), cluster, begun, refusal, report, restore }
     }
 
     /// Handles [`BOOTSTRAP_PATH`](super::bootstrap::BOOTSTRAP_PATH) by accepting the identity if the node has none yet.

@@ -16,11 +16,11 @@ app.kubernetes.io/name: holdfast
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
-{{/* The first three (or fewer) nodes. Later ones join automatically. */}}
+{{/* The first three (or fewer) nodes. Later ones join automatically. A restore needs all from the start. */}}
 {{- define "holdfast.peers" -}}
 {{- $name := .Release.Name -}}
 {{- $peers := list -}}
-{{- range $at := until (int (min 3 .Values.replicas.count)) -}}
+{{- range $at := until (int (ternary (min 3 .Values.replicas.count) .Values.replicas.count (empty (.Values.restore).from))) -}}
 {{- $peers = append $peers (printf "%s-%d=%s-%d.%s-peers.$(POD_NAMESPACE).svc:9003" $name $at $name $at $name) -}}
 {{- end -}}
 {{- join "," $peers -}}
@@ -74,6 +74,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- with dig "replaceAfter" "" .Values.cluster | toString }}
 - {name: HOLDFAST_REPLACE_AFTER, value: {{ quote . }}}
 {{- end }}
+{{- include "holdfast.restoreEnv" . }}
 {{- if eq .Values.form "servers" }}
 {{ include "holdfast.s3env" . }}
 {{- end }}

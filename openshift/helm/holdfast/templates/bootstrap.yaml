@@ -1,5 +1,5 @@
 {{- /* In a ConfigMap, so that the first upgrade does not change the pod template: a pod reads it when it next starts. */ -}}
-{{- $bootstrap := .Values.cluster.bootstrap | default (ternary "never" "auto" .Release.IsUpgrade) }}
+{{- $bootstrap := .Values.cluster.bootstrap | default (ternary "never" "auto" (and .Release.IsUpgrade (empty (.Values.restore).from))) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

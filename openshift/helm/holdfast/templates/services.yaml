@@ -141,6 +141,9 @@ spec:
     {{- if (.Values.kms).url }}
     {{- include "holdfast.kmsEgress" . | nindent 4 }}
     {{- end }}
+    {{- if hasPrefix "s3://" ((.Values.restore).from | default "") }}
+    - ports: [{port: {{ .Values.restore.port | default 443 }}, protocol: TCP}]
+    {{- end }}
     {{- if .Values.console.oidc.issuer }}
     - ports: [{port: {{ .Values.console.oidc.port }}, protocol: TCP}]
     {{- end }}

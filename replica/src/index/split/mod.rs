@@ -6,7 +6,9 @@
 //! left. A member that has not prepared, for example because it was down, does all the work when it applies the entry.
 
 mod half;
+mod locator;
 mod owner;
+mod part;
 mod split_point;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +34,9 @@ use super::tally::Tally;
 use super::{Index, IndexError, IndexReader, IndexState, IndexWriter};
 
 use half::Half;
+pub use locator::{RowLocator, RowWeight};
 use owner::Placements;
+pub(super) use part::PartBuilder;
 pub use split_point::middle;
 
 /// The number of rows per step, which takes about half a millisecond of CPU time. Tests use fewer, so that their small

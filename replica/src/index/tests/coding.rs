@@ -197,7 +197,7 @@ fn a_snapshot_keeps_the_coding_and_a_restore_or_salvage_drops_it() {
         transplant.push(chunk, &mut |_| {}).unwrap();
     }
     installer.finish().unwrap();
-    transplant.finish(|cut| cut + 1, |_| Bytes::new()).unwrap();
+    transplant.finish(1 << 40, |_| Bytes::new()).unwrap();
     assert_eq!((member.coding(), k_of(&member, 1)), (index.coding(), 2));
     index.forget_coding(9).unwrap();
     for index in [restored, index] {

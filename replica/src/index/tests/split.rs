@@ -20,6 +20,7 @@ use super::support::*;
 use super::*;
 use crate::index::command::{FeedCommand, QuotaStep};
 use crate::index::engine::EngineView;
+use crate::index::transplant::{RestoredCoding, Transplant};
 
 const CHILD: GroupId = GroupId(9);
 const AT: u64 = 1 << 63;
@@ -244,6 +245,47 @@ proptest! {
         // Remove what the previous run left behind.
         while ready.index.sweep().unwrap() {}
         prop_assert_eq!(ready.index.reader().unsound().unwrap(), Vec::<String>::new());
+    }
+}
+
+/// One part of `whole` as a restore builds it, from chunks of one row each.
+fn restored_part(whole: &Index, range: HashRange, first: bool, coding: &RestoredCoding) -> Index {
+    let part = shard(Arc::new(MemoryEngine::new()));
+    let mut transplant = Transplant::new(&part).with_coding(coding.clone()).with_range(&part, range, first);
+    for row in whole.snapshot().chunks().flat_map(|chunk| chunk::rows(chunk.unwrap()).unwrap()) {
+        let ((space, suffix, value), mut single) = (row.unwrap(), chunk::begin(0));
+        chunk::put_row(&mut single, space, &suffix, &value);
+        transplant.push(single.freeze(), &mut |_| {}).unwrap();
+    }
+    transplant.finish(1 << 40, |_| Bytes::new()).unwrap();
+    part
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+    #[test]
+    fn a_restore_divides_a_shard_as_a_split_does(steps in steps()) {
+        let (mut member, mut other) = (Member::new(), Member::new());
+        follow(&mut member, &mut other, &steps);
+        let seats = (0..3).map(|seat| (holdfast_wire::id::NodeId(seat.into()), holdfast_wire::erasure::Seat(seat))).collect();
+        let (coding, (lower, upper)) = (RestoredCoding { seats, uncoded_max: 100 }, HashRange::ALL.cut(AT).unwrap());
+        let parts = [(lower, true), (upper, false)].map(|(range, first)| restored_part(&other.index, range, first, &coding));
+        member.apply(Command::PlanSplit(PLAN));
+        let child = member.split();
+        for (part, half) in parts.iter().zip([&member.index, &child]) {
+            prop_assert_eq!(part.reader().unsound().unwrap(), Vec::<String>::new());
+            let counters = |index: &Index| {
+                let feeds: Vec<_> = index.feeds().iter().map(|(bucket, feed)| (*bucket, feed.bytes())).collect();
+                (index.range(), index.usages(), index.kept(), feeds)
+            };
+            prop_assert_eq!((keys(part), counters(part)), (keys(half), counters(half)));
+            let blobs = half.blobs(None, 1000).unwrap();
+            prop_assert_eq!(codes(part), blobs.iter().map(|(blob, len)| (*blob, if *len > 100 { 2 } else { 1 })).collect());
+            let bodies = |index: &Index| -> Vec<_> {
+                index.reader().rows().range(KeySpace::Bodies, &[], &[]).map(Result::unwrap).collect()
+            };
+            prop_assert_eq!(bodies(part), bodies(half));
+        }
     }
 }
 

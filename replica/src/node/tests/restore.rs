@@ -1,22 +1,18 @@
 //! A cut of a running cluster, and another cluster made of it.
 
+mod together;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Buf;
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::request::{DeleteKey, TrailingField};
 
 use super::*;
-use crate::index::transplant;
-use crate::node::{Restore, RestoreError};
-
-/// The contents of a backup: the rows of each group, and the blobs that they reference.
-#[derive(Default)]
-struct Kept {
-    groups: BTreeMap<GroupId, Vec<Bytes>>,
-    blobs: BTreeMap<(GroupId, BlobId), Bytes>,
-}
+use crate::index::command::{Command, Envelope};
+use crate::index::{CommittedEntry, Index, reconcile_buckets};
+use crate::node::{MemoryBackup, RestoreConfig, RestoreError, RestoreProgress, restore_alone};
+use crate::position::Position;
 
 impl Cluster {
     async fn backup(&self, at: usize, request: BackupRequest) -> Result<(Response, Bytes), CallError> {
@@ -25,30 +21,20 @@ impl Cluster {
         Ok((response, body.collect(1 << 30).await?))
     }
 
-    async fn cut(&self, at: usize) -> BTreeMap<GroupId, Vec<Bytes>> {
-        let mut groups = BTreeMap::new();
-        for group in [0, 1, 2].map(GroupId) {
-            let (response, mut bytes) = self.backup(at, BackupRequest::Cut { group }).await.expect("a member answers");
-            assert!(matches!(response, Response::Cut { index } if index > 0), "{response:?}");
-            let mut chunks = Vec::new();
-            while !bytes.is_empty() {
-                let len = bytes.get_u32_le() as usize;
-                chunks.push(bytes.split_to(len));
-            }
-            groups.insert(group, chunks);
+    /// Adds a snapshot of the group to `kept`, with its blobs.
+    async fn cut(&self, at: usize, group: GroupId, kept: &mut MemoryBackup) {
+        let (response, rows) = self.backup(at, BackupRequest::Cut { group }).await.expect("a member answers");
+        let Response::Cut { index: index @ 1.. } = response else { panic!("{response:?}") };
+        for blob in kept.add_group(group, index, rows).expect("sound rows") {
+            let (_, bytes) = self.backup(at, BackupRequest::Blob { group, blob }).await.expect("it is held");
+            kept.blobs.insert(blob, bytes);
         }
-        groups
     }
 
-    async fn keep(&self, at: usize) -> Kept {
-        let mut kept = Kept { groups: self.cut(at).await, ..Kept::default() };
-        for (group, chunks) in &kept.groups {
-            for (blob, len) in chunks.iter().flat_map(|chunk| transplant::blobs(chunk).expect("sound rows")) {
-                let request = BackupRequest::Blob { group: *group, blob };
-                let (_, bytes) = self.backup(at, request).await.expect("it is held");
-                assert_eq!(bytes.len() as u64, len);
-                kept.blobs.insert((*group, blob), bytes);
-            }
+    async fn keep(&self, at: usize) -> MemoryBackup {
+        let mut kept = MemoryBackup::new("monday", 7);
+        for group in [1, 2, 0].map(GroupId) {
+            self.cut(at, group, &mut kept).await;
         }
         kept
     }
@@ -87,7 +73,7 @@ impl Cluster {
     }
 
     /// A single node that runs on a backup.
-    async fn restored(kept: &Kept) -> Self {
+    async fn restored(kept: &MemoryBackup) -> Self {
         let mut cluster = Self::empty(1, 1);
         cluster.restore(0, kept).await.expect("the backup is whole");
         cluster.start_node(0).await;
@@ -95,7 +81,8 @@ impl Cluster {
         cluster
     }
 
-    async fn begin_restore(&self, at: usize) -> Result<Restore, RestoreError> {
+    /// Restores onto one node that does not run. Returns the number of blobs.
+    async fn restore(&self, at: usize, kept: &MemoryBackup) -> Result<u64, RestoreError> {
         let config = NodeConfig {
             name: name(at),
             data: "/data".into(),
@@ -103,25 +90,10 @@ impl Cluster {
             ..self.config.clone()
         };
         let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
-        let files = Arc::new(self.disks[at].process());
-        Restore::begin(config, &seams, files, self.engines[at].clone()).await
-    }
-
-    async fn restore(&self, at: usize, kept: &Kept) -> Result<u64, RestoreError> {
-        let mut restore = self.begin_restore(at).await?;
-        for (group, chunks) in &kept.groups {
-            restore.begin_group(*group)?;
-            chunks.iter().try_for_each(|chunk| restore.push(chunk.clone()))?;
-            restore.end_group().await?;
-        }
-        for ((group, blob), bytes) in &kept.blobs {
-            let mut writer = restore.create_blob(*group, *blob, 7)?;
-            for chunk in bytes.chunks(1 << 16) {
-                writer.write(Bytes::copy_from_slice(chunk)).await?;
-            }
-            writer.finish().await?;
-        }
-        restore.finish().await
+        let restore =
+            RestoreConfig { source: Arc::new(kept.clone()), backup: None, erasure: None, skip_damaged: false };
+        let (files, engine) = (Arc::new(self.disks[at].process()), self.engines[at].clone());
+        Ok(restore_alone(restore, config, &seams, (files, engine), &RestoreProgress::default()).await?.blobs)
     }
 }
 
@@ -179,12 +151,15 @@ async fn a_cut_becomes_another_cluster_that_grows_and_goes_on() {
 
 #[tokio::test(start_paused = true)]
 async fn a_restore_needs_room_for_whole_copies_beside_the_reserve() {
+    let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
+    let mut kept = old.keep(0).await;
     let cluster = Cluster::empty(1, 1);
-    let restore = cluster.begin_restore(0).await.unwrap();
-    cluster.disks[0].set_capacity(cluster.disks[0].used() + (1 << 30));
-    restore.check_room(1 << 20, 100, 800 << 20).unwrap();
-    let refused = restore.check_room(1 << 20, 100, 1000 << 20).unwrap_err().to_string();
-    assert!(refused.contains("needs 1002 MiB"), "{refused}");
+    cluster.disks[0].set_capacity(1 << 30);
+    kept.groups.get_mut(&GroupId(1)).unwrap().0.blob_bytes = 1000 << 20;
+    let refused = cluster.restore(0, &kept).await.unwrap_err().to_string();
+    assert!(refused.contains("needs 1001 MiB") && refused.contains("`restore-from`"), "{refused}");
+    kept.groups.get_mut(&GroupId(1)).unwrap().0.blob_bytes = 950 << 20;
+    cluster.restore(0, &kept).await.expect("the refusal has left the directory usable");
 }
 
 #[tokio::test(start_paused = true)]
@@ -228,7 +203,7 @@ async fn a_bucket_that_was_deleted_between_the_cuts_leaves_nothing_behind() {
     }
     old.delete_bucket(&deleted).await;
     let again = old.create_bucket("photos").await;
-    kept.groups.insert(GroupId::ROOT, old.cut(0).await.remove(&GroupId::ROOT).unwrap());
+    old.cut(0, GroupId::ROOT, &mut kept).await;
 
     let new = Cluster::restored(&kept).await;
     for shard in [1, 2] {
@@ -241,13 +216,12 @@ async fn a_bucket_that_was_deleted_between_the_cuts_leaves_nothing_behind() {
     assert_eq!(new.get(0, other.id, "d/k", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"stays"[..]));
 }
 
-/// As on a salvaged node whose copy of root lags behind its shards. A restore shares that code and can mix moments at
-/// will.
+/// As on a salvaged node whose copy of root lags behind its shards. Snapshots can mix moments at will.
 #[tokio::test(start_paused = true)]
 async fn buckets_that_root_missed_are_kept_and_their_ids_do_not_repeat() {
     let old = Cluster::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await;
     let (replaced, revived) = (old.create_bucket("photos").await, old.create_bucket("revived").await);
-    let root = old.cut(0).await.remove(&GroupId::ROOT).unwrap();
+    let root = old.keep(0).await.groups.remove(&GroupId::ROOT).unwrap();
     old.delete_bucket(&replaced).await;
     old.delete_bucket(&revived).await;
     let (missed, last) = (old.create_bucket("photos").await, old.create_bucket("last").await);
@@ -256,12 +230,25 @@ async fn buckets_that_root_missed_are_kept_and_their_ids_do_not_repeat() {
     let mut kept = old.keep(0).await;
     kept.groups.insert(GroupId::ROOT, root);
 
-    let new = Cluster::restored(&kept).await;
-    let buckets = new.host(0).group(GroupId::ROOT).unwrap().index().buckets();
-    assert_eq!(buckets.iter().map(|bucket| bucket.id).collect::<Vec<_>>(), [missed.id, revived.id]);
-    assert_eq!(new.get(0, missed.id, "d/k", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"stays"[..]));
-    assert!(new.create_bucket("next").await.id > last.id);
-    new.until("a shard accepts the bucket again", || new.group(0).unwrap().index().bucket(revived.id).is_some()).await;
+    let engine = Arc::new(MemoryEngine::new());
+    let install = |(group, (_, chunks)): (GroupId, (_, Vec<Bytes>))| {
+        let index = Index::open(engine.clone(), group).unwrap();
+        let mut installer = index.install();
+        chunks.into_iter().for_each(|chunk| installer.push(chunk).unwrap());
+        installer.finish().unwrap();
+        index
+    };
+    let indexes: Vec<Index> = kept.groups.into_iter().map(install).collect();
+    let (root, shards) = indexes.split_first().unwrap();
+    reconcile_buckets(root, shards, 0).unwrap();
+    assert_eq!(root.buckets().iter().map(|bucket| bucket.id).collect::<Vec<_>>(), [missed.id, revived.id]);
+    assert!(root.root().unwrap().next_bucket > last.id);
+    assert!(shards.iter().any(|shard| shard.object(missed.id, &"d/k".parse().unwrap()).unwrap().is_some()));
+    let command = Command::InstallBucket(revived.clone());
+    let entry = Envelope { request: None, now_ms: 0, command }.encode();
+    let position = Position { index: 1 << 40, ..shards[0].applied().position.unwrap() };
+    shards[0].apply(position, CommittedEntry::Command(&entry)).unwrap();
+    assert!(shards[0].bucket(revived.id).is_some(), "a shard accepts the bucket again");
 }
 
 #[tokio::test(start_paused = true)]
@@ -272,12 +259,17 @@ async fn a_backup_that_lacks_something_is_not_started_on() {
     let mut kept = old.keep(0).await;
 
     let blobs = std::mem::take(&mut kept.blobs);
-    let new = Cluster::empty(1, 1);
+    let mut new = Cluster::empty(1, 1);
     let missing = new.restore(0, &kept).await.unwrap_err();
-    assert!(matches!(missing, RestoreError::Missing { len: 200_000, .. }), "{missing}");
-
+    assert!(matches!(missing, RestoreError::DamagedBlobs { count: 1, .. }), "{missing}");
+    new.start_node(0).await;
+    let reason = new.running_node(0).failed().await;
+    assert!(reason.contains("unfinished restore of backup monday"), "{reason}");
+    new.kill(0);
     kept.blobs = blobs;
-    kept.groups.get_mut(&GroupId(1)).unwrap().pop();
+    assert_eq!(new.restore(0, &kept).await.expect("it resumes"), 1);
+
+    kept.groups.get_mut(&GroupId(1)).unwrap().1.pop();
     let new = Cluster::empty(1, 1);
     let cut_off = new.restore(0, &kept).await.unwrap_err();
     assert!(matches!(cut_off, RestoreError::Rows { group: GroupId(1), .. }), "{cut_off}");

@@ -2,11 +2,8 @@
 
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
 use holdfast::backup_source;
-use holdfast_replica::index::transplant;
-use holdfast_replica::node::{NodeConfig, Restore, Salvage};
-use holdfast_wire::id::GroupId;
+use holdfast_replica::node::{MemoryBackup, NodeConfig, RestoreConfig, RestoreProgress, Salvage, restore_alone};
 use holdfast_wire::replication::ListedRecord;
 
 use super::context::{SiteHandle, SitesPhase, text};
@@ -112,28 +109,17 @@ async fn restore(site: &SiteHandle, config: NodeConfig) -> Result<Volume, String
     let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
     backup_source::hold_blobs(cluster, None, HOLD_MS).await.map_err(text)?;
     let view = cluster.view().ok_or("the shard map is not known yet")?;
-    let mut groups: Vec<GroupId> = view.layout.map.groups.iter().map(|place| place.group).collect();
-    groups.sort();
-    let (mut restore, mut blobs) = (Restore::begin(config, seams, files, engine).await.map_err(text)?, Vec::new());
-    for group in groups {
-        let (_, body) = backup_source::cut(cluster, group).await.map_err(text)?;
-        let mut rows: Bytes = body.collect(BODY_MAX).await.map_err(text)?;
-        restore.begin_group(group).map_err(text)?;
-        while rows.has_remaining() {
-            let len = rows.get_u32_le() as usize;
-            let chunk = rows.split_to(len);
-            blobs.extend(transplant::blobs(&chunk).map_err(text)?.into_iter().map(|(blob, _)| (group, blob)));
-            restore.push(chunk).map_err(text)?;
+    let mut backup = MemoryBackup::new("sites", seams.clock.unix_millis());
+    // The root group is the first of the map, and a backup takes it last.
+    for group in view.layout.map.groups.iter().rev().map(|place| place.group) {
+        let (index, body) = backup_source::cut(cluster, group).await.map_err(text)?;
+        let rows = body.collect(BODY_MAX).await.map_err(text)?;
+        for blob in backup.add_group(group, index, rows).map_err(text)? {
+            let body = backup_source::blob(cluster, group, blob).await.map_err(text)?;
+            backup.blobs.insert(blob, body.collect(BODY_MAX).await.map_err(text)?);
         }
-        restore.end_group().await.map_err(text)?;
     }
-    for (group, blob) in blobs {
-        let body = backup_source::blob(cluster, group, blob).await.map_err(text)?;
-        let bytes = body.collect(BODY_MAX).await.map_err(text)?;
-        let mut writer = restore.create_blob(group, blob, seams.clock.unix_millis()).map_err(text)?;
-        writer.write(bytes).await.map_err(text)?;
-        writer.finish().await.map_err(text)?;
-    }
-    restore.finish().await.map_err(text)?;
+    let restore = RestoreConfig { source: Arc::new(backup), backup: None, erasure: None, skip_damaged: false };
+    restore_alone(restore, config, seams, (files, engine), &RestoreProgress::default()).await.map_err(text)?;
     Ok(volume)
 }
