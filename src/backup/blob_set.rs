@@ -180,7 +180,7 @@ async fn read(store: &dyn BackupStore, path: String) -> Result<Vec<ListedBlob>, 
     }
     let entry =
         |mut it: &[u8]| ListedBlob { id: BlobId(it.get_u128_le()), len: it.get_u64_le(), group: it.get_u32_le() };
-    Ok(content.chunks_exact(ENTRY).map(entry).collect())
+    Ok(content.as_chunks::<ENTRY>().0.iter().map(|bytes| entry(bytes)).collect())
 }
 
 async fn remove_all(store: &dyn BackupStore, directory: &str) -> Result<(), BackupError> {

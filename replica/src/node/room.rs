@@ -3,7 +3,6 @@
 use std::io;
 
 use crate::blob::BlobStore;
-use crate::file::{DiskSpace, NodeSpace};
 
 /// The disk space that an operation needs, and that it may use, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,20 +23,12 @@ pub struct DiskRoom {
 pub struct NoDiskRoom(pub DiskRoom);
 
 impl DiskRoom {
-    /// The room for `blob_bytes` of blob files and `index_bytes` of index. Of two disks, it is that of the index if
-    /// that is too small, and otherwise that of the blobs.
-    pub(super) fn measure(blobs: &BlobStore, blob_bytes: u64, index_bytes: u64) -> io::Result<Self> {
-        let on = |disk: DiskSpace, reserve: u64, needed: u64| {
-            // Some network file systems do not report their size.
-            Self { needed, available: if disk.total == 0 { u64::MAX } else { disk.free.saturating_sub(reserve) } }
-        };
-        let NodeSpace { blobs: disk, index } = blobs.space()?;
-        let reserve = blobs.reserve(disk.total);
-        Ok(match index.map(|index| on(index, NodeSpace::index_reserve(index.total), index_bytes)) {
-            None => on(disk, reserve, blob_bytes.saturating_add(index_bytes)),
-            Some(room) if room.check().is_err() => room,
-            Some(_) => on(disk, reserve, blob_bytes),
-        })
+    /// The room for `needed` bytes of blob files.
+    pub(super) fn measure(blobs: &BlobStore, needed: u64) -> io::Result<Self> {
+        let disk = blobs.space()?.blobs;
+        // Some network file systems do not report their size.
+        let available = if disk.total == 0 { u64::MAX } else { disk.free.saturating_sub(blobs.reserve(disk.total)) };
+        Ok(Self { needed, available })
     }
 
     pub fn check(self) -> Result<(), NoDiskRoom> {

@@ -167,7 +167,7 @@ impl Salvage {
                 lost_blobs += absent.coded.len() as u64;
             }
         }
-        let room = DiskRoom::measure(&self.blobs, growth + overlap, 0);
+        let room = DiskRoom::measure(&self.blobs, growth + overlap);
         let room = room.map_err(|source| SalvageError::Data { path: self.config.data.clone(), source })?;
         let is_elsewhere = |group: &GroupId| self.others.iter().any(|other| other.directories().contains(group));
         let absent = groups.iter().filter(|held| held.copy.is_none()).map(|held| held.group);

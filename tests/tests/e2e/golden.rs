@@ -336,6 +336,28 @@ async fn the_first_released_directory_splits_and_its_backup_restores() -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_rows_of_every_released_format_restore_onto_several_nodes() -> Test {
+    for format in 1..=3 {
+        let mut old = node().await?;
+        unpack(&golden().join(format!("{format}/data.tar.gz")), &old)?;
+        third::hold_delivery(&mut old);
+        start(&mut old).await?;
+        let (expected, place) = (read(&old, &[]).await?, old.dir().join("backups").display().to_string());
+        let (code, said) = old.holdfast(0, &["backup", "create", &place]).await?;
+        assert_eq!(code, Some(0), "{said}");
+        stop(&mut old).await?;
+        let env = [("ENCRYPTION_KEYS", KEYS), ("RESTORE_FROM", &place), ("RESTORE_ERASURE", "on")];
+        let env = env.map(|(name, value)| (format!("HOLDFAST_{name}"), value.to_owned())).to_vec();
+        let mut new = Cluster::lay_out(Options { nodes: 4, env, ..Options::default() })?;
+        (1..4).try_for_each(|at| new.node(at).start())?;
+        start(&mut new).await?;
+        assert_eq!(differences(&expected, &read(&new, &[]).await?), Vec::<String>::new(), "format {format}");
+        assert!((0..4).flat_map(|at| new.blobs(at)).any(|blob| blob.is_fragment), "format {format}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_migration_in_the_second_released_directory_finishes() -> Test {
     let (mut cluster, dir) = (node().await?, golden().join("2"));
     unpack(&dir.join("data.tar.gz"), &cluster)?;
