@@ -110,6 +110,12 @@ pub enum PlantedBug {
     CompletedEarly,
     /// A restored or salvaged bucket goes on replicating, and its standby does not notice the new cluster.
     SalvageReplicated,
+    /// An entry that references, codes or decodes a blob writes no pending row.
+    PendingDropped,
+    /// A comparison with the disk skips the blobs for which the repair queue has no room.
+    CursorSkips,
+    /// A member's report leaves out the missing blobs that are not in memory.
+    ParkedUnreported,
     /// A blob is coded when only a majority of the voters has confirmed its copy.
     CodedOnMajority,
     /// A fragment counts where a copy is called for.
@@ -156,7 +162,7 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 74] = [
+    pub const ALL: [(&'static str, Self); 77] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -210,6 +216,9 @@ impl PlantedBug {
         ("era-unchecked", Self::EraUnchecked),
         ("completed-early", Self::CompletedEarly),
         ("salvage-replicated", Self::SalvageReplicated),
+        ("pending-dropped", Self::PendingDropped),
+        ("cursor-skips", Self::CursorSkips),
+        ("parked-unreported", Self::ParkedUnreported),
         ("coded-on-majority", Self::CodedOnMajority),
         ("fragment-counts", Self::FragmentCounts),
         ("old-word", Self::OldWord),

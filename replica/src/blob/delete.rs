@@ -104,13 +104,13 @@ impl BlobStoreShared {
     fn delete_batch(&self, group: GroupId) -> io::Result<bool> {
         let dir = self.group_dir(group);
         let mut removed = 0;
-        for prefix in self.entries(&dir)? {
-            let prefix = dir.join(prefix.name);
-            for entry in self.entries(&prefix)? {
+        for prefix in self.names(&dir)? {
+            let prefix = dir.join(prefix);
+            for name in self.names(&prefix)? {
                 if removed == BATCH {
                     return Ok(true);
                 }
-                absent_is_fine(self.files.remove_file(&prefix.join(entry.name)))?;
+                absent_is_fine(self.files.remove_file(&prefix.join(name)))?;
                 removed += 1;
             }
             absent_is_fine(self.files.remove_dir(&prefix))?;

@@ -31,6 +31,7 @@ mod lanes;
 pub mod marker;
 #[cfg(test)]
 mod measure;
+mod names;
 mod offline;
 mod pair;
 pub mod peer;

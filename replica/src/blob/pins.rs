@@ -70,6 +70,11 @@ impl BlobStore {
         self.0.pins.0.lock().pinned.remove(&(group, id));
     }
 
+    /// Whether a deletion may be about to take a blob's file.
+    pub fn is_condemned(&self, group: GroupId, id: BlobId) -> bool {
+        self.0.pins.0.lock().condemned.contains(&(group, id))
+    }
+
     /// Condemns those of `blobs` that are neither pinned nor condemned already.
     pub fn condemn(&self, group: GroupId, blobs: &[BlobId]) -> DeletionGuard {
         let (mut state, now) = (self.0.pins.0.lock(), Instant::now());

@@ -182,11 +182,16 @@ impl BlobStore {
     }
 
     /// Syncs the file system, once. A process that died between a rename and its sync has left a name that a power
-    /// failure could still take back, and a coded blob has no file to spare. It can be slow, so only coded shards ask.
+    /// failure could still take back. It can be slow, so only coded shards, which have no file to spare, wait for it.
     pub async fn sync_earlier_names(&self) -> Result<(), BlobError> {
         let shared = self.0.clone();
         let sync = || self.0.syncing.run(move || staged::synced(&shared, shared.files.sync_tree(&shared.dir)));
         self.0.earlier_names.get_or_try_init(sync).await.copied()
+    }
+
+    /// Whether [`sync_earlier_names`](Self::sync_earlier_names) has nothing left to do.
+    pub fn are_earlier_names_durable(&self) -> bool {
+        self.0.earlier_names.initialized()
     }
 
     /// The groups that have a directory here.
@@ -337,6 +342,9 @@ impl BlobStoreShared {
         }
         let groups = self.files.read_dir(&self.dir)?.into_iter().filter_map(|entry| entry.name.parse().ok());
         self.directories.lock().extend(groups.map(GroupId));
+        if self.directories.lock().is_empty() {
+            let _ = self.earlier_names.set(());
+        }
         Ok(())
     }
 
@@ -373,7 +381,7 @@ impl BlobStoreShared {
 
     /// The shards with a directory here that `group` may descend from, the youngest first. Its known ancestors come
     /// before all others, which may keep the same blob with another code or seat.
-    fn older_than(&self, group: GroupId) -> Vec<GroupId> {
+    pub fn older_than(&self, group: GroupId) -> Vec<GroupId> {
         let mut older: Vec<GroupId> = self.directories.lock().range(..group).rev().copied().collect();
         let parents = self.parents.lock();
         let ancestors = || std::iter::successors(parents.get(&group), |shard| parents.get(*shard));
@@ -482,7 +490,7 @@ impl BlobStoreShared {
         Ok(page)
     }
 
-    pub fn entries(&self, dir: &Path) -> io::Result<Vec<crate::file::DirEntry>> {
+    fn entries(&self, dir: &Path) -> io::Result<Vec<crate::file::DirEntry>> {
         match self.files.read_dir(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             entries => entries,

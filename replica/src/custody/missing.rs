@@ -34,6 +34,8 @@ struct MissingScan {
     /// When the next one may begin; `None` if there has been none.
     due: Option<Instant>,
     running: bool,
+    /// The applied index before the scan.
+    applied: u64,
     blobs: BTreeSet<BlobId>,
     objects: Vec<String>,
 }
@@ -71,10 +73,12 @@ async fn scanned(custody: &Custody, group: &RaftGroup, outcome: RepairOutcome, b
         return Vec::new();
     }
     let (key, cache, began) = ((group.id(), outcome), &custody.missing.0, Instant::now());
+    let applied = group.applied();
     let due = {
         let mut cache = cache.lock();
         let scan = cache.entry(key).or_default();
-        let due = !scan.running && scan.due.is_none_or(|due| due <= began);
+        let is_current = scan.applied == applied && scan.blobs == blobs;
+        let due = !scan.running && !is_current && scan.due.is_none_or(|due| due <= began);
         scan.running |= due;
         due
     };
@@ -83,7 +87,7 @@ async fn scanned(custody: &Custody, group: &RaftGroup, outcome: RepairOutcome, b
         let scan = custody.lane.run(move || {
             let (started, objects) = (Instant::now(), describe(&index, &blobs));
             let due = Some(began + PAUSE_MIN.max(started.elapsed() * PAUSE_FACTOR));
-            cache.lock().insert(key, MissingScan { due, running: false, blobs, objects });
+            cache.lock().insert(key, MissingScan { due, running: false, applied, blobs, objects });
         });
         // The lane finishes the scan even if nobody waits for it.
         let _ = timeout(WAIT, scan).await;

@@ -9,7 +9,8 @@
 //! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a
 //!    node, and [`missing`] names the objects that it waits for.
 //!
-//! [`wanted`] tracks the blobs that this node lacks, and [`fetch`] gets them from other nodes. If that fails, a
+//! [`wanted`] tracks the blobs that this node lacks, and [`pending`] keeps that knowledge across restarts. [`fetch`] gets
+//! them from other nodes. If that fails, a
 //! [`survey`] finds out whether the blob is lost, and which nodes still have something of it.
 //!
 //! With erasure coding the promise is that any majority of the voters can rebuild the blob, so every voter needs its
@@ -24,6 +25,7 @@ pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
 pub(crate) mod missing;
+pub(crate) mod pending;
 pub(crate) mod proof;
 pub(crate) mod report;
 pub(crate) mod share;
@@ -38,10 +40,11 @@ use holdfast_wire::id::GroupId;
 
 use crate::blob::{BlobError, BlobStore};
 use crate::file::Lane;
+use crate::group::RaftGroup;
 use crate::index::IndexError;
 use crate::member::Member;
 
-/// The state that a node keeps for these rules. None of it has to survive a restart.
+/// The state that a node keeps for these rules. Only the queues have to survive a restart.
 pub(crate) struct Custody {
     pub member: Arc<Member>,
     pub blobs: BlobStore,
@@ -49,23 +52,32 @@ pub(crate) struct Custody {
     pub unreduced: Arc<unreduced::UnreducedCopies>,
     /// Runs long scans of the index.
     lane: Lane,
+    /// Held while the queues are saved.
+    saving: tokio::sync::Mutex<()>,
     handovers: handover::HandoverMarks,
     heirs: descendants::DescendantCache,
     missing: missing::MissingScanCache,
 }
 
 impl Custody {
-    pub fn new(member: Arc<Member>, blobs: BlobStore, lane: Lane) -> Self {
+    pub fn new(member: Arc<Member>, blobs: BlobStore, lane: Lane, limits: wanted::RepairLimits) -> Self {
         Self {
             member,
             blobs,
-            repair: Arc::default(),
+            repair: Arc::new(wanted::Repair::new(limits)),
             unreduced: Arc::default(),
             lane,
+            saving: Default::default(),
             handovers: Default::default(),
             heirs: Default::default(),
             missing: Default::default(),
         }
+    }
+
+    /// Makes the saved queues durable.
+    pub async fn persist(&self, group: &RaftGroup) -> Result<(), IndexError> {
+        let index = group.index().clone();
+        self.lane.run(move || index.persist()).await
     }
 }
 

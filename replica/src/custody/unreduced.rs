@@ -1,4 +1,7 @@
 //! The coded blobs of which this node still has a whole copy. They are not missing: a copy is as good as any fragment.
+//!
+//! They stay [pending](super::pending) until they are encoded. Their number is bounded at the source: a leader codes a
+//! batch only when no voter's queue is full.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +14,9 @@ use tokio::time::Instant;
 const BATCH_BLOBS: usize = 8;
 /// A batch ends with the blob that takes it to this many bytes.
 const BATCH_BYTES: u64 = 8 << 20;
+
+/// The length at which a group's queue is full. Only copies that fail to be encoded add up to that.
+const QUEUED_MAX: usize = 4000;
 
 /// The queue of copies to encode.
 #[derive(Default)]
@@ -65,6 +71,25 @@ impl UnreducedCopies {
     /// The groups that have copies to encode.
     pub fn groups(&self) -> Vec<GroupId> {
         self.state.lock().groups.iter().filter(|(_, copies)| !copies.is_empty()).map(|(group, _)| *group).collect()
+    }
+
+    /// A group's queued copies, in ascending order.
+    pub fn blobs(&self, group: GroupId) -> Vec<BlobId> {
+        self.state.lock().groups.get(&group).into_iter().flat_map(BTreeMap::keys).copied().collect()
+    }
+
+    /// Whether the leader has to wait with its next batch.
+    pub fn is_full(&self, group: GroupId) -> bool {
+        self.len(group) >= QUEUED_MAX
+    }
+
+    /// Whether a comparison has to wait too. The leader's batches alone never cause that.
+    pub fn is_overfull(&self, group: GroupId) -> bool {
+        self.len(group) >= 2 * QUEUED_MAX
+    }
+
+    fn len(&self, group: GroupId) -> usize {
+        self.state.lock().groups.get(&group).map_or(0, BTreeMap::len)
     }
 
     /// The size of a group's queued copies in bytes.

@@ -41,14 +41,6 @@ impl Worker for EncodingWorker {
     async fn work(&mut self, activity: &Activity) -> Next {
         let (custody, queue) = (&*self.erasure.custody, &self.erasure.custody.unreduced);
         self.paused.retain(|_, until| Instant::now() < *until);
-        // The first count of an upload's fragments would otherwise wait for this sync, and fall back to copies.
-        let seated = |group: &Arc<RaftGroup>| !group.index().coding().seats.is_empty();
-        let seated = custody.member.groups().into_iter().find(seated).map(|group| group.id());
-        if let Some(id) = seated
-            && let Err(error) = custody.blobs.sync_earlier_names().await
-        {
-            activity.failed_in(id, error);
-        }
         let mut next = Next::Interval;
         for id in queue.groups() {
             let Ok(group) = custody.member.group(id) else {

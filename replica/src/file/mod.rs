@@ -74,6 +74,16 @@ pub trait Files: Send + Sync + 'static {
     }
     /// The entries of a directory, ordered by name.
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>>;
+    /// The names in a directory, in any order. Unlike [`read_dir`](Self::read_dir), it need not look at each file.
+    fn names(&self, path: &Path) -> io::Result<Vec<String>> {
+        Ok(self.read_dir(path)?.into_iter().map(|entry| entry.name).collect())
+    }
+    /// The last modification of a file, in Unix milliseconds, without opening it.
+    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
+        let entries = self.read_dir(path.parent().unwrap_or(Path::new(".")))?;
+        let found = entries.iter().find(|entry| path.file_name().is_some_and(|name| *name == *entry.name));
+        found.map(|entry| entry.modified_ms).ok_or_else(|| io::ErrorKind::NotFound.into())
+    }
     /// Renames a file, replacing what was there.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Creates a hard link at `to`, which must not exist. Falls back to a copy if the file system has no hard links.

@@ -61,6 +61,14 @@ impl Files for SlowFiles {
         self.inner.read_dir(path)
     }
 
+    fn names(&self, path: &Path) -> io::Result<Vec<String>> {
+        self.inner.names(path)
+    }
+
+    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
+        self.inner.modified_ms(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.inner.rename(from, to)
     }

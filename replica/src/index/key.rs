@@ -3,7 +3,8 @@
 //! ```text
 //! group u32 BE | generation u32 BE | table u8 | rest by table
 //!
-//! generation 0 holds one row, table 00: the active generation. A snapshot is installed under the next one.
+//! generation 0 holds the number of the active generation and this node's own rows (see `local`). A snapshot is
+//! installed under the next generation.
 //!
 //! id  table        rest                                            value (see `record`)
 //! 01  Applied      –                                               position, state hash
@@ -56,11 +57,13 @@
 //! which preserves the order even for keys that contain NUL.
 
 pub mod feed;
+pub mod local;
 pub mod replication;
 mod tables;
 
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
 
+pub use local::pointer;
 pub use tables::Table;
 
 /// The number of bytes before the table ID.
@@ -82,13 +85,6 @@ pub fn generation(group: GroupId, generation: u32) -> [u8; PREFIX] {
 /// The generation of a full key.
 pub fn generation_of(key: &[u8]) -> Option<u32> {
     key.get(4..PREFIX).map(|bytes| u32::from_be_bytes(bytes.try_into().expect("4 bytes")))
-}
-
-/// The full key of the row that records the active generation.
-pub fn pointer(group: GroupId) -> Vec<u8> {
-    let mut key = generation(group, 0).to_vec();
-    key.push(0);
-    key
 }
 
 /// A key without group and generation: the table ID and the bytes after it.

@@ -25,6 +25,7 @@ mod migration;
 mod names;
 mod open_uploads;
 mod page;
+mod pending;
 mod reader;
 mod rebootstrap;
 mod reconcile;
@@ -34,10 +35,10 @@ mod requests;
 mod resident;
 mod rows;
 mod seals;
-mod sharing;
 mod snapshot;
 mod split;
 mod tally;
+mod totals;
 pub mod transplant;
 mod versions;
 
@@ -61,6 +62,7 @@ use holdfast_wire::usage::BucketUsage;
 pub use names::{BlobReference, ReferenceKind};
 pub use page::UploadPage;
 use parking_lot::{Mutex, RwLock};
+pub use pending::{ComparisonCursor, JournalRow, Settlement};
 pub use reader::IndexReader;
 pub use reconcile::{drop_deleted_buckets, reconcile_buckets};
 pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
@@ -68,6 +70,7 @@ pub use requests::Remembered;
 pub use seals::CensusScan;
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{RowLocator, RowWeight, is_in_force, middle};
+pub use totals::BlobTotals;
 use xxhash_rust::xxh3::Xxh3;
 
 use self::apply::EntryChanges;
@@ -76,11 +79,11 @@ use self::decide::{Decided, chain, decide};
 use self::engine::{Durability, Engine, EngineError, EngineOutage, KeySpace, Mutation};
 use self::key::{PREFIX, Suffix, Table};
 use self::leftover::Leftovers;
+use self::pending::LocalRecord;
 use self::record::ApplyProgress;
 use self::requests::Requests;
 use self::resident::Resident;
 use self::rows::GroupRows;
-use self::sharing::SharingCount;
 use self::split::SplitBuilder;
 use crate::position::Position;
 
@@ -160,7 +163,7 @@ struct IndexState {
     progress: ApplyProgress,
     membership: Bytes,
     resident: Resident,
-    sharing: SharingCount,
+    local: LocalRecord,
 }
 
 impl Index {
@@ -171,7 +174,8 @@ impl Index {
             None => 1,
         };
         let (leftovers, highest) = Leftovers::find(&*engine, group, generation)?;
-        let state = IndexState::load(&*engine, group, generation)?;
+        let mut state = IndexState::load(&*engine, group, generation)?;
+        state.local = LocalRecord::load(&*engine, group, &state)?;
         let requests = Requests::load(GroupRows::new(&*engine, key::generation(group, generation)))?;
         let index = Self::with(engine, group, state, requests, leftovers);
         index.0.generations.store(highest, Ordering::Relaxed);
@@ -217,7 +221,7 @@ impl Index {
     ) -> Result<(CommandOutcome, Effects), IndexError> {
         let inner = &*self.0;
         let mut writer = inner.writer.lock();
-        let (decided, outlasting, prefix, progress) = {
+        let (decided, outlasting, generation, mut local, progress) = {
             let state = inner.state.read();
             if let Some(applied) = state.progress.position
                 && applied.index >= position.index
@@ -233,7 +237,7 @@ impl Index {
                 Some(_) | None => Vec::new(),
             };
             let hash = chain(state.progress.hash, position.index, &decided.changes);
-            (decided, outlasting, prefix, ApplyProgress { position: Some(position), hash })
+            (decided, outlasting, state.generation, state.local, ApplyProgress { position: Some(position), hash })
         };
         let Decided { outcome, changes, entering, leaving } = decided;
         if let Some(split) = changes.split {
@@ -245,11 +249,15 @@ impl Index {
             CommittedEntry::Membership(members) => Some(members),
             CommittedEntry::Blank | CommittedEntry::Command(_) => None,
         };
-        let EntryChanges { records, bodies, resident, effects, sharing, .. } = changes;
+        let EntryChanges { records, bodies, resident, effects, blobs, .. } = changes;
         if let Some(touched) = &mut writer.touched {
             touched.extend(records.keys().cloned());
         }
-        let mut batch = Vec::with_capacity(records.len() + bodies.len() + 2);
+        let prefix = key::generation(inner.group, generation);
+        let mut batch = Vec::with_capacity(records.len() + bodies.len() + 4);
+        blobs.into_iter().for_each(|(blob, before, after)| local.count.update(blob, before, after));
+        batch.extend(local.journal(inner.group, position.index, &effects));
+        batch.push(local.put(inner.group, generation, progress));
         let mut add = |space, suffix: &[u8], value: Option<Bytes>| {
             let mut key = Vec::with_capacity(PREFIX + suffix.len());
             key.extend_from_slice(&prefix);
@@ -286,7 +294,7 @@ impl Index {
         let mut state = inner.state.write();
         state.progress = progress;
         state.resident.adopt(resident);
-        sharing.into_iter().for_each(|(blob, before, after)| state.sharing.update(blob, before, after));
+        state.local = local;
         if let Some(members) = membership {
             state.membership = members;
         }
@@ -490,9 +498,9 @@ impl Index {
             progress: ApplyProgress::default(),
             membership: Bytes::new(),
             resident: Resident::default(),
-            sharing: SharingCount::default(),
+            local: LocalRecord::default(),
         };
-        self.replace(state, Requests::default())
+        self.replace(state, Requests::default(), totals::BlobCount::default().finish())
     }
 }
 

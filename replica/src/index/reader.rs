@@ -184,6 +184,12 @@ impl IndexReader {
         Ok(self.rows().get(&key::blob(blob))?.is_some())
     }
 
+    /// The blobs that the index [knows](Self::knows) and whose IDs begin with the byte `prefix`, in ascending order.
+    pub fn known_blobs(&self, prefix: u8) -> Result<Vec<BlobId>, IndexError> {
+        let id = |suffix: &[u8]| key::read_id(suffix).ok_or(IndexError::Corrupt { table: Table::Blobs as u8 });
+        self.rows().under(&[Table::Blobs as u8, prefix]).map(|row| id(&row?.0).map(BlobId)).collect()
+    }
+
     /// Lists blobs that were moved to the trash before `before_ms` (Unix milliseconds), each with that time. The list
     /// is ordered oldest first and starts after `after`.
     pub fn trash(

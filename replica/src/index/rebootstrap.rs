@@ -12,6 +12,7 @@ use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, Table};
 use super::record::{self, ApplyProgress, RootRecord};
 use super::rows::GroupRows;
+use super::totals::BlobCount;
 use super::transplant::without_secrets;
 use super::{Index, IndexError, chunk, replication};
 use crate::position::Position;
@@ -67,6 +68,7 @@ impl Index {
                 record::encode(&migration),
             ));
         }
+        self.demand_comparison()?;
         Ok(self.0.engine.write(batch, Durability::Synced)?)
     }
 
@@ -92,7 +94,8 @@ impl Index {
                 None => Mutation::Remove(space, key),
             }
         });
-        inner.engine.write(batch.collect(), Durability::Buffered)?;
+        state.local = state.local.replaced(state.progress, BlobCount::default());
+        inner.engine.write(batch.chain([state.put_local(inner.group)]).collect(), Durability::Buffered)?;
         state.resident.adopt(resident);
         Ok(())
     }

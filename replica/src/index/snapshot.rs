@@ -5,6 +5,7 @@
 //! crash before that batch leaves the old state, and a crash after it leaves the new one.
 
 use bytes::Bytes;
+use holdfast_wire::id::BlobId;
 
 use super::chunk::{self, put_row};
 use super::engine::{Durability, KeySpace, Mutation};
@@ -14,6 +15,7 @@ use super::record::{self, ApplyProgress};
 use super::requests::Requests;
 use super::resident::Resident;
 use super::rows::{GroupRows, read};
+use super::totals::BlobCount;
 use super::{Applied, Index, IndexError, IndexState};
 
 /// A chunk ends with the row that brings it to this many bytes.
@@ -101,12 +103,15 @@ pub struct Installer {
     batch_bytes: usize,
     applied: Option<Bytes>,
     format: u8,
+    /// The blobs so far; `None` if their rows have to be counted afterwards.
+    count: Option<BlobCount>,
 }
 
 impl Installer {
     pub(super) fn new(index: Index, generation: u32) -> Self {
         let prefix = key::generation(index.0.group, generation);
-        Self { index, generation, prefix, batch: Vec::new(), batch_bytes: 0, applied: None, format: 1 }
+        let count = Some(BlobCount::default());
+        Self { index, generation, prefix, batch: Vec::new(), batch_bytes: 0, applied: None, format: 1, count }
     }
 
     /// Adds a chunk. After an error, the installation must be abandoned.
@@ -125,6 +130,10 @@ impl Installer {
             if space == KeySpace::Records && suffix[..] == key::table(Table::Format)[..] {
                 self.format = read(&suffix, record::decode(&value))?;
             }
+            if space == KeySpace::Records && suffix.first() == Some(&(Table::Blobs as u8)) {
+                let blob = key::read_id(&suffix).map(BlobId);
+                self.count = self.count.and_then(|count| count.walk(blob?, record::decode(&value).ok()?));
+            }
             self.batch_bytes += bytes;
             self.batch.push(Mutation::Put(space, self.whole(&suffix), value));
             if self.batch_bytes >= BATCH {
@@ -135,8 +144,9 @@ impl Installer {
         Ok(())
     }
 
-    /// The prefix of the new generation's keys.
-    pub(super) fn prefix(&self) -> [u8; PREFIX] {
+    /// The prefix of the new generation's keys, for a caller that writes rows itself. The blobs are then counted later.
+    pub(super) fn prefix(&mut self) -> [u8; PREFIX] {
+        self.count = None;
         self.prefix
     }
 
@@ -154,7 +164,7 @@ impl Installer {
         inner.engine.write(std::mem::take(&mut self.batch), Durability::Buffered)?;
         let state = IndexState::load(&*inner.engine, inner.group, self.generation)?;
         let requests = Requests::load(GroupRows::new(&*inner.engine, self.prefix))?;
-        self.index.replace(state, requests)?;
+        self.index.replace(state, requests, self.count.map(BlobCount::finish).unwrap_or_default())?;
         Ok(self.index.applied())
     }
 
@@ -176,11 +186,17 @@ impl Drop for Installer {
 
 impl Index {
     /// Durably activates another generation, and schedules the previous one for removal.
-    pub(super) fn replace(&self, state: IndexState, requests: Requests) -> Result<(), IndexError> {
+    pub(super) fn replace(
+        &self,
+        mut state: IndexState,
+        requests: Requests,
+        count: BlobCount,
+    ) -> Result<(), IndexError> {
         let inner = &self.0;
         let mut writer = inner.writer.lock();
         let pointer = Mutation::Put(KeySpace::Records, key::pointer(inner.group), record::encode(&state.generation));
-        inner.engine.write(vec![pointer], Durability::Synced)?;
+        state.local = inner.state.read().local.replaced(state.progress, count);
+        inner.engine.write(vec![pointer, state.put_local(inner.group)], Durability::Synced)?;
         let old = std::mem::replace(&mut *inner.state.write(), state).generation;
         *inner.requests.write() = requests;
         let halving = inner.halving.lock().take();
@@ -191,7 +207,7 @@ impl Index {
 }
 
 impl IndexState {
-    /// Loads the state from a generation's rows.
+    /// Loads the state from a generation's rows, without its local record.
     pub(super) fn load(
         view: &dyn super::engine::EngineView,
         group: holdfast_wire::id::GroupId,
@@ -199,7 +215,7 @@ impl IndexState {
     ) -> Result<Self, IndexError> {
         let rows = GroupRows::new(view, key::generation(group, generation));
         let (progress, membership) = progress(rows)?;
-        Ok(Self { generation, progress, membership, resident: Resident::load(rows)?, sharing: Default::default() })
+        Ok(Self { generation, progress, membership, resident: Resident::load(rows)?, local: Default::default() })
     }
 }
 

@@ -21,6 +21,7 @@ mod locks;
 mod migration;
 mod model;
 mod objects;
+mod pending;
 mod pins;
 mod quotas;
 mod repeats;

@@ -128,7 +128,7 @@ impl Transplant {
     }
 
     /// Keeps only the rows of `range`. The `first` part of a shard also gets those that belong to no range.
-    pub fn with_range(self, index: &Index, range: HashRange, first: bool) -> Self {
+    pub fn with_range(mut self, index: &Index, range: HashRange, first: bool) -> Self {
         Self { part: Some(PartBuilder::new(index.0.engine.clone(), self.installer.prefix(), range, first)), ..self }
     }
 

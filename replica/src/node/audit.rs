@@ -8,6 +8,7 @@ use holdfast_wire::id::{BlobId, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
 
 use super::Node;
+use crate::custody::pending;
 use crate::index::{ActiveSplit, BlobRow, IndexError};
 use crate::raft::types::MemberSets;
 
@@ -100,6 +101,16 @@ impl Node {
     /// The seats and codes in this node's copy of a group.
     pub fn coding_of(&self, group: GroupId) -> Option<Arc<ShardCoding>> {
         Some(self.inner.host().ok()?.group(group).ok()?.index().coding())
+    }
+
+    /// Those of [`named_blobs`](Self::named_blobs) that are not pending in the index, so that a start would not check
+    /// their files.
+    ///
+    /// # Errors
+    /// Fails if the index cannot be read.
+    pub fn settled_blobs(&self, group: GroupId) -> Result<Vec<(BlobId, BlobRow)>, IndexError> {
+        let Ok(host) = self.inner.host() else { return Ok(Vec::new()) };
+        host.group(group).map_or(Ok(Vec::new()), |group| pending::settled(&host.handler.custody, &group))
     }
 
     /// The blobs that a group's index references, and their rows. Empty if this node does not host the group.

@@ -10,6 +10,7 @@ use holdfast_wire::request::{JoinReport, TrailingField};
 
 use super::faults::FaultInjector;
 use super::restore::RestoreConfig;
+use crate::custody::wanted::RepairLimits;
 use crate::file::{Files, NodeSpace};
 use crate::group::{Guards, Timings};
 use crate::log::LogOptions;
@@ -73,6 +74,9 @@ pub struct NodeConfig {
     pub upload_max: Duration,
     /// The interval between garbage collection runs.
     pub gc_every: Duration,
+    /// The interval between the end of one search of a shard for orphans and the start of the next.
+    pub orphan_search_every: Duration,
+    pub repair: RepairLimits,
     /// An upload whose sender is silent for this long is abandoned.
     pub upload_silence: Duration,
     /// The interval between the end of one scrub and the start of the next.
@@ -158,6 +162,8 @@ impl Default for NodeConfig {
             gc_grace: Duration::from_secs(300),
             upload_max: Duration::from_secs(24 * 3600),
             gc_every: Duration::from_secs(15),
+            orphan_search_every: Duration::from_secs(24 * 3600),
+            repair: RepairLimits::default(),
             upload_silence: crate::blob::BlobOptions::default().silence,
             scrub_every: Duration::from_secs(7 * 24 * 3600),
             scrub_bytes_per_second: 20 << 20,

@@ -52,6 +52,7 @@ use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
 use crate::task::invite::INVITE;
 
+pub use crate::custody::wanted::RepairLimits;
 pub use crate::format;
 pub use audit::SplitStep;
 pub use bootstrap::HELLO;
@@ -336,6 +337,7 @@ impl Node {
         let host = self.inner.host().ok();
         self.stop.cancel();
         if let Some(host) = &host {
+            host.save_queues().await;
             host.stop().await;
         }
         self.membership.stop().await;

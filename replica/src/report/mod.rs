@@ -174,8 +174,8 @@ impl Reporter {
                 reads: group.reads(),
             }
         });
-        let shared = groups.iter().filter_map(|group| Some((group.id(), group.index().shared()?)));
         let fetched = groups.iter().map(|group| (group.id(), group.fetched_bytes())).filter(|(_, bytes)| *bytes > 0);
+        let shared = groups.iter().filter_map(|group| Some((group.id(), group.index().blob_totals()?.shared)));
         NodeFigures {
             pause,
             zone: self.settings.domain.zone.clone(),

@@ -1,21 +1,18 @@
-//! Garbage collection. Deletes blobs that no entry references any more, after a grace period: those in the index's
-//! trash, and the orphans of uploads that were never committed. Leaders also purge deleted objects whose undelete
-//! window has passed, and remove old records.
+//! Garbage collection. Deletes the blobs in the index's trash, which no entry references any more, after a grace period.
+//! Leaders also purge deleted objects whose undelete window has passed, and remove old records. Files without any row
+//! are left to [`orphans`](super::orphans).
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Grid, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::id::{BlobId, GroupId};
-use holdfast_wire::seam::Seams;
+use holdfast_wire::id::BlobId;
 use tokio::time::{Instant, sleep_until};
 
 use super::hold::BackupHolds;
 use super::leader_transfer::is_full;
-use super::orphans::{OrphanAges, Orphans};
 use super::undelete_budget;
 use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
@@ -24,8 +21,6 @@ use crate::index::command::Command;
 use crate::member::NodeHealth;
 use crate::worker::IdleGroups;
 
-/// Directories are searched for orphans once in this many rounds.
-const ROUNDS_PER_ORPHAN_SEARCH: u64 = 20;
 /// How long trash rows are kept for nodes that are down. After that, their copies are collected as orphans.
 const TRASH_MS: u64 = 24 * 3600 * 1000;
 /// The grace period while the disk is nearly full. A reader that opens its blob later than that has to retry.
@@ -35,9 +30,11 @@ const GRACE_WHEN_FULL_MS: u64 = 5_000;
 const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(2);
 /// A disk is treated as full for this long after it last was. The first deletions free only enough for a few writes.
 const FULL_STATE_TTL: Duration = Duration::from_secs(30);
-/// The trash is scanned from its start once in this many rounds, because the clocks of successive leaders differ. Other
-/// rounds scan only new rows.
+/// The recent trash is scanned again once in this many rounds, because the clocks of successive leaders differ, and a
+/// power failure may undo a deletion. Other rounds scan only new rows.
 const ROUNDS_PER_RESCAN: u64 = 240;
+/// How far back that scan begins. A file that it misses becomes an orphan when its row is removed.
+const RESCAN_MS: u64 = 2 * 3600 * 1000;
 /// The number of trash rows per batch.
 const PAGE: usize = 1000;
 const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(20));
@@ -68,6 +65,10 @@ impl GcStats {
     pub fn orphans(&self) -> u64 {
         self.orphans.load(Ordering::Relaxed)
     }
+
+    pub(super) fn count_orphans(&self, deleted: u64) {
+        self.orphans.fetch_add(deleted, Ordering::Relaxed);
+    }
 }
 
 /// The settings of garbage collection. [`NodeConfig`](crate::node::NodeConfig) describes them.
@@ -75,7 +76,6 @@ pub struct GcSettings {
     pub interval: Duration,
     pub grace: Duration,
     pub undelete: Duration,
-    pub upload_max: Duration,
 }
 
 /// The garbage collection worker.
@@ -84,7 +84,6 @@ pub struct GarbageCollector {
     pub health: Arc<NodeHealth>,
     pub holds: Arc<BackupHolds>,
     pub stats: Arc<GcStats>,
-    pub seams: Seams,
     pub grid: Grid,
     pub settings: GcSettings,
     pub state: GcState,
@@ -94,9 +93,6 @@ pub struct GarbageCollector {
 #[derive(Default)]
 pub struct GcState {
     round: u64,
-    /// For each group, the last trash row whose blob this node has deleted.
-    cursors: HashMap<GroupId, (u64, BlobId)>,
-    orphans: HashMap<GroupId, Orphans>,
     idle: IdleGroups,
     last_full: Option<Instant>,
 }
@@ -114,21 +110,19 @@ impl Worker for GarbageCollector {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let (full, member) = (self.was_recently_full(), self.custody.member.clone());
-        self.state.round += 1;
-        if self.state.round.is_multiple_of(ROUNDS_PER_RESCAN) {
-            self.state.cursors.clear();
-            self.state.idle = IdleGroups::default();
-        }
         if self.holds.is_active() && self.custody.blobs.check_space().is_ok() || !member.knows_the_time() {
             return Next::Interval;
         }
-        self.state.orphans.retain(|group, _| member.group(*group).is_ok());
+        self.state.round += 1;
+        let rescans = self.state.round.is_multiple_of(ROUNDS_PER_RESCAN);
         let began = Instant::now();
         let (now_ms, short_of_space) = (member.now_ms(), full || self.a_peer_is_full());
         for group in member.groups() {
             let applied = group.applied();
-            if !short_of_space && self.state.idle.contains(group.id(), applied, now_ms) {
-                self.remove_orphans(&group, activity).await;
+            if rescans && let Err(error) = rewind_trash(&group, now_ms) {
+                activity.failed_in(group.id(), error);
+            }
+            if !short_of_space && !rescans && self.state.idle.contains(group.id(), applied, now_ms) {
                 continue;
             }
             self.collect(&group, full, activity).await;
@@ -181,7 +175,7 @@ impl GarbageCollector {
     /// Whether the group's index has work for a round at the cluster time `at_ms`, provided that no disk is full.
     fn is_due_by(&self, group: &RaftGroup, at_ms: u64) -> Result<bool, IndexError> {
         let before = |age: Duration| at_ms.saturating_sub(age.as_millis() as u64);
-        let (index, cursor) = (group.index(), self.state.cursors.get(&group.id()).copied());
+        let (index, cursor) = (group.index(), group.index().trash_cursor()?);
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads()
@@ -190,7 +184,7 @@ impl GarbageCollector {
                     || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
 
-    async fn collect(&mut self, group: &RaftGroup, full: bool, activity: &Activity) {
+    async fn collect(&self, group: &RaftGroup, full: bool, activity: &Activity) {
         activity.progress(format!("group {}", group.id()));
         if group.leads()
             && let Err(error) = self.purge_deleted(group, full).await
@@ -202,7 +196,6 @@ impl GarbageCollector {
             tracing::warn!(group = %group.id(), error, "failed to delete unreferenced blobs; will retry");
             activity.failed_in(group.id(), error);
         }
-        self.remove_orphans(group, activity).await;
         if group.leads()
             && let Err(error) = self.remove_old_records(group).await
         {
@@ -237,14 +230,14 @@ impl GarbageCollector {
         Ok(())
     }
 
-    async fn empty_trash(&mut self, group: &RaftGroup, full: bool) -> Result<(), String> {
+    async fn empty_trash(&self, group: &RaftGroup, full: bool) -> Result<(), String> {
         let mut grace = self.settings.grace.as_millis() as u64;
         if full {
             grace = grace.min(GRACE_WHEN_FULL_MS);
         }
         let before = self.custody.member.now_ms().saturating_sub(grace);
         loop {
-            let after = self.state.cursors.get(&group.id()).copied();
+            let after = group.index().trash_cursor().map_err(|error| error.to_string())?;
             let trash = group.index().trash(after, before, PAGE).map_err(|error| error.to_string())?;
             if trash.is_empty() {
                 return Ok(());
@@ -257,21 +250,12 @@ impl GarbageCollector {
             let done = blobs.iter().zip(proven).take_while(|(blob, proven)| blob == proven).count();
             self.custody.blobs.delete(proof).await.map_err(|error| error.to_string())?;
             self.stats.trash.fetch_add(done as u64, Ordering::Relaxed);
-            self.state.cursors.extend(trash[..done].last().map(|last| (group.id(), *last)));
+            if let Some(last) = trash[..done].last() {
+                group.index().save_trash_cursor(*last).map_err(|error| error.to_string())?;
+            }
             if done < trash.len() {
                 return Ok(());
             }
-        }
-    }
-
-    async fn remove_orphans(&mut self, group: &RaftGroup, activity: &Activity) {
-        let search = self.state.round.is_multiple_of(ROUNDS_PER_ORPHAN_SEARCH);
-        let ages =
-            OrphanAges { clock: &*self.seams.clock, grace: self.settings.grace, upload_max: self.settings.upload_max };
-        let orphans = self.state.orphans.entry(group.id()).or_default();
-        if let Err(error) = orphans.collect(&self.custody, group, ages, search, &self.stats.orphans).await {
-            tracing::warn!(group = %group.id(), error, "failed to remove orphaned blobs; will retry");
-            activity.failed_in(group.id(), error);
         }
     }
 
@@ -290,4 +274,9 @@ impl GarbageCollector {
         }
         Ok(())
     }
+}
+
+fn rewind_trash(group: &RaftGroup, now_ms: u64) -> Result<(), IndexError> {
+    let from = (now_ms.saturating_sub(RESCAN_MS), BlobId(0));
+    if group.index().trash_cursor()? > Some(from) { group.index().save_trash_cursor(from) } else { Ok(()) }
 }

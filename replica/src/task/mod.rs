@@ -11,6 +11,7 @@
 //! | `invite` | A node that has lost its disk or its peers finds the cluster. |
 //! | `lifecycle` | Objects expire according to lifecycle rules. |
 //! | `members` | Each group has the voters that the map lists, and each shard the code that the switch calls for. |
+//! | `orphans` | Files that no index knows are deleted. |
 //! | `peers` | The layout, addresses, durable marks and Raft timers follow the peers' heartbeats. |
 //! | `plan` | Every node has its share of replicas and leaderships. |
 //! | `repair` | This node has an intact copy or fragment of every blob that its indexes reference. |
@@ -38,7 +39,7 @@ pub(crate) mod invite;
 pub(crate) mod leader_transfer;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
-mod orphans;
+pub(crate) mod orphans;
 pub(crate) mod peers;
 pub(crate) mod plan;
 pub(crate) mod repair;

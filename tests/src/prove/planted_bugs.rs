@@ -135,6 +135,11 @@ pub fn finder(fault: PlantedBug) -> Finder {
         }
         PlantedBug::LostAsFetching => Finder::Seeds(Scenario::Recode),
         PlantedBug::MarkerIgnored => Finder::Seeds(Scenario::Disks),
+        PlantedBug::PendingDropped => Finder::Seeds(Scenario::Kill),
+        PlantedBug::ParkedUnreported => {
+            Finder::Test("custody::wanted::tests::parked_blobs_are_reported_with_their_verdicts_and_all_get_their_turn")
+        }
+        PlantedBug::CursorSkips => Finder::Seeds(Scenario::Wipe),
         PlantedBug::Deaf => Finder::Seeds(Scenario::Volumes),
         PlantedBug::RangeUnchecked => Finder::Test("index::tests::writes::every_write_asks_whether_its_key_lives_here"),
     }

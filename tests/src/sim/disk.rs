@@ -109,6 +109,14 @@ impl Files for Attached {
         self.disk.read_dir(path)
     }
 
+    fn names(&self, path: &Path) -> io::Result<Vec<String>> {
+        self.disk.names(path)
+    }
+
+    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
+        self.disk.modified_ms(path)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let replaces = self.disk.len_of(to).is_some();
         self.disk.rename(from, to)?;

@@ -7,7 +7,8 @@
 //!
 //! The layers, from the bottom up: [`net`], [`host`] (a process that can be killed, paused and restarted), [`cluster`]
 //! (the topology), [`faults`] and [`operator`] (actions drawn from the seed), [`invariants`], [`custody`] and
-//! [`coding`] (checked after every tick), `status` (checked every second), and [`run`] (safety phase, liveness phase, result).
+//! [`coding`] (checked after every tick), `pending` and `status` (checked periodically), and
+//! [`run`] (safety phase, liveness phase, result).
 
 mod archive;
 pub mod cluster;
@@ -24,6 +25,7 @@ pub mod invariants;
 mod migration;
 pub mod net;
 pub mod operator;
+mod pending;
 mod retry;
 pub mod run;
 pub mod scenario;

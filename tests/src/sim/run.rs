@@ -22,6 +22,7 @@ use super::homes::HomeChecker;
 use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
+use super::pending::PendingChecker;
 use super::scenario::Scenario;
 use super::setup::Setup;
 use super::sites;
@@ -110,6 +111,7 @@ pub fn run(options: &Options) -> Run {
         homes: (options.scenario == Scenario::Zones).then(HomeChecker::default),
         durable: Durable::default(),
         status: StatusChecker::default(),
+        pending: PendingChecker::default(),
         look_ms: 0,
         scenario: options.scenario,
         adversary: Adversary::new(options.scenario, options.seed),
@@ -136,6 +138,7 @@ struct Simulation {
     durable: Durable,
     custody: Custody,
     status: StatusChecker,
+    pending: PendingChecker,
     archive: Archive,
     operator: Option<Operator>,
     migration: Arc<Mutex<MigrationLog>>,
@@ -178,6 +181,7 @@ impl Simulation {
         for event in self.custody.check(&self.cluster, &self.watch.furthest, self.archive.take_acked_by_all())? {
             self.note(event);
         }
+        self.pending.check(&self.cluster, &self.custody)?;
         if let Some(homes) = &mut self.homes {
             homes.check(&self.cluster, &self.custody)?;
         }

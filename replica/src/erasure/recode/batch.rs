@@ -3,18 +3,10 @@
 use holdfast_wire::heartbeat::Load;
 use holdfast_wire::id::BlobId;
 
-use crate::blob::format::BLOCK;
-use crate::index::BlobRow;
-
 pub const BLOBS_MAX: usize = 1000;
 const BYTES_MAX: u64 = 256 << 20;
 /// Nothing is decoded while a voter's disk is fuller than this many percent.
 const DECODE_PERCENT_MAX: u64 = 80;
-
-/// Whether a blob is kept in copies and worth coding. A blob of one block would not get smaller.
-pub fn is_codable(row: &BlobRow) -> bool {
-    row.references > 0 && !row.k.is_coded() && row.len > BLOCK as u64
-}
 
 /// The limits of one batch, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

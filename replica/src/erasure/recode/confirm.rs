@@ -73,7 +73,7 @@ pub async fn respond(erasure: &Erasure, query: &CopyQuery) -> Result<CopyConfirm
     if group.applied() < query.applied {
         group.catch_up(query.applied, deadline).await?;
     }
-    while custody.unreduced.has_untried(group.id()) {
+    while custody.unreduced.has_untried(group.id()) || custody.unreduced.is_full(group.id()) {
         if Instant::now() >= deadline {
             return Ok(CopyConfirmation::Busy);
         }

@@ -28,7 +28,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use self::backlog::CodingBacklog;
-use self::batch::{BLOBS_MAX, BatchRoom, is_codable};
+use self::batch::{BLOBS_MAX, BatchRoom};
 use self::confirm::{CopyConfirmation, CopyQuery};
 use self::lead::GroupLead;
 use self::standing::CodingStanding;
@@ -195,8 +195,10 @@ impl CodingStep<'_> {
                 (backlog.is_walking(Instant::now()) && due(backlog).len() < BLOBS_MAX).then(|| backlog.walked_to())
             };
             let Some(after) = self.backlog(walks) else { break };
-            let page = self.page(after)?;
-            let found = page.iter().filter(|(_, row)| is_codable(row)).map(|(blob, _)| *blob);
+            // A new leader has no need to read the rows of a shard in which everything is coded.
+            let has_copies = self.group.index().blob_totals().is_none_or(|totals| totals.codable > 0);
+            let page = if has_copies { self.page(after)? } else { Vec::new() };
+            let found = page.iter().filter(|(_, row)| row.is_codable()).map(|(blob, _)| *blob);
             self.backlog(|backlog| backlog.walked(found, page.last().map(|(blob, _)| *blob), Instant::now()));
             self.busy = true;
             yield_now().await;
@@ -243,7 +245,7 @@ impl CodingStep<'_> {
     fn select(&self, candidates: Vec<BlobId>) -> Result<Vec<(BlobId, u64)>, CallError> {
         let (reader, mut batch) = (self.group.index().reader(), Vec::new());
         for blob in candidates {
-            match reader.blob_row(blob).map_err(CallError::unavailable)?.filter(is_codable) {
+            match reader.blob_row(blob).map_err(CallError::unavailable)?.filter(BlobRow::is_codable) {
                 Some(row) => batch.push((blob, row.len)),
                 None => self.backlog(|backlog| backlog.remove(blob)),
             }

@@ -21,6 +21,7 @@ pub(super) struct Disk {
     /// Counts power cuts. Handles from before the last one are invalid.
     pub(super) life: u64,
     pub(super) operations: u64,
+    pub(super) lookups: u64,
     /// Inodes that fail to read because of a latent sector error.
     pub(super) latent: BTreeSet<u64>,
     pub(super) crash_at: Option<u64>,

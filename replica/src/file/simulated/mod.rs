@@ -62,6 +62,7 @@ impl SimulatedFiles {
             next_inode: 1,
             life: 0,
             operations: 0,
+            lookups: 0,
             latent: BTreeSet::new(),
             crash_at: None,
             crashed: false,
@@ -109,6 +110,11 @@ impl SimulatedFiles {
     /// Operations so far that changed something.
     pub fn operations(&self) -> u64 {
         self.disk.lock().operations
+    }
+
+    /// The number of existing files that were opened, listed or looked up so far.
+    pub fn lookups(&self) -> u64 {
+        self.disk.lock().lookups
     }
 
     /// Lets `count` more calls of a kind pass; all later ones fail until [`heal`](Self::heal).
@@ -225,6 +231,7 @@ impl Files for SimulatedFiles {
             (None, _) => return Err(not_found()),
         };
         let life = disk.life;
+        disk.lookups += 1;
         disk.inodes.get_mut(&inode).expect("names lead to inodes").open += 1;
         Ok(Arc::new(SimulatedFile { disk: self.disk.clone(), inode, life, writes: how != OpenMode::Read }))
     }
@@ -249,6 +256,7 @@ impl Files for SimulatedFiles {
         let mut disk = self.lock()?;
         disk.fault(None)?;
         let names = disk.dir(path)?.current.clone();
+        disk.lookups += names.len() as u64;
         let files = names.into_iter().map(|(name, inode)| {
             let inode = &disk.inodes[&inode];
             DirEntry { name, len: inode.current.len() as u64, modified_ms: inode.modified, is_dir: false }
@@ -260,6 +268,15 @@ impl Files for SimulatedFiles {
         }
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
+    }
+
+    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
+        let (dir, name) = split(path)?;
+        let mut disk = self.lock()?;
+        disk.fault(None)?;
+        let inode = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
+        disk.lookups += 1;
+        Ok(disk.inodes[&inode].modified)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

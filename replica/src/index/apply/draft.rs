@@ -10,7 +10,7 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::feed::Actor;
-use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, Seq};
+use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::remote::Remotes;
@@ -63,6 +63,8 @@ pub struct Effects {
     pub uncoded: Vec<BlobId>,
     /// The seats have changed.
     pub seats: bool,
+    /// The nodes that have got, lost or changed a seat while blobs were coded. Each has to check all its files.
+    pub reseated: Vec<NodeId>,
     /// The node list or the shard map has changed.
     pub layout: bool,
     /// The child shard, if the shard was split and this node holds the child.
@@ -92,8 +94,8 @@ pub struct EntryChanges {
     /// The changes to the small in-memory tables, as decoded values.
     pub resident: ResidentChanges,
     pub effects: Effects,
-    /// The blobs whose shared bytes change, with their rows before and after.
-    pub sharing: Vec<(BlobId, Option<BlobRow>, BlobRow)>,
+    /// The blobs whose rows change, with the rows before and after.
+    pub blobs: Vec<(BlobId, Option<BlobRow>, BlobRow)>,
     /// The split to perform, and the quota round before which all rounds are obsolete.
     pub split: Option<(Split, u64)>,
 }

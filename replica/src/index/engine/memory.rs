@@ -34,6 +34,7 @@ struct MemoryStore {
     /// Keys that have old versions or a tombstone.
     stale: BTreeSet<(KeySpace, Bytes)>,
     bytes: u64,
+    scanned: u64,
 }
 
 /// The values of one key, oldest first, each with the number of its batch; `None` is a removal.
@@ -75,6 +76,11 @@ impl MemoryEngine {
         store.synced = Some(last);
         store.sweep();
         unsynced
+    }
+
+    /// The number of rows that range scans have fetched so far.
+    pub fn scanned(&self) -> u64 {
+        self.store.lock().scanned
     }
 
     fn pin(&self) -> MemoryView {
@@ -233,7 +239,7 @@ impl<V: AsRef<MemoryView>> Range<V> {
 
     fn fetch(&mut self) {
         let frozen = self.view.as_ref();
-        let store = frozen.store.lock();
+        let mut store = frozen.store.lock();
         let to = if self.to.is_empty() { Bound::Unbounded } else { Bound::Excluded(self.to.clone()) };
         if let Bound::Excluded(last) = &self.from
             && !self.to.is_empty()
@@ -247,6 +253,7 @@ impl<V: AsRef<MemoryView>> Range<V> {
             .filter_map(|(key, versions)| Some((key.clone(), versions.at(frozen.batch)?.clone())))
             .take(FETCH)
             .collect();
+        store.scanned += rows.len() as u64;
         self.done = rows.len() < FETCH;
         if let Some((last, _)) = rows.last() {
             self.from = Bound::Excluded(last.clone());

@@ -11,6 +11,8 @@ use holdfast_wire::erasure::CodeWidth;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::blob::format::BLOCK;
+
 /// The reference count and the code of a blob.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlobRow {
@@ -22,6 +24,13 @@ pub struct BlobRow {
     pub trashed_ms: Option<u64>,
     /// The number of fragments that rebuild the blob. It stays while the blob is in the trash, as its files do.
     pub k: CodeWidth,
+}
+
+impl BlobRow {
+    /// Whether the blob is kept in copies and worth coding. A blob of one block would not get smaller.
+    pub fn is_codable(&self) -> bool {
+        self.references > 0 && !self.k.is_coded() && self.len > BLOCK as u64
+    }
 }
 
 impl Serialize for BlobRow {

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_wire::balance::SharedBytes;
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::erasure::{CodeWidth, CodedUsage};
 use holdfast_wire::id::{BlobId, BucketId};
@@ -19,7 +18,7 @@ use crate::index::key::{self, PREFIX, Suffix, Table};
 use crate::index::record::{self, BlobRow};
 use crate::index::rows::GroupRows;
 use crate::index::tally::{FeedCounter, Tally};
-use crate::index::{IndexError, coding, sharing};
+use crate::index::{BlobTotals, IndexError, coding};
 
 pub struct Half {
     /// The prefix of its row keys.
@@ -38,8 +37,8 @@ pub struct Half {
     pub feeds: BTreeMap<FeedCounter, Amount>,
     /// The number and size of the coded blobs that it references. They are not counted in a half that is `known`.
     pub coded: BTreeMap<CodeWidth, CodedUsage>,
-    /// The bytes that its objects share, under the same condition.
-    pub shared: SharedBytes,
+    /// The totals of its blobs, under the same condition.
+    pub totals: BlobTotals,
     /// The inline bodies of the rows added since the half last matched a single view. A body can pass from one row to
     /// another, as from a part to its object, and the row that gave it up may be processed some steps later.
     pub arrived: BTreeSet<u64>,
@@ -73,7 +72,7 @@ impl Half {
             kept: RetainedUsage::default(),
             feeds: BTreeMap::new(),
             coded: BTreeMap::new(),
-            shared: SharedBytes::default(),
+            totals: BlobTotals::default(),
             arrived: BTreeSet::new(),
         }
     }
@@ -164,7 +163,7 @@ impl Half {
             };
             if row != here {
                 coding::recount(&mut self.coded, here, row);
-                sharing::recount(&mut self.shared, here, row);
+                self.totals.recount(here, row);
                 records.insert(suffix, row.map(|row| record::encode(&row)));
             }
             if before == 0 && references > 0 {

@@ -26,11 +26,12 @@ use super::apply::EntryChanges;
 use super::engine::{Durability, Engine, KeySpace, Mutation};
 use super::key::{self, Suffix, Table};
 use super::leftover::Leftovers;
+use super::pending::LocalRecord;
 use super::record::{self, ApplyProgress, Lineage, QuotaAllowance, RetainedUsage, ShardRecord, Usage};
 use super::resident::Resident;
 use super::rows::{GroupRows, read};
-use super::sharing::SharingCount;
 use super::tally::Tally;
+use super::totals::BlobCount;
 use super::{Index, IndexError, IndexReader, IndexState, IndexWriter};
 
 use half::Half;
@@ -385,7 +386,10 @@ impl Index {
             let shard = ShardRecord { range: child.range, epoch: Epoch::default() };
             let lineage = Lineage { parent: progress.position.map(|at| (inner.group, at)), child: None };
             let resident = Resident { shard: Some(shard), lineage, split: None, ..state.resident.clone() };
-            let state = settle(&child, IndexState { resident, progress, ..state.clone() }, &mut batch);
+            // It lacks the blobs that its parent lacked on this node, and may lack links to the others.
+            let local = LocalRecord::default().replaced(progress, BlobCount::default());
+            let state = settle(&child, IndexState { resident, progress, local, ..state.clone() }, &mut batch);
+            batch.push(state.put_local(split.child));
             batch.push(child.mutation(KeySpace::Records, &key::table(Table::Shard), Some(record::encode(&shard))));
             batch.push(child.mutation(KeySpace::Records, &key::table(Table::Lineage), Some(record::encode(&lineage))));
             batch.push(pointer(split.child, state.generation));
@@ -400,7 +404,7 @@ impl Index {
         let mut resident = state.resident.clone();
         resident.adopt(changes.resident);
         let next = settle(&parent, IndexState { resident, progress, ..state.clone() }, &mut batch);
-        batch.push(pointer(inner.group, next.generation));
+        batch.extend([pointer(inner.group, next.generation), next.put_local(inner.group)]);
         inner.engine.write(batch, Durability::Synced)?;
         *inner.state.write() = next;
         inner.leftovers.add(key::generation(inner.group, state.generation));
@@ -433,7 +437,9 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         put(&key::table(Table::Coding), record::encode(&coding));
     }
     (resident.usage, resident.kept, resident.coding) = (usage, half.kept, Arc::new(coding));
-    IndexState { generation, resident, sharing: SharingCount::complete(half.shared), ..state }
+    let mut local = state.local;
+    local.count = BlobCount::complete(half.totals);
+    IndexState { generation, resident, local, ..state }
 }
 
 fn pointer(group: GroupId, generation: u32) -> Mutation {

@@ -84,6 +84,10 @@ async fn rows_and_entries_of_released_directories_keep_their_bytes() {
             for row in engine.range(KeySpace::Records, &prefix, &behind(&prefix)) {
                 let (key, value) = row.unwrap();
                 let table = key[PREFIX];
+                // A node's own rows are never sent or hashed, so their bytes may differ.
+                if key::generation_of(&key) == Some(0) && table > 0 {
+                    continue;
+                }
                 let what = format!("format {format}, group {group}, table {table:#04x}, key {key:?}");
                 // Table 0 holds the active generation.
                 let found = if table == 0 { again::<u32>(&value) } else { rewritten(table, &value) };

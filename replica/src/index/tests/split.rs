@@ -235,6 +235,9 @@ proptest! {
             let again = Index::open(half.0.engine.clone(), half.group()).unwrap();
             prop_assert_eq!(again.applied(), half.applied());
             prop_assert_eq!(&again.0.state.read().resident, &half.0.state.read().resident);
+            let mut totals = BlobTotals::default();
+            half.reader().blob_rows(None, 1000).unwrap().into_iter().for_each(|(_, row)| totals.recount(None, Some(row)));
+            prop_assert_eq!(again.blob_totals(), Some(totals));
         }
         let (lower, upper) = (keys(&ready.index), keys(&halves[0]));
         let point = |bucket: BucketId, name: &str| placement::hash(bucket, home(bucket.0).placement, &key(name));

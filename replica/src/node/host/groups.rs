@@ -154,8 +154,7 @@ impl GroupStarter {
             newborn: split_off.is_some(),
         })
         .await?;
-        // The group must not be reported as complete before it has been compared with the disk. That includes a shard
-        // that was just split off, which lacks the blobs that its parent lacked on this node.
+        // The group must not be reported as complete before its stored repair queue has been read.
         member.running().insert(group.clone(), || hosted.custody.adopt(&group));
         if id == GroupId::ROOT {
             member.adopt_layout(&group.index().layout());

@@ -105,6 +105,6 @@ impl HostedGroups {
             self.custody.blobs.unpin(group, *blob);
         }
         self.erasure.applied(group, &effects);
-        self.custody.applied(group, index, effects);
+        self.custody.applied(group, index, &effects);
     }
 }

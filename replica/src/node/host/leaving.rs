@@ -10,7 +10,7 @@ use holdfast_wire::planted::PlantedBug;
 
 use super::hosted::{HostedGroups, LeavingGroups};
 use crate::blob::DeletionProof;
-use crate::custody::proof;
+use crate::custody::{pending, proof};
 use crate::group::{FormerGroup, RaftGroup};
 use crate::index::Index;
 use crate::position::{Ballot, Position};
@@ -139,7 +139,7 @@ impl HostedGroups {
         let (hosted, group) = (self.clone(), proof.group());
         leaving.swept.insert(group);
         self.spawn(&self.stop, async move {
-            if let Err(error) = sweep::sweep(&index).await {
+            if let Err(error) = sweep::sweep(&index).await.and(pending::discard(&index).await) {
                 tracing::warn!(%group, %error, "failed to delete a former group's rows; will retry after a restart");
             }
             if let Err(error) = hosted.custody.blobs.delete(proof).await {
@@ -157,6 +157,7 @@ impl HostedGroups {
         }
         self.member.running().remove(group.id());
         group.stop().await;
+        self.custody.forget(group.id());
         // The stopped replica makes no more promises. Its last vote and position are recorded before its log is
         // deleted.
         let left = async {

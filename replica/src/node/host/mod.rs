@@ -10,6 +10,7 @@ mod workers;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use groups::GroupStarter;
 use holdfast_cluster::worker::Workers;
@@ -23,7 +24,7 @@ use hosted::HostedGroups;
 pub use metrics::NodeMetrics;
 use parking_lot::Mutex;
 use rollback_check::RollbackCheck;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::cluster_mismatch::MismatchCheck;
@@ -31,7 +32,7 @@ use super::host_factory::HostFactory;
 use super::{Bootstrap, NodeConfig, NodeIdentity};
 use crate::blob::BlobStore;
 use crate::coordinator::Coordinator;
-use crate::custody::Custody;
+use crate::custody::{Custody, pending};
 use crate::erasure::Erasure;
 use crate::feed::Feeds;
 use crate::file::{Files, Lane};
@@ -48,6 +49,9 @@ use crate::task::hold::BackupHolds;
 use crate::task::leader_transfer::transfer_all;
 use crate::task::scrub::Scrub;
 use crate::task::split::Splitting;
+
+/// How long a shutdown waits for the last save of the repair queues.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The owner of a node's parts. Workers and request handlers get the parts that they need, never the host.
 pub(super) struct Host {
@@ -92,7 +96,7 @@ impl Host {
             health: health.clone(),
         }));
         let (lane, workers) = (files.lane("scrub"), Workers::new(tasks.clone(), stop.clone()));
-        let custody = Arc::new(Custody::new(member.clone(), blobs, lane.clone()));
+        let custody = Arc::new(Custody::new(member.clone(), blobs, lane.clone(), config.repair));
         let erasure = Arc::new(Erasure::new(custody.clone()));
         let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone(), config.secret.clone()));
         let reporter = Arc::new(Reporter {
@@ -231,6 +235,13 @@ impl Host {
         self.handler.health.set_stopping();
         // The other nodes of this machine are probably stopping too.
         transfer_all(self.member(), &self.handler.balancing.domains.on_machine(&self.config.domain())).await;
+    }
+
+    /// Saves the repair queues, so that the next start opens none of the blobs that have settled since the last save.
+    pub async fn save_queues(&self) {
+        for (group, error) in timeout(SAVE_TIMEOUT, pending::save(&self.handler.custody)).await.unwrap_or_default() {
+            tracing::debug!(%group, %error, "failed to save the repair queue; the next start checks more blobs");
+        }
     }
 
     /// Ends the heartbeats, stops the groups and closes the log.

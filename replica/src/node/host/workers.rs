@@ -1,7 +1,5 @@
 //! Gives each background worker the parts of the node that it needs.
 
-use holdfast_cluster::worker::Throttle;
-
 use super::Host;
 use super::leaving::{DirectoryCleaner, GroupLeaver};
 use super::rollback_check::RollbackCheck;
@@ -15,9 +13,11 @@ use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
 use crate::task::lifecycle::LifecycleWorker;
 use crate::task::members::MembershipWorker;
+use crate::task::orphans::{OrphanCollector, OrphanSettings, OrphanState};
 use crate::task::peers::{LayoutSync, MarkCollector, TimerReview};
 use crate::task::plan::Planner;
 use crate::task::repair::RepairWorker;
+use crate::task::repair::queue::{NameSync, RepairQueueKeeper};
 use crate::task::requests::RequestEvictor;
 use crate::task::root::RootWorker;
 use crate::task::scrub::ScrubWorker;
@@ -68,7 +68,9 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), preparer));
         workers.spawn(SplitDriver::new(handler.splitting.clone()));
         workers.spawn(PerGroup::new(groups(), IndexSweeper));
-        workers.spawn(RepairWorker(custody()));
+        workers.spawn(NameSync(blobs()));
+        workers.spawn(RepairQueueKeeper::new(custody()));
+        workers.spawn(RepairWorker::new(custody()));
         workers.spawn(LifecycleWorker::new(handler.coordinator.clone(), handler.lifecycle.clone()));
         workers.spawn(PerGroup::new(groups(), HistoryUpgrader(handler.coordinator.clone())));
         workers.spawn(PerGroup::new(groups(), FeedTrimmer { feeds: handler.feeds.clone(), health: health() }));
@@ -78,15 +80,25 @@ impl Host {
             health: health(),
             holds: handler.holds.clone(),
             stats: self.gc_stats.clone(),
-            seams: self.seams.clone(),
             grid: workers.grid(),
-            settings: GcSettings {
+            settings: GcSettings { interval: config.gc_every, grace: config.gc_grace, undelete: config.undelete },
+            state: GcState::default(),
+        });
+        workers.spawn(OrphanCollector {
+            custody: custody(),
+            holds: handler.holds.clone(),
+            stats: self.gc_stats.clone(),
+            files: self.files.clone(),
+            lane: self.lane.clone(),
+            path: config.data.join("orphans"),
+            settings: OrphanSettings {
+                clock: self.seams.clock.clone(),
                 interval: config.gc_every,
+                search_every: config.orphan_search_every,
                 grace: config.gc_grace,
-                undelete: config.undelete,
                 upload_max: config.upload_max,
             },
-            state: GcState::default(),
+            state: OrphanState::default(),
         });
         let evictor = RequestEvictor { member: member(), random: self.seams.random.clone() };
         workers.spawn(PerGroup::new(groups(), evictor));
@@ -96,12 +108,13 @@ impl Host {
             groups: groups(),
             blobs: blobs(),
             repair: handler.custody.repair.clone(),
+            unreduced: handler.custody.unreduced.clone(),
             engine: hosted.engine.clone(),
             lane: self.lane.clone(),
             files: self.files.clone(),
             path: config.data.join("scrub"),
             every: config.scrub_every,
-            throttle: Throttle::Bandwidth(config.scrub_bytes_per_second),
+            bytes_per_second: config.scrub_bytes_per_second,
         });
         let transfers = self.slow_disk_transfers.clone();
         workers.spawn(SlowDiskMonitor::new(member(), health(), handler.log.clone(), blobs(), transfers));

@@ -8,7 +8,8 @@ use holdfast_wire::request::{DeleteKey, Refusal};
 
 /// A collector that hardly rests.
 fn busy() -> NodeConfig {
-    NodeConfig { gc_every: Duration::from_millis(50), gc_grace: Duration::ZERO, ..NodeConfig::default() }
+    let (gc_every, orphan_search_every) = (Duration::from_millis(50), Duration::from_secs(1));
+    NodeConfig { gc_every, orphan_search_every, gc_grace: Duration::ZERO, ..NodeConfig::default() }
 }
 
 #[tokio::test(start_paused = true)]

@@ -104,7 +104,8 @@ async fn the_parents_names_go_soon_after_a_split() {
 #[tokio::test(start_paused = true)]
 async fn a_file_that_only_looks_old_is_watched_before_it_counts_as_an_orphan() {
     let (gc_every, upload_max) = (Duration::from_millis(100), Duration::from_secs(40));
-    let mut stand = Stand::start(4, NodeConfig { gc_every, upload_max, ..NodeConfig::default() }).await;
+    let config = NodeConfig { gc_every, upload_max, orphan_search_every: 20 * gc_every, ..NodeConfig::default() };
+    let mut stand = Stand::start(4, config).await;
     stand.blob = stand.cluster.upload(stand.bucket.id, &stand.key, body()).await;
     sleep(Duration::from_secs(35)).await;
     assert!((1..=3).all(|at| stand.has(at, SHARD)));

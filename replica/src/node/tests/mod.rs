@@ -29,6 +29,7 @@ mod rollback;
 mod salvaged_entries;
 mod salvaged_fragments;
 mod salvaging;
+mod scale;
 mod scrubbing;
 mod splitting;
 mod uploads;

@@ -14,8 +14,8 @@ use crate::custody::{Custody, survey};
 use crate::erasure::refill::{RefillError, refill};
 use crate::group::RaftGroup;
 
-/// Ensures that this node has its intact share of a blob, unless nothing references it any more. Only one fetch with a
-/// `throttle` runs at a time.
+/// Ensures that this node has its intact share of a blob, unless nothing references it any more. The `throttle`
+/// applies only if something is fetched.
 pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>) -> RepairOutcome {
     let RepairItem { group, blob, corrupt, until, .. } = want;
     let found = match custody.member.group(group) {
@@ -37,9 +37,9 @@ pub async fn get(custody: &Custody, want: RepairItem, throttle: Option<Throttle>
     if Instant::now() < until || share::called_for(row.k, custody.seat_in(&group)).is_none() {
         return RepairOutcome::Expected;
     }
+    let corrupt = corrupt || state == ShareState::Damaged;
     let coded = row.k.is_coded() || state == ShareState::OtherFragment;
     let Some(throttle) = throttle else { return transfer(custody, &group, blob, corrupt, coded).await };
-    let _alone = custody.repair.throttled.lock().await;
     let began = Instant::now();
     let outcome = transfer(custody, &group, blob, corrupt, coded).await;
     throttle.pause_after(began, 0).await;

@@ -1,26 +1,25 @@
 //! Fetches the blobs that an index references and this node lacks, or holds corrupt, from other nodes.
 //!
-//! [`Repair`](crate::custody::wanted::Repair) is the queue, [`item`] gets one blob, and this worker schedules the
-//! fetches.
+//! [`Repair`](crate::custody::wanted::Repair) is the queue, which the worker in [`queue`] fills. [`item`] gets one blob,
+//! and this worker schedules the fetches.
 
 mod item;
+pub mod queue;
 pub mod rebuild;
 
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
-use holdfast_wire::id::{GroupId, NodeId};
-use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::custody::Custody;
-use crate::custody::share::{self, ShareState};
 use crate::custody::wanted::{RepairItem, RepairOutcome};
-use crate::group::RaftGroup;
 
 /// The number of concurrent fetches.
 const PARALLEL: usize = 4;
@@ -28,15 +27,21 @@ const PARALLEL: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The delay before failed fetches are retried.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// A batch starts no more fetches after this time, so that comparisons and newly queued blobs get their turn.
+/// A batch starts no more fetches after this time, so that newly queued blobs get their turn.
 const BATCH_TIME: Duration = Duration::from_secs(1);
-/// The number of blobs per page when a group is compared with the disk.
-const PAGE: usize = 1000;
-/// Applies only to the copies of a [spare learner](is_spare). Lost redundancy is restored at full speed.
+/// Applies only to the copies of a [spare learner](is_spare), which fetches one blob of a shard at a time. Lost
+/// redundancy is restored at full speed.
 const THROTTLE: Throttle = Throttle::Proportional(1);
 
-/// Works through the repair queue.
-pub struct RepairWorker(pub Arc<Custody>);
+/// Works through the repair queue. Fetches go on from one batch to the next, so a slow one leaves no slot idle.
+pub struct RepairWorker {
+    custody: Arc<Custody>,
+    running: FuturesUnordered<BoxFuture<'static, (RepairItem, RepairOutcome)>>,
+    /// The blobs in `running`.
+    busy: Vec<(GroupId, BlobId)>,
+    /// The worst outcome in this round, which determines the pause before the next.
+    worst: RepairOutcome,
+}
 
 impl Worker for RepairWorker {
     const NAME: &'static str = "repair";
@@ -51,32 +56,39 @@ impl Worker for RepairWorker {
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
-        let (custody, repair) = (&*self.0, &self.0.repair);
-        while let Some((id, asked)) = repair.next_rescan() {
-            activity.progress(format!("group {id}: comparing the index with the disk"));
-            if let Ok(group) = custody.member.group(id)
-                && let Err(error) = compare(custody, &group).await
-            {
-                tracing::warn!(group = %id, error, "failed to compare a group's blobs with the disk; will retry");
-                activity.failed_in(id, error);
-                sleep(RETRY_DELAY).await;
-                continue;
-            }
-            repair.rescanned(id, asked);
-        }
+        let custody = self.custody.clone();
         for (group, blob) in custody.blobs.damaged() {
-            repair.corrupted(group, blob);
+            custody.repair.corrupted(group, blob);
         }
-        let batch = repair.batch();
-        if batch.is_empty() {
+        let mut batch = custody.repair.batch();
+        if batch.is_empty() && self.running.is_empty() {
             return Next::Interval;
         }
-        activity.progress(format!("{} queued", repair.queued()));
-        match fetch_all(custody, batch, activity).await {
+        activity.progress(format!("{} queued", custody.repair.queued()));
+        batch.retain(|item| !self.busy.contains(&(item.group, item.blob)));
+        let mut spare: BTreeSet<GroupId> = batch.iter().map(|item| item.group).collect();
+        spare.retain(|group| is_spare(&custody, *group));
+        let end = Instant::now() + BATCH_TIME;
+        self.worst = RepairOutcome::Settled;
+        while !batch.is_empty() {
+            if Instant::now() >= end {
+                return Next::Now;
+            }
+            let may_start = |item: &RepairItem| {
+                !spare.contains(&item.group) || self.busy.iter().all(|(group, _)| *group != item.group)
+            };
+            let next = (self.running.len() < PARALLEL).then(|| batch.iter().position(may_start)).flatten();
+            match next.and_then(|at| batch.remove(at)) {
+                Some(item) => self.start(item, spare.contains(&item.group).then_some(THROTTLE)),
+                None => drop(timeout_at(end, self.finish_one(activity)).await),
+            }
+        }
+        let _ = timeout(POLL_INTERVAL, self.finish_all(activity)).await;
+        match self.worst {
             RepairOutcome::Settled => {}
-            RepairOutcome::Expected => sleep(POLL_INTERVAL).await,
+            RepairOutcome::Expected => self.pause(sleep(POLL_INTERVAL), activity).await,
             RepairOutcome::Failed | RepairOutcome::Unreachable | RepairOutcome::Lost => {
-                drop(timeout(RETRY_DELAY, repair.work.notified()).await)
+                self.pause(timeout(RETRY_DELAY, custody.repair.work.notified()), activity).await
             }
         }
         Next::Now
@@ -85,69 +97,53 @@ impl Worker for RepairWorker {
     /// Work that arrives between a round and this wait is not missed, because `notify_one` stores a permit.
     async fn wait(&mut self) {
         tokio::select! {
-            () = self.0.repair.work.notified() => {}
-            () = self.0.blobs.damage_found() => {}
+            () = self.custody.repair.work.notified() => {}
+            () = self.custody.blobs.damage_found() => {}
         }
     }
 }
 
-/// Queues every blob that the group's index references and of which the disk lacks this node's share. A state that
-/// needs this has not had its shared bytes counted either.
-async fn compare(custody: &Custody, group: &RaftGroup) -> Result<(), String> {
-    while !group.index().count_shared().map_err(|error| error.to_string())? {
-        yield_now().await;
+impl RepairWorker {
+    pub fn new(custody: Arc<Custody>) -> Self {
+        Self { custody, running: FuturesUnordered::new(), busy: Vec::new(), worst: RepairOutcome::Settled }
     }
-    if !group.index().coding().seats.is_empty() {
-        custody.blobs.sync_earlier_names().await.map_err(|error| error.to_string())?;
-    }
-    let mut after = None;
-    loop {
-        let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
-        let Some((last, _)) = page.last() else { return Ok(()) };
-        after = Some(*last);
-        let seat = custody.seat_in(group);
-        for (blob, row) in page {
-            match share::inspect(custody, group.id(), blob, row, seat).await {
-                ShareState::Held => {}
-                ShareState::Absent | ShareState::OtherFragment => custody.repair.want(group.id(), blob),
-                ShareState::Damaged => custody.repair.corrupted(group.id(), blob),
-            }
-        }
-    }
-}
 
-/// Fetches a batch, several blobs at a time. Returns the worst outcome, which determines the pause before the next
-/// batch. There is no pause if this batch ran out of time.
-async fn fetch_all(custody: &Custody, mut batch: VecDeque<RepairItem>, activity: &Activity) -> RepairOutcome {
-    let (mut running, end) = (FuturesUnordered::new(), Instant::now() + BATCH_TIME);
-    let mut worst = RepairOutcome::Settled;
-    loop {
-        while running.len() < PARALLEL
-            && Instant::now() < end
-            && let Some(want) = batch.pop_front()
-        {
-            running.push(async move {
-                let outcome = item::get(custody, want, is_spare(custody, want.group).then_some(THROTTLE)).await;
-                custody.repair.tried(want, outcome);
-                match outcome {
-                    RepairOutcome::Failed => {
-                        activity.failed_in(want.group, format_args!("failed to fetch blob {}", want.blob))
-                    }
-                    RepairOutcome::Unreachable => {
-                        activity.failed_in(want.group, format_args!("no responding node has blob {}", want.blob))
-                    }
-                    RepairOutcome::Lost => {
-                        activity.failed_in(want.group, format_args!("no node has blob {}", want.blob))
-                    }
-                    RepairOutcome::Settled | RepairOutcome::Expected => {}
-                }
-                outcome
-            });
+    fn start(&mut self, item: RepairItem, throttle: Option<Throttle>) {
+        let custody = self.custody.clone();
+        self.busy.push((item.group, item.blob));
+        self.running.push(Box::pin(async move { (item, item::get(&custody, item, throttle).await) }));
+    }
+
+    async fn finish_one(&mut self, activity: &Activity) {
+        let Some((item, outcome)) = self.running.next().await else { return };
+        let RepairItem { group, blob, .. } = item;
+        self.busy.retain(|busy| *busy != (group, blob));
+        self.custody.repair.tried(item, outcome);
+        self.worst = self.worst.max(outcome);
+        match outcome {
+            RepairOutcome::Failed => activity.failed_in(group, format_args!("failed to fetch blob {blob}")),
+            RepairOutcome::Unreachable => activity.failed_in(group, format_args!("no responding node has blob {blob}")),
+            RepairOutcome::Lost => activity.failed_in(group, format_args!("no node has blob {blob}")),
+            RepairOutcome::Settled | RepairOutcome::Expected => {}
         }
-        match running.next().await {
-            Some(outcome) => worst = worst.max(outcome),
-            None if batch.is_empty() => return worst,
-            None => return RepairOutcome::Settled,
+    }
+
+    async fn finish_all(&mut self, activity: &Activity) {
+        while !self.running.is_empty() {
+            self.finish_one(activity).await;
+        }
+    }
+
+    /// Waits for `pause` while the running fetches go on.
+    async fn pause(&mut self, pause: impl Future, activity: &Activity) {
+        let fetching = async {
+            self.finish_all(activity).await;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            biased;
+            () = fetching => {}
+            _ = pause => {}
         }
     }
 }

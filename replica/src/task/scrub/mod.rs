@@ -3,10 +3,11 @@
 //! then verifies the log and the index files, which may otherwise not be read before the restart that needs them. Damage
 //! there is only reported: the node has to be replaced by emptying its data directory.
 //!
-//! A scrub runs on a schedule or on request, with a bandwidth limit. It resumes from its checkpoint after a restart.
+//! A scrub runs on a schedule or on request, at a limited [`pace`]. It resumes from its checkpoint after a restart.
 
 mod checkpoint;
 mod form;
+mod pace;
 mod stored;
 
 use std::path::PathBuf;
@@ -19,10 +20,13 @@ use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use self::checkpoint::ScrubCheckpoint;
+use self::pace::ScrubPace;
 use crate::blob::{BlobForm, BlobStore};
+use crate::custody::unreduced::UnreducedCopies;
 use crate::custody::wanted::Repair;
 use crate::file::{self, Files, Lane};
 use crate::group::RaftGroup;
@@ -90,6 +94,7 @@ pub struct ScrubWorker {
     pub groups: Groups,
     pub blobs: BlobStore,
     pub repair: Arc<Repair>,
+    pub unreduced: Arc<UnreducedCopies>,
     pub engine: Arc<dyn Engine>,
     /// Runs the blocking reads of the log and the index.
     pub lane: Lane,
@@ -98,7 +103,7 @@ pub struct ScrubWorker {
     pub path: PathBuf,
     /// The time from the end of one scrub to the start of the next.
     pub every: Duration,
-    pub throttle: Throttle,
+    pub bytes_per_second: u64,
 }
 
 impl Worker for ScrubWorker {
@@ -110,7 +115,7 @@ impl Worker for ScrubWorker {
     }
 
     fn throttle(&self) -> Option<Throttle> {
-        Some(self.throttle)
+        Some(self.bandwidth())
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -134,6 +139,15 @@ impl Worker for ScrubWorker {
 }
 
 impl ScrubWorker {
+    fn bandwidth(&self) -> Throttle {
+        Throttle::Bandwidth(self.bytes_per_second)
+    }
+
+    /// A count that changes when clients read from this node or write blobs to it.
+    fn client_requests(&self) -> u64 {
+        self.groups.all().iter().map(|group| group.reads()).sum::<u64>() + self.blobs.stats().finished
+    }
+
     fn save(&self, activity: &Activity) {
         let checkpoint = *self.scrub.checkpoint.lock();
         if let Err(error) = file::replace(&*self.files, &self.path, &checkpoint.encode()) {
@@ -157,7 +171,10 @@ impl ScrubWorker {
         tracing::info!(resumed = resume_at.is_some(), "started a scrub");
         let groups = self.groups.all();
         if resume_at.is_none() {
-            let total = groups.iter().map(|group| referenced_bytes(group)).sum();
+            let mut total = 0;
+            for group in &groups {
+                total += referenced_bytes(group).await;
+            }
             self.scrub.checkpoint.lock().repaired_before = self.repaired();
             self.scrub.note(|report| report.total_bytes = total);
         }
@@ -212,17 +229,25 @@ impl ScrubWorker {
         mut after: Option<BlobId>,
         activity: &Activity,
     ) -> Result<(), String> {
+        let mut pace = ScrubPace::new(self.bytes_per_second, self.client_requests());
         loop {
             let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = Some(*last);
-            for (blob, BlobRow { len, .. }) in page {
+            for (blob, BlobRow { len, k, .. }) in page {
                 let began = Instant::now();
                 let at = (group.id(), blob);
                 let verified = self.blobs.verify_stored(group.id(), blob).await;
                 let (read, misfit) = match verified.as_ref().ok().and_then(|held| held.map(|held| held.form)) {
                     Some(BlobForm::Fragment(kind)) => (len / u64::from(kind.k.0), self.is_misfit(group, blob).await?),
-                    Some(BlobForm::Copy) | None => (len, false),
+                    Some(BlobForm::Copy) => {
+                        if k.is_coded() && !self.unreduced.is_full(group.id()) {
+                            self.unreduced.add(group.id(), blob, len);
+                        }
+                        (len, false)
+                    }
+                    // A file that has vanished costs only a lookup.
+                    None => (if matches!(verified, Ok(None)) { 0 } else { len }, false),
                 };
                 let report = match verified {
                     Ok(Some(_)) if misfit => {
@@ -239,26 +264,30 @@ impl ScrubWorker {
                         self.repair.want(group.id(), blob);
                         self.scrub.count(at, |report| report.missing += 1)
                     }
+                    Ok(Some(_)) => {
+                        self.repair.want(group.id(), blob);
+                        self.scrub.count(at, |report| report.corrupt += 1)
+                    }
                     // The blob store has notified repair.
-                    Ok(Some(_)) | Err(_) => self.scrub.count(at, |report| report.corrupt += 1),
+                    Err(_) => self.scrub.count(at, |report| report.corrupt += 1),
                 };
                 if (report.blobs + report.missing + report.corrupt).is_multiple_of(SAVE_INTERVAL) {
                     self.save(activity);
                 }
                 activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
-                self.throttle.pause_after(began, read).await;
+                pace.pause_after(began, read, self.client_requests()).await;
             }
         }
     }
 }
 
-/// The total size of the blobs that a group references.
-fn referenced_bytes(group: &RaftGroup) -> u64 {
-    let (mut sum, mut after) = (0, None);
-    while let Ok(page) = group.index().blobs(after, PAGE) {
-        let Some((last, _)) = page.last() else { break };
-        after = Some(*last);
-        sum += page.iter().map(|(_, len)| len).sum::<u64>();
+/// The total size of the blobs that a group references; 0 if its index cannot be read.
+async fn referenced_bytes(group: &RaftGroup) -> u64 {
+    loop {
+        match group.index().count_blobs() {
+            Ok(Some(totals)) => return totals.bytes,
+            Ok(None) => yield_now().await,
+            Err(_) => return 0,
+        }
     }
-    sum
 }

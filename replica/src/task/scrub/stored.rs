@@ -23,7 +23,7 @@ impl ScrubWorker {
                     Ok(Some(found)) => {
                         self.scrub.note(|report| report.log_entries += found.count);
                         next = found.next;
-                        self.throttle.pause_after(began, found.bytes).await;
+                        self.bandwidth().pause_after(began, found.bytes).await;
                     }
                     Ok(None) => break,
                     Err(error) => {
@@ -52,7 +52,7 @@ impl ScrubWorker {
                 self.scrub.note(|report| report.index_damaged += 1);
                 is_damaged = true;
             }
-            self.throttle.pause_after(began, len).await;
+            self.bandwidth().pause_after(began, len).await;
         }
         is_damaged
     }

@@ -14,7 +14,7 @@ use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_replica::file::SimulatedFiles;
 use holdfast_replica::group::Timings;
 use holdfast_replica::log::LogOptions;
-use holdfast_replica::node::{NodeConfig, SplitStep};
+use holdfast_replica::node::{NodeConfig, RepairLimits, SplitStep};
 use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::handshake::ClusterSecret;
@@ -154,6 +154,9 @@ impl Cluster {
             gc_grace: Duration::from_secs(2),
             upload_max: scenario.upload_max(),
             gc_every: scenario.collects_every(),
+            orphan_search_every: 20 * scenario.collects_every(),
+            // Small windows make comparisons wait for repair, and park blobs.
+            repair: RepairLimits { window: [defaults.repair.window, 4, 4, 16][seed as usize % 4], ..defaults.repair },
             changes_max: FeedLimit::of(seed).changes_max().filter(|_| scenario == Scenario::Feed),
             erasure_delay: if erasure { ERASURE_DELAY } else { defaults.erasure_delay },
             replace_after: if replaces { REPLACE_AFTER } else { defaults.replace_after },

@@ -1,6 +1,6 @@
 //! An entry's changes to blobs: their reference counts, the trash, their codes and the seats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::erasure::{CodeWidth, Seat, ShardCoding};
 use holdfast_wire::id::{BlobId, NodeId};
@@ -9,7 +9,7 @@ use holdfast_wire::object::{Piece, PieceSource};
 use super::Draft;
 use crate::index::key::{self, Table};
 use crate::index::record::{self, BlobRow};
-use crate::index::{IndexError, coding, sharing};
+use crate::index::{IndexError, coding};
 
 impl Draft<'_> {
     /// Registers a blob that a write has uploaded. Unless the blob gains a reference, it goes to the trash.
@@ -62,6 +62,10 @@ impl Draft<'_> {
     pub fn put_seats(&mut self, seats: BTreeMap<NodeId, Seat>) {
         if self.coding().seats != seats {
             let changed = if seats.is_empty() { 0 } else { self.place.position.index };
+            let ShardCoding { seats: before, coded, .. } = self.coding();
+            let mut nodes: BTreeSet<NodeId> = before.keys().chain(seats.keys()).copied().collect();
+            nodes.retain(|node| before.get(node) != seats.get(node) && !coded.is_empty());
+            self.changes.effects.reseated = nodes.into_iter().collect();
             let coding = self.coding_mut();
             (coding.seats, coding.changed) = (seats, changed);
             self.changes.effects.seats = true;
@@ -128,10 +132,8 @@ impl Draft<'_> {
             if coding::counted_as(before) != coding::counted_as(Some(row)) {
                 coding::recount(&mut self.coding_mut().coded, before, Some(row));
             }
-            if sharing::shared_by(before) != sharing::shared_by(Some(row)) {
-                self.changes.sharing.push((blob, before, row));
-            }
             if before != Some(row) {
+                self.changes.blobs.push((blob, before, row));
                 self.put(key::blob(blob), &row);
             }
         }

@@ -1,0 +1,75 @@
+//! Looks at the names of blob files without opening any file.
+
+use std::io;
+
+use holdfast_wire::id::{BlobId, GroupId};
+
+use super::error::BlobError;
+use super::store::{BlobStore, BlobStoreShared};
+
+/// How many files are looked up before other work gets a turn on the lane.
+const BATCH: usize = 32;
+
+impl BlobStore {
+    /// The blobs in `group`'s own directory whose IDs begin with the byte `prefix`.
+    pub async fn names(&self, group: GroupId, prefix: u8) -> Result<Vec<BlobId>, BlobError> {
+        let shared = self.0.clone();
+        let list = move || shared.names(&shared.group_dir(group).join(format!("{prefix:02x}")));
+        let names =
+            self.0.reading.run(list).await.map_err(|source| BlobError::Io { doing: "listing blobs", source })?;
+        Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
+    }
+
+    /// Those of `blobs` that are in `group`'s own directory, each with the time at which its file was written, in Unix
+    /// milliseconds by the file system's clock.
+    pub async fn stored_times(&self, group: GroupId, blobs: &[BlobId]) -> Result<Vec<(BlobId, u64)>, BlobError> {
+        self.look_up(blobs, move |shared, id| Ok(shared.stored_ms(group, id)?.map(|ms| (id, ms)))).await
+    }
+
+    /// Those of `blobs` for which `group` finds no file, not even in the directory of an older shard.
+    pub async fn absent(&self, group: GroupId, blobs: &[BlobId]) -> Result<Vec<BlobId>, BlobError> {
+        let absent = move |shared: &BlobStoreShared, id| {
+            // The own directory comes last too, because a file may be linked there and lose its older name meanwhile.
+            for directory in [group].into_iter().chain(shared.older_than(group)).chain([group]) {
+                if shared.stored_ms(directory, id)?.is_some() {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(id))
+        };
+        self.look_up(blobs, absent).await
+    }
+
+    async fn look_up<T: Send + 'static>(
+        &self,
+        blobs: &[BlobId],
+        find: impl Fn(&BlobStoreShared, BlobId) -> io::Result<Option<T>> + Copy + Send + 'static,
+    ) -> Result<Vec<T>, BlobError> {
+        let mut found = Vec::new();
+        for batch in blobs.chunks(BATCH) {
+            let (shared, batch) = (self.0.clone(), batch.to_vec());
+            let run = move || batch.into_iter().map(|id| find(&shared, id)).collect::<io::Result<Vec<_>>>();
+            let batch = self.0.reading.run(run).await;
+            let batch = batch.map_err(|source| BlobError::Io { doing: "looking up a blob", source })?;
+            found.extend(batch.into_iter().flatten());
+        }
+        Ok(found)
+    }
+}
+
+impl BlobStoreShared {
+    /// The names in a directory, which need not exist.
+    pub fn names(&self, dir: &std::path::Path) -> io::Result<Vec<String>> {
+        match self.files.names(dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            names => names,
+        }
+    }
+
+    fn stored_ms(&self, directory: GroupId, id: BlobId) -> io::Result<Option<u64>> {
+        match self.files.modified_ms(&self.path(directory, id)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+}
