@@ -283,15 +283,14 @@ async fn finish_bootstrap(
 }
 
 /// The request for a new id under this node's name.
-pub(super) fn join_request(config: &NodeConfig, files: &dyn Files, request: RequestId) -> Request {
+pub(super) fn join_request(config: &NodeConfig, report: JoinReport, request: RequestId) -> Request {
     let node = NodeInfo {
         id: NodeId(0),
         name: config.name.clone(),
         address: config.address.clone(),
         version: config.version.clone(),
     };
-    let report = TrailingField(Some(config.join_report(files)));
-    Request::Root(RootRequest::Join { request, node, report })
+    Request::Root(RootRequest::Join { request, node, report: TrailingField(Some(report)) })
 }
 
 /// Requests an identity from the root leader. The nodes at `through` have reported that a cluster exists; they need not
@@ -305,7 +304,7 @@ async fn join(
     request: RequestId,
 ) -> Result<(), IdentityError> {
     through.iter().for_each(|address| router.membership().listen_to(address));
-    let join = join_request(config, files, request);
+    let join = join_request(config, config.join_report(files), request);
     match router.ask_leader(GroupId::ROOT, &join, Instant::now() + JOIN_TIMEOUT).await {
         Ok(Response::Joined { cluster, node }) => {
             tracing::info!(%cluster, %node, name = config.name, "joined the cluster as a new node");

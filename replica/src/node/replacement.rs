@@ -70,7 +70,12 @@ impl HostFactory {
         if router.membership().view().cluster() != Some(old.cluster) {
             return Err(format!("no other member of cluster {} responds", old.cluster));
         }
-        let join = bootstrap::join_request(config, &**files, request);
+        let mut report = config.join_report(&**files);
+        if let Some(disk) = &mut report.index_disk.0 {
+            // The old index makes room for the new one.
+            disk.free = disk.total.min(disk.free + self.engine.stats().disk_bytes);
+        }
+        let join = bootstrap::join_request(config, report, request);
         match router.ask_leader(GroupId::ROOT, &join, Instant::now() + bootstrap::JOIN_TIMEOUT).await {
             Ok(Response::Joined { cluster, node }) if cluster == old.cluster => {
                 Ok(NodeIdentity::joined(cluster, node, config.name.clone()))

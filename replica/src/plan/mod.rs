@@ -18,6 +18,7 @@ pub mod demand;
 pub mod domains;
 pub mod first;
 pub mod grow;
+pub mod index_room;
 mod pairs;
 pub mod rebuild;
 pub mod replace;
@@ -65,6 +66,8 @@ pub struct NodeReport {
     pub other: Amounts,
     /// The free bytes on its disk; 0 if the node considers the disk full.
     pub free: f64,
+    /// The bytes of further copies whose index fits on its [separate index disk](index_room); infinite if it has none.
+    pub index_room: f64,
     /// Whether the node would keep a leadership instead of handing it off.
     pub may_lead: bool,
 }
@@ -79,6 +82,7 @@ impl NodeReport {
             has: Amounts { disk: report.disk_total as f64, ..Amounts::default() },
             other: Amounts::default(),
             free: report.disk_free as f64,
+            index_room: f64::INFINITY,
             may_lead: false,
         }
     }

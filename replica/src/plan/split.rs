@@ -157,6 +157,7 @@ mod tests {
             has: cpu(1000.0),
             other: cpu(100.0),
             free: 0.0,
+            index_room: f64::INFINITY,
             may_lead: true,
         }];
         let group = |id, leading| GroupReport {

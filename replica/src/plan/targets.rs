@@ -23,7 +23,7 @@ const OVERFULL: f64 = 0.9;
 /// Disks whose utilization lies within one such step count as equally full.
 const DISK_STEP: f64 = 0.1;
 /// A disk that other data fills beyond [`FULL`] still receives copies that take less than this share of its free space.
-const NEGLIGIBLE: f64 = 0.01;
+pub(super) const NEGLIGIBLE: f64 = 0.01;
 
 /// The cluster in one round of planning.
 #[derive(Clone, Copy)]
@@ -159,7 +159,7 @@ impl CopyTarget<'_> {
     fn has_room(&self, bytes: f64) -> bool {
         let (free, limit, arriving) = (self.report.free, FULL * self.disk, self.incoming + bytes);
         let fits_disk = self.disk - free + arriving <= limit || arriving < NEGLIGIBLE * free;
-        self.disk == 0.0 || self.assigned + bytes <= limit && fits_disk
+        self.disk == 0.0 || self.assigned + bytes <= limit && fits_disk && arriving <= self.report.index_room
     }
 
     /// How full the disk would be with `bytes` more, and then the number of copies for the node's weight.

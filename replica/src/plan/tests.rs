@@ -56,6 +56,7 @@ impl World {
             has: Amounts { cpu: 2000.0, memory: 4.0 * GIB, disk: 100.0 * GIB },
             other: Amounts::default(),
             free: 100.0 * GIB,
+            index_room: f64::INFINITY,
             may_lead: true,
         };
         Self {

@@ -21,6 +21,7 @@ use crate::index::add_node;
 use crate::plan::NodeReport;
 use crate::plan::admit::{JoiningNode, admit};
 use crate::plan::targets::PlanInput;
+use crate::task::plan::{index_density, index_sharers};
 
 /// Handles the join of a node that has reported its failure domain and its disk.
 pub async fn handle(
@@ -49,8 +50,11 @@ pub async fn handle(
         0 => f64::INFINITY,
         total => report.disk_free.saturating_sub(handler.custody.blobs.reserve(total)) as f64,
     };
+    let (density, index_disk) = (index_density(&reports.samples), report.index_disk.0);
+    let usable = usable.min(density.usable(index_disk));
+    let index_room = density.room(index_disk, index_sharers(&reports.samples, index_disk, &report.domain()) + 1);
     let review = |layout: &Layout, id: NodeId| {
-        let nodes = [&reports.nodes[..], &[NodeReport::joining(id, &report)]].concat();
+        let nodes = [&reports.nodes[..], &[NodeReport { index_room, ..NodeReport::joining(id, &report) }]].concat();
         let input = PlanInput { nodes: &nodes, ..reports.input(layout) };
         admit(input, JoiningNode { id, usable }, root.index().erasure().enabled).map_err(CallError::unavailable)
     };

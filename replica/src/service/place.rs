@@ -206,7 +206,7 @@ pub(super) async fn take_turn(handler: &Handler, deadline: Instant) -> Result<Mu
 
 /// New reports of all live nodes.
 pub(super) struct ClusterReports {
-    samples: Vec<(Arc<Heartbeat>, NodeFigures)>,
+    pub samples: Vec<(Arc<Heartbeat>, NodeFigures)>,
     pub nodes: Vec<NodeReport>,
     groups: Vec<GroupReport>,
     domains: BTreeMap<NodeId, FailureDomain>,

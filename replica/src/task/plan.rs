@@ -9,11 +9,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::balance::{
-    Balance, BalanceMove, GroupFigures, MoveKind, MoveReason, NodeFigures, PlacementObstacle,
+    Balance, BalanceMove, FailureDomain, GroupFigures, MoveKind, MoveReason, NodeFigures, PlacementObstacle,
 };
 use holdfast_wire::erasure::ShardStorage;
 use holdfast_wire::error::CallError;
-use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, Layout, Load, RaftRole};
+use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, IndexDisk, Layout, Load, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Request, TrailingField};
 use holdfast_wire::service::Body;
@@ -32,6 +32,7 @@ use crate::index::command::RootCommand;
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
 use crate::plan::grow::{grow, is_recoding};
+use crate::plan::index_room::IndexDensity;
 use crate::plan::rebuild::{FetchedBytes, RebuildTracker};
 use crate::plan::replace::{ReplacementPlan, redirect, replace, too_many_down};
 use crate::plan::silence::SilenceTimers;
@@ -344,6 +345,7 @@ impl PlannerHistory {
             let (voters, leader) = (seen.led.voters.clone(), Some(seen.leader));
             GroupReport { group: seen.group, voters, whole: seen.whole, leader, takes, leading, moved_ms, led_ms }
         });
+        let density = index_density(nodes);
         let reports = nodes.iter().map(|(heartbeat, figures)| {
             let load = &heartbeat.load;
             let slow = u64::from(load.sync_us) >= SLOW_MEAN_US;
@@ -359,6 +361,7 @@ impl PlannerHistory {
                 },
                 other: self.demand.other(heartbeat.node.id),
                 free: if full { 0.0 } else { load.disk_free as f64 },
+                index_room: density.room(load.index_disk, index_sharers(nodes, load.index_disk, &figures.domain())),
                 may_lead: heartbeat.not_ready.is_none() && !full && !slow,
             }
         });
@@ -403,6 +406,25 @@ pub fn distinct_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)
 fn stored_size(figures: &NodeFigures, group: GroupId) -> Option<(u64, u64)> {
     let (rows, bytes) = distinct_size(figures, group)?;
     Some((rows, storage_of(figures, group).map_or(bytes, |storage| storage.stored_bytes(bytes))))
+}
+
+/// The size of the live nodes' indexes, relative to their copies.
+pub fn index_density(nodes: &NodeSamples) -> IndexDensity {
+    let mut density = IndexDensity::default();
+    for (_, figures) in nodes {
+        let Some(index) = figures.index_bytes.0 else { continue };
+        let copies = figures.groups.iter().filter_map(|held| stored_size(figures, held.group));
+        density.index += index as f64;
+        density.copies += copies.map(|(_, bytes)| bytes as f64).sum::<f64>();
+    }
+    density
+}
+
+/// The number of live nodes that seem to have their index on `disk`: those of one machine that report the same size.
+pub fn index_sharers(nodes: &NodeSamples, disk: Option<IndexDisk>, domain: &FailureDomain) -> usize {
+    let Some(disk) = disk.filter(|_| !domain.machine.is_empty()) else { return 0 };
+    let is_alike = |heartbeat: &Heartbeat| heartbeat.load.index_disk.is_some_and(|other| other.total == disk.total);
+    nodes.iter().filter(|(heartbeat, figures)| is_alike(heartbeat) && figures.domain() == *domain).count()
 }
 
 /// The shards whose leaders are changing the code of their blobs.

@@ -138,10 +138,11 @@ fn the_limit_is_below_a_third_and_counts_only_voters() {
 #[test]
 fn every_obstacle_is_named() {
     type Spoil = fn(&mut World);
-    let cases: [(Spoil, _); 6] = [
+    let cases: [(Spoil, _); 7] = [
         (|world| world.layout.draining.push(NodeId(4)), NoSpareNode),
         (|world| world.groups[0].takes.disk = 81.0 * GIB, NoRoom),
         (|world| world.nodes[2].free = 0.5 * GIB, NoRoom),
+        (|world| world.nodes[2].index_room = 0.5 * GIB, NoRoom),
         (|world| world.groups.clear(), NoQuorum),
         (|world| world.groups[0].voters = ids(&[1, 3]), NoQuorum),
         (|world| world.layout.map.groups[0].voters = ids(&[1, 3, 4]), Unsettled),
