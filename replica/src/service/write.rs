@@ -72,9 +72,13 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         pin = None;
     }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
-    if let Some(NewBody::Inline(bytes)) = write.new_body()
-        && !handler.log.has_room(bytes.len() as u64 + ENTRY_OVERHEAD)
-    {
+    let logged = match write.new_body() {
+        Some(NewBody::Inline(bytes)) => Some(bytes.len() as u64),
+        // The reserve for blobs stops their entries only if they are on the log's disk.
+        Some(NewBody::Blob { .. }) if handler.custody.blobs.separate_dir().is_some() => Some(0),
+        _ => None,
+    };
+    if logged.is_some_and(|bytes| !handler.log.has_room(bytes + ENTRY_OVERHEAD)) {
         return Err(CallError::NoSpace);
     }
     let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);

@@ -165,7 +165,12 @@ impl ClusterStatus {
                 disk == INDEX_DISK && free < total / DISK_PART || free < AMPLE_DISK_BYTES.min(total / DISK_PART)
             })
         };
+        let has_index_room = |node: &NodeView| {
+            let mut each = node.load.iter().flat_map(disks_of);
+            each.any(|(disk, free, total)| disk == INDEX_DISK && free >= total / DISK_PART)
+        };
         let what = match 2 * full.iter().filter(crammed).count() > full.len() {
+            true if full.iter().all(has_index_room) => "blob disks are full: large objects are rejected",
             true => "disks are full: writes are rejected",
             false => "disks are nearly full: small objects are rejected, and large ones may be,",
         };

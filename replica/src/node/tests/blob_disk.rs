@@ -158,3 +158,23 @@ async fn a_node_with_an_empty_blob_disk_is_salvaged_with_the_blobs_of_another() 
     cluster.whole_again(1).await;
     assert_eq!(cluster.read(0, bucket, "large").await, Some(large()));
 }
+
+/// The simulated disks share their free space, which here is above the reserve for blobs and below that of the log.
+#[tokio::test(start_paused = true)]
+async fn a_full_index_disk_refuses_large_objects_too() {
+    let (cluster, bucket) = with_blob_disks(1).await;
+    cluster.disks[0].set_capacity(cluster.disks[0].used() + (30 << 20));
+    cluster.until("the node reports it", || cluster.host(0).handler.health.is_disk_full()).await;
+    let (id, key) = (cluster.upload(bucket, "more", large()).await, "more".parse().unwrap());
+    let write = WriteRequest {
+        group: cluster.shard_of(bucket, &key),
+        request: RequestId(1),
+        ack: None,
+        deadline_ms: 3000,
+        write: Write::Put(put(bucket, key, NewBody::Blob { id, len: large().len() as u64 })),
+        actor: Default::default(),
+        pin: Default::default(),
+    };
+    let written = cluster.running_node(0).service().call(Request::Write(write), Body::empty()).await;
+    assert_eq!(written.err(), Some(CallError::NoSpace));
+}
