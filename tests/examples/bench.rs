@@ -13,7 +13,7 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{blobs, erasure, events, kms, meter, peers, replication, scale, used};
+use holdfast_tests::bench::{blobs, erasure, events, kms, meter, peers, rebuild, replication, scale, used};
 use holdfast_tests::cluster::{Cluster, Options};
 
 const KIB: u64 = 1 << 10;
@@ -42,7 +42,8 @@ struct Arguments {
     seconds: f64,
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`,
     /// `backlog`; for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`,
-    /// `latency`, `refill`; for `scale`: `blobs` or a row's name; for `peers` also `prefixes`, `parts`, `aws-up`, `aws-down`).
+    /// `latency`, `refill`; for `scale`: `blobs` or a row's name; for `rebuild`: `6`, `12`, `24`; for `peers`
+    /// also `prefixes`, `parts`, `aws-up`, `aws-down`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
     /// Also write the figures as JSON.
@@ -114,6 +115,8 @@ enum Figure {
     Kms,
     /// Compare CPU time, throughput and memory with MinIO, SeaweedFS, Garage and Ceph. With `PLOT=FILE`, plot them.
     Peers,
+    /// Measure the time to rebuild a dead disk with 6, 12 and 24 nodes on throttled disks. Requires root.
+    Rebuild,
     /// Measure the lag and speed of replication to a second cluster, and the write pause of a planned switch.
     Replication,
     /// Compare the cost of requests and of routine work with a cluster that holds far more data. Requires `strace`.
@@ -255,6 +258,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             };
             return peers::table(&plan, is_chosen).await;
         }
+        Some(Figure::Rebuild) => return rebuild::table(&options, asked).await,
         Some(Figure::Replication) => return replication::table(&options, asked).await,
         Some(Figure::Scale) => {
             let schedule =

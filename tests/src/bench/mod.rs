@@ -2,6 +2,7 @@
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
 //! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`]), caches ([`cache`]),
 //! notifications ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
+//! [`rebuild`] compares clusters of several sizes that have lost a disk.
 
 pub mod blobs;
 pub mod cache;
@@ -15,6 +16,7 @@ pub mod load;
 pub mod meter;
 mod paced;
 pub mod peers;
+pub mod rebuild;
 pub mod replication;
 pub mod report;
 pub mod scale;

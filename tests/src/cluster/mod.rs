@@ -27,6 +27,7 @@ pub mod options;
 pub mod ports;
 pub mod status;
 pub mod strace;
+pub mod throttle;
 pub mod tool;
 pub mod verify;
 
@@ -107,7 +108,7 @@ impl Cluster {
     fn prepared(options: Options, binary: PathBuf) -> Result<Self, ClusterError> {
         let dir = TempDir::with_prefix("holdfast-test-")?;
         let keys = Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() };
-        let ports = Ports::take()?;
+        let ports = Ports::take_for(options.nodes)?;
         let mut cluster = Self { nodes: Vec::new(), options, keys, binary, ports, dir };
         // No cluster can exist before the first start, so there is nothing to listen for. Later starts keep the
         // default.

@@ -22,36 +22,41 @@ pub struct NodePorts {
     pub console: u16,
 }
 
-/// A block of ports that is reserved until dropped.
-pub struct Ports {
-    base: u16,
-    _lock: File,
-}
+/// Blocks of ports, each for eight nodes, that are reserved until dropped.
+pub struct Ports(Vec<(u16, File)>);
 
 impl Ports {
     /// Takes a free block: enough for eight nodes.
     pub fn take() -> io::Result<Self> {
+        Self::take_for(8)
+    }
+
+    /// Takes enough free blocks for this many nodes, and at least one.
+    pub fn take_for(nodes: usize) -> io::Result<Self> {
         let dir = std::env::temp_dir().join("holdfast-test-ports");
         std::fs::create_dir_all(&dir)?;
         let blocks = (LAST - FIRST) / BLOCK;
         let first = std::process::id() as u16 % blocks;
-        (0..blocks)
-            .map(|step| FIRST + (first + step) % blocks * BLOCK)
-            .find_map(|base| Self::take_block(&dir, base))
-            .ok_or_else(|| io::Error::new(io::ErrorKind::AddrInUse, "no free block of ports"))
+        let bases = (0..blocks).map(|step| FIRST + (first + step) % blocks * BLOCK);
+        let wanted = nodes.div_ceil(8).max(1);
+        let taken: Vec<_> = bases.filter_map(|base| Self::take_block(&dir, base)).take(wanted).collect();
+        match taken.len() == wanted {
+            true => Ok(Self(taken)),
+            false => Err(io::Error::new(io::ErrorKind::AddrInUse, "no free block of ports")),
+        }
     }
 
-    fn take_block(dir: &Path, base: u16) -> Option<Self> {
+    fn take_block(dir: &Path, base: u16) -> Option<(u16, File)> {
         let lock = File::options().create(true).append(true).open(dir.join(base.to_string())).ok()?;
         lock.try_lock().ok()?;
         let free = (base..base + BLOCK).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok());
-        free.then_some(Self { base, _lock: lock })
+        free.then_some((base, lock))
     }
 
-    /// The ports of node `at`, from 0 to 7.
+    /// The ports of node `at`, from 0.
     pub fn of(&self, at: usize) -> NodePorts {
-        assert!(at < 8, "a block has ports for eight nodes");
-        let base = self.base + at as u16 * 5;
+        let (block, _) = self.0.get(at / 8).expect("a block has ports for eight nodes");
+        let base = block + (at % 8) as u16 * 5;
         NodePorts { peer: base, s3: base + 1, admin: base + 2, ops: base + 3, console: base + 4 }
     }
 }
