@@ -236,6 +236,8 @@ test-long: toolchain tools build-slow-tests
 	  erasure::nodes::a_node_is_drained_and_three_voters_become_six_under_load \
 	  migrate::endings::an_incomplete_write_changes_nothing \
 	  migrate::load::ten_thousand_objects_move_under_load
+	cargo test --workspace --locked --profile dev --lib -- --ignored --exact --nocapture \
+	  node::tests::rebuilding::a_larger_cluster_rebuilds_a_disk_faster
 
 measure: toolchain
 	cargo test --release --locked -p holdfast-replica -p holdfast-gateway --lib -- --ignored --exact --nocapture --test-threads 1 \

@@ -34,9 +34,10 @@ pub fn place(
     let mut targets = CopyTargets::new(PlanInput::new(&empty, &nodes, &[]));
     let (fullest, wanted) = (targets.locations.fullest(&ids), usize::from(layout.copies).min(ids.len()));
     // In a small cluster, groups take consecutive nodes, each beginning one further. Failure domains would make that
-    // pick the same few nodes, and in a large cluster it would pair each node with its neighbours.
+    // pick the same few nodes, and with many nodes or groups it would pair each node with its neighbours.
     let has_crowded_domains = [fullest.zone, fullest.machine].iter().any(|count| (2..ids.len()).contains(count));
-    let is_consecutive = sizes.is_empty() && !has_crowded_domains && ids.len() <= 2 * wanted;
+    let is_small = ids.len() <= 2 * wanted && layout.map.groups.len() <= 3 * ids.len();
+    let is_consecutive = is_small && sizes.is_empty() && !has_crowded_domains;
     let mut shared = SharedGroups::new(ids.len(), layout.map.groups.len());
     // For each node, the copies in its zone and on its machine.
     let mut around = vec![(0, 0); ids.len()];

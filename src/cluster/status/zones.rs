@@ -150,7 +150,7 @@ mod tests {
         for zones in ["-------", "aaaaaaa", "aaabbbb"] {
             let problems = on_machines(6, zones, "1112344").problems;
             assert_eq!(problems, ["3 of 6 copies share machine 1: all groups"], "{zones}");
-            let unavoidable = on_machines(6, zones, "1112341");
+            let unavoidable = on_machines(6, &zones[..6], "111234");
             assert_eq!(unavoidable.health, Health::Ok, "{zones}");
             assert!(unavoidable.todo.iter().any(|it| it.contains("machine 1 holds half")), "{:?}", unavoidable.todo);
         }

@@ -34,7 +34,7 @@ pub async fn table(options: &Options, asked: impl Fn(&str) -> bool) -> Measured<
     println!("|---|---|---|---|---|---|---|---|");
     for nodes in [6, 12, 24].into_iter().filter(|nodes: &usize| asked(&nodes.to_string())) {
         let dir = tempfile::TempDir::with_prefix("holdfast-rebuild-")?;
-        let disk = |at| Disk::make(dir.path(), &format!("disk{at}"), disk::Kind::Ext4, 4 << 30);
+        let disk = |at| Disk::make(dir.path(), &format!("disk{at}"), disk::Kind::Ext4, 1 << 30);
         let disks = (0..nodes).map(disk).collect::<Result<Vec<_>, _>>()?;
         let name = |at| format!("holdfast-rebuild-{}-{at}", std::process::id());
         let throttles = disks.iter().enumerate().map(|(at, disk)| DiskThrottle::make(&name(at), disk.path()));

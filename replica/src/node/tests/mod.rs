@@ -21,6 +21,7 @@ mod life;
 mod modes;
 mod quiescing;
 mod reads;
+mod rebuilding;
 mod repeats;
 mod replacing;
 mod restore;
@@ -110,6 +111,14 @@ impl Cluster {
     }
 
     fn starting(&mut self, at: usize) -> futures::future::BoxFuture<'static, Result<Node, super::NodeError>> {
+        self.starting_on(at, Arc::new(self.disks[at].process()))
+    }
+
+    fn starting_on(
+        &mut self,
+        at: usize,
+        files: Arc<dyn crate::file::Files>,
+    ) -> futures::future::BoxFuture<'static, Result<Node, super::NodeError>> {
         let config = NodeConfig {
             name: name(at),
             data: "/data".into(),
@@ -120,7 +129,7 @@ impl Cluster {
         self.over[at] = Arc::default();
         let engine = Arc::new(Life::new(self.engines[at].clone(), self.over[at].clone()));
         let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
-        Node::start(config, seams, Arc::new(self.disks[at].process()), engine)
+        Node::start(config, seams, files, engine)
     }
 
     async fn stop_node(&mut self, at: usize) {
