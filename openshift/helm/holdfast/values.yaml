@@ -306,6 +306,7 @@ backup:
   secretName: holdfast-backup
 
 # Restores a backup onto all replicas of a new release (docs/disaster-recovery.md). Clear `from` afterwards.
+# A change during the restore takes effect only when you delete the replicas' pods.
 restore:
   # s3://BUCKET/PREFIX, or a directory that `extraVolumeMounts` provides.
   from: ""

@@ -131,7 +131,7 @@ impl IdentityStamp {
 
     /// Handles [`PLAN`](super::restore::PLAN).
     pub(super) fn restore_plan(&self) -> Result<Option<RestorePlan>, CallError> {
-        RestorePlan::load(&*self.files, &self.data).map_err(CallError::unavailable)
+        RestorePlan::load(&*self.files, &self.data, &self.name).map_err(CallError::unavailable)
     }
 
     /// Why this node takes no part in bootstrapping an empty cluster, if it refuses.

@@ -20,6 +20,8 @@ pub use gate::serves_any_group;
 
 /// The interval between evaluations of the gate.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval grows to this while there is no cluster, as during a restore, because every round asks every node.
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// The reasons are logged after this time, and then at doubling intervals.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 
@@ -91,7 +93,8 @@ impl Startup {
                 report_after *= 2;
             }
             self.waiting.send_replace(verdict.waiting);
-            sleep(POLL_INTERVAL).await;
+            let waited = if view.is_none() { began.elapsed() } else { Duration::ZERO };
+            sleep((waited / 100).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)).await;
         }
     }
 }

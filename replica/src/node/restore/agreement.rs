@@ -3,9 +3,10 @@
 //! The first node by name makes it, under the conditions of a bootstrap, once all peers have reported the same request.
 //! Every other node fetches it from any peer that has it. So does a node whose disk was replaced, even the first.
 //!
-//! A plan gives a node its Raft id, and an id must never go to a directory that has lost that member's votes. A node
-//! therefore takes a plan only if all other nodes of the plan respond and none has begun. Otherwise it waits, and joins
-//! as a new node once the cluster runs.
+//! A plan gives a node its Raft id, and an id must never go to a directory that has lost that member's votes. A
+//! directory for which the plan was not made therefore takes it only if enough nodes are still restoring to show that no
+//! quorum can have included the id. An empty or silent node shows nothing. Otherwise it waits, and joins as a new node
+//! once the cluster runs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +22,6 @@ use super::report::{RestoreRequest, RestoreStage};
 use super::source::BackupSummary;
 use super::{RestoreConfig, RestoreError};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The delay after a failed step, which may have read the backup or planned for a while.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 const PLAN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -57,15 +57,14 @@ pub async fn reach<'a>(
     loop {
         let asked = Instant::now();
         let peers = node.greet(&agreement.members).await;
-        let has_begun = |peer: &Peer| peer.hello.as_ref().is_ok_and(|hello| hello.begun);
-        if peers.iter().any(has_begun) || !node.stamp.inviters().is_empty() {
+        if peers.iter().any(Peer::has_begun) || !node.stamp.inviters().is_empty() {
             return Ok(None);
         }
         match agreement.step(&peers, asked).await {
             Ok(Step::Adopted(plan)) => return Ok(Some(*plan)),
             Ok(Step::Wait(why)) => {
                 node.wait(why);
-                sleep(POLL_INTERVAL).await;
+                node.pause().await;
             }
             Err(error) => {
                 node.fail(error)?;
@@ -91,20 +90,27 @@ impl Agreement<'_> {
             |peer: &&Peer| matches!(peer.stage(), Some(RestoreStage::Restoring(_) | RestoreStage::Complete(_)));
         if let Some(holder) = peers.iter().find(has_plan) {
             stamp.set_restore_stage(RestoreStage::Blocked);
-            return self.follow(holder, peers).await;
+            return self.follow(holder).await;
         }
         let (request, backup) = self.request().await.inspect_err(|_| stamp.set_restore_stage(RestoreStage::Blocked))?;
         let room = self.node.target.room()?;
-        stamp.set_restore_stage(RestoreStage::Ready(Box::new(request.clone()), room));
+        let directory = config.log.salt;
+        stamp.set_restore_stage(RestoreStage::Ready { request: Box::new(request.clone()), room, directory });
 
         let own = (config.join_report(&**self.node.target.files), room);
         let (mut disks, mut obstacles) = (BTreeMap::from([(config.name.clone(), own)]), Vec::new());
+        let mut directories = BTreeMap::from([(config.name.clone(), directory)]);
         for peer in peers {
             match (peer.stage(), peer.hello.as_ref().ok().and_then(|hello| hello.report.0.clone())) {
-                (Some(RestoreStage::Ready(theirs, room)), Some(report)) => match request.difference(theirs) {
-                    Some(difference) => obstacles.push(format!("{}, which {difference}", peer.name)),
-                    None => drop(disks.insert(peer.name.clone(), (report, *room))),
-                },
+                (Some(RestoreStage::Ready { request: theirs, room, directory }), Some(report)) => {
+                    match request.difference(theirs) {
+                        Some(difference) => obstacles.push(format!("{}, which {difference}", peer.name)),
+                        None => {
+                            disks.insert(peer.name.clone(), (report, *room));
+                            directories.insert(peer.name.clone(), *directory);
+                        }
+                    }
+                }
                 _ => obstacles.push(peer.describe()),
             }
         }
@@ -117,6 +123,7 @@ impl Agreement<'_> {
         }
         let (plan, listen_until) = match draft {
             Some((plan, until)) if asked >= until => {
+                let plan = RestorePlan { directories, ..plan };
                 self.node.target.adopt(&plan)?;
                 return Ok(Step::Adopted(Box::new(plan)));
             }
@@ -150,25 +157,31 @@ impl Agreement<'_> {
     }
 
     /// Takes the plan of `holder`, if this node's id in it cannot have voted.
-    async fn follow(&self, holder: &Peer, peers: &[Peer]) -> Result<Step, RestoreError> {
-        let (name, waiting) = (&self.node.target.config.name, |whom| Ok(Step::Wait(format!("waiting for {whom}"))));
+    async fn follow(&self, holder: &Peer) -> Result<Step, RestoreError> {
+        let (config, waiting) = (self.node.target.config, |whom| Ok(Step::Wait(format!("waiting for {whom}"))));
         let target = PeerTarget { address: holder.address.clone(), cluster: None, node: None };
         let plan: RestorePlan = match self.node.client.question(&target, PLAN, &(), PLAN_TIMEOUT).await {
             Ok(Some(plan)) => plan,
             Ok(None) => return waiting(holder.describe()),
             Err(error) => return waiting(format!("the restore plan of {} ({error})", holder.name)),
         };
-        if plan.node_named(name).is_none() {
+        let Some(own) = plan.node_named(&config.name) else {
             return waiting(format!(
                 "the restore on {} to end; this node has no share in it, and joins then",
                 holder.name
             ));
-        }
-        for other in plan.layout.nodes.iter().filter(|other| other.name != *name) {
-            match peers.iter().find(|peer| peer.name == other.name) {
-                Some(peer) if peer.hello.is_ok() => {}
-                Some(peer) => return waiting(peer.describe()),
-                None => return Err(RestoreError::OtherPlan(format!("{} in `peers`", other.name))),
+        };
+        if plan.directories.get(&config.name) != Some(&config.log.salt) {
+            let peers = self.node.greet(&plan.members(&config.peers)).await;
+            let (unbegun, others): (Vec<_>, Vec<_>) = peers.iter().partition(|peer| peer.is_restoring(&plan));
+            let unbegun = unbegun.iter().filter_map(|peer| plan.node_named(&peer.name)).collect();
+            if others.iter().any(|peer| peer.has_begun()) || !plan.rules_out_votes_of(own, &unbegun) {
+                let names = Vec::from_iter(others.iter().map(|peer| &peer.name[..])).join(", ");
+                return waiting(format!(
+                    "{names}: this node has lost its directory, and the restored cluster may have run with it. Mount \
+                     the old volumes and start those nodes. If their volumes are lost too, empty all nodes and \
+                     restore again"
+                ));
             }
         }
         self.node.target.adopt(&plan)?;

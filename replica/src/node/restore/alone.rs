@@ -42,7 +42,7 @@ pub async fn restore_alone(
 ) -> Result<RestoredNode, RestoreError> {
     let data = config.data.clone();
     files.create_dir_all(&data).map_err(RestoreError::at(&data))?;
-    let begun = RestorePlan::load(&*files, &data)?;
+    let begun = RestorePlan::load(&*files, &data, &config.name)?;
     let is_shared = begun.as_ref().is_some_and(|plan| plan.layout.nodes.len() > 1);
     if is_shared || NodeIdentity::load(&*files, &data, &config.name)?.is_some() {
         return Err(RestoreError::Taken(data));

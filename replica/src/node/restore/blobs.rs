@@ -32,7 +32,7 @@ const DAMAGED_MAX: usize = 1000;
 /// How far the blobs are done. It is stored beside them, so it is lost or rolled back only together with them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct BlobCursor {
-    cluster: ClusterId,
+    owner: (ClusterId, NodeId),
     /// Every blob up to this one is stored, skipped or in `damaged`.
     last: Option<(GroupId, BlobId)>,
     damaged: Vec<WantedBlob>,
@@ -70,8 +70,12 @@ struct Copier<'a> {
 /// Copies every blob that the node lacks. Damaged ones are an error only at the end, and the next call tries them again.
 pub async fn copy(target: &Target<'_>, plan: &RestorePlan, node: NodeId) -> Result<BlobCursor, RestoreError> {
     let stored: Option<BlobCursor> = state_file::load(&**target.files, &BlobCursor::path(target.config))?;
-    let new = BlobCursor { cluster: plan.cluster, last: None, damaged: Vec::new(), blobs: 0, bytes: 0, skipped: 0 };
-    let cursor = stored.filter(|cursor| cursor.cluster == plan.cluster).unwrap_or(new);
+    let owner = (plan.cluster, node);
+    let cursor =
+        stored.unwrap_or(BlobCursor { owner, last: None, damaged: Vec::new(), blobs: 0, bytes: 0, skipped: 0 });
+    if cursor.owner != owner {
+        return Err(RestoreError::Taken(target.config.blob_dir()));
+    }
     target.progress.done(cursor.bytes, cursor.blobs);
     // A file that is found under its name is complete, but an earlier process may not have synced the name.
     target.blobs.sync_earlier_names().await?;

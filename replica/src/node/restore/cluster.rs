@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::NodeId;
+use holdfast_wire::request::TrailingField;
 use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -26,7 +27,10 @@ use crate::node::host_factory::HostFactory;
 use crate::node::stamp::IdentityStamp;
 use crate::node::{Hello, NodeIdentity};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval between hellos grows with the time that the node has run, because every node asks every other.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(250);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay after a failed attempt doubles within these limits.
 const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -39,6 +43,7 @@ pub(super) struct Restoring<'a> {
     pub target: Target<'a>,
     pub stamp: &'a IdentityStamp,
     pub client: &'a Client,
+    started: Instant,
     /// When the status was last logged.
     logged: Mutex<Instant>,
 }
@@ -54,7 +59,7 @@ pub(super) struct Peer {
 /// to restore, or finds a cluster to join.
 pub(in crate::node) async fn run(factory: &HostFactory, log: &Log, blobs: &BlobStore) -> Result<(), RestoreError> {
     let HostFactory { inner, config, seams, files, format, engine, client, .. } = factory;
-    let (stamp, begun) = (&*inner.stamp, RestorePlan::load(&**files, &config.data)?);
+    let (stamp, begun) = (&*inner.stamp, RestorePlan::load(&**files, &config.data, &config.name)?);
     if stamp.identity().is_some() {
         return begun.map_or(Ok(()), |_| target::clean_up(&**files, config));
     }
@@ -63,7 +68,7 @@ pub(in crate::node) async fn run(factory: &HostFactory, log: &Log, blobs: &BlobS
     }
     let (progress, lane) = (&RestoreProgress::default(), files.lane("restore"));
     let target = Target { config, seams, files, format, engine, log, blobs, progress, lane };
-    let node = Restoring { target, stamp, client, logged: Mutex::new(Instant::now()) };
+    let node = Restoring { target, stamp, client, started: Instant::now(), logged: Mutex::new(Instant::now()) };
     let plan = match (begun, &config.restore) {
         (None, Some(restore)) => agreement::reach(&node, restore).await?,
         (begun, _) => begun,
@@ -107,11 +112,7 @@ impl Restoring<'_> {
 
     async fn wait_for_others(&self, plan: &RestorePlan, own: NodeId) {
         let config = self.target.config;
-        let mut members: BTreeMap<_, _> =
-            plan.layout.nodes.iter().map(|node| (node.name.clone(), node.address.clone())).collect();
-        // An address may have changed since the plan was made.
-        members.extend(config.peers.iter().filter(|(name, _)| plan.node_named(name).is_some()).cloned());
-        let members = Vec::from_iter(members);
+        let members = plan.members(&config.peers);
         let mut absent_since: BTreeMap<String, Instant> = BTreeMap::new();
         loop {
             let (mut complete, mut awaited, mut is_worth_waiting) = (BTreeSet::from([own]), Vec::new(), false);
@@ -144,7 +145,7 @@ impl Restoring<'_> {
                 return tracing::warn!(without = whom, "starting the restored cluster although nodes are missing");
             }
             self.wait(format!("has its share of backup {}; waiting for {whom}", plan.backup.name));
-            sleep(POLL_INTERVAL).await;
+            self.pause().await;
         }
     }
 
@@ -152,9 +153,21 @@ impl Restoring<'_> {
     pub async fn greet(&self, members: &[(String, String)]) -> Vec<Peer> {
         let mut greetings = Vec::new();
         for (name, address) in members.iter().filter(|(name, _)| *name != self.target.config.name).cloned() {
-            greetings.push(async move { Peer { hello: ask_hello(self.client, &address).await, name, address } });
+            greetings.push(async move {
+                // An outdated DNS record may lead to another node.
+                let hello = ask_hello(self.client, &address).await.and_then(|hello| match hello.name == name {
+                    true => Ok(hello),
+                    false => Err(CallError::unavailable(format!("the node at this address is {}", hello.name))),
+                });
+                Peer { hello, name, address }
+            });
         }
         join_all(greetings).await
+    }
+
+    /// Waits between two rounds of hellos.
+    pub async fn pause(&self) {
+        sleep((self.started.elapsed() / 100).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await;
     }
 
     /// Shows the progress as the node's status while `work` runs.
@@ -169,7 +182,7 @@ impl Restoring<'_> {
     async fn report_progress(&self) -> Infallible {
         loop {
             // A short attempt that fails again leaves its error on display.
-            sleep(POLL_INTERVAL).await;
+            sleep(PROGRESS_INTERVAL).await;
             self.wait(self.target.progress.to_string());
         }
     }
@@ -204,6 +217,16 @@ impl Peer {
         self.report().map(|report| &report.stage)
     }
 
+    pub fn has_begun(&self) -> bool {
+        self.hello.as_ref().is_ok_and(|hello| hello.begun)
+    }
+
+    /// Whether the node has stored this plan, and has not voted yet.
+    pub fn is_restoring(&self, plan: &RestorePlan) -> bool {
+        let stages = [RestoreStage::Restoring(plan.cluster), RestoreStage::Complete(plan.cluster)];
+        !self.has_begun() && self.stage().is_some_and(|stage| stages.contains(stage))
+    }
+
     /// The node's name and state, to follow "waiting for".
     pub fn describe(&self) -> String {
         /// Nodes that wait for each other would otherwise quote each other without end.
@@ -211,6 +234,9 @@ impl Peer {
         match (&self.hello, self.report()) {
             (Err(error), _) => format!("{} at {} ({error})", self.name, self.address),
             (Ok(hello), None) if hello.cluster.is_some() => format!("{}, which belongs to another cluster", self.name),
+            (Ok(Hello { refusal: TrailingField(Some(why)), .. }), None) => {
+                format!("{}, which takes no part because {why}", self.name)
+            }
             (Ok(_), None) => format!("{}, which has no `restore-from`", self.name),
             (Ok(_), Some(report)) => {
                 format!("{} ({})", self.name, String::from_iter(report.status.chars().take(QUOTED_MAX)))

@@ -1,5 +1,5 @@
-//! Everything that is decided once for a restore. A node stores it in the file `restore-plan` before it writes any
-//! data, and removes it when it has its identity.
+//! Everything that is decided once for a restore. A node stores it with its own name in the file `restore-plan` before
+//! it writes any data, and removes it when it has its identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::erasure::seats;
 use crate::file::{Files, OpenMode};
 use crate::index::RootRecord;
 use crate::index::transplant::RestoredCoding;
-use crate::node::NodeConfig;
+use crate::node::{IdentityError, NodeConfig};
 
 /// The RPC path that returns a node's `Option<RestorePlan>`.
 pub const PLAN: &str = "/restore/plan";
@@ -29,6 +29,8 @@ pub struct RestorePlan {
     pub backup: BackupId,
     /// The new nodes and the shard map. Its version is the log index at which every group continues.
     pub layout: Layout,
+    /// The log salt of each node's data directory, by name. It tells that directory from any that replaces it.
+    pub directories: BTreeMap<String, u64>,
     /// The content of each group of the map.
     pub groups: BTreeMap<GroupId, PlannedGroup>,
     /// The switch of erasure coding.
@@ -61,8 +63,18 @@ impl RestorePlan {
         files.open(&Self::path(data), OpenMode::Read).is_ok()
     }
 
-    pub fn load(files: &dyn Files, data: &Path) -> Result<Option<Self>, RestoreError> {
-        state_file::load(files, &Self::path(data))
+    /// The plan in `data`, which must have been stored by the node `name`, because it has only that node's share.
+    pub fn load(files: &dyn Files, data: &Path, name: &str) -> Result<Option<Self>, RestoreError> {
+        match state_file::load::<(String, Self)>(files, &Self::path(data))? {
+            Some((found, _)) if found != name => {
+                Err(IdentityError::OtherName { found, wanted: name.to_owned() }.into())
+            }
+            stored => Ok(stored.map(|(_, plan)| plan)),
+        }
+    }
+
+    pub fn save(&self, files: &dyn Files, data: &Path, name: &str) -> Result<(), RestoreError> {
+        state_file::save(files, &Self::path(data), &(name, self))
     }
 
     pub fn node_named(&self, name: &str) -> Option<NodeId> {
@@ -79,6 +91,21 @@ impl RestorePlan {
     pub fn has_quorums(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let among = |place: &GroupPlacement| place.voters.iter().filter(|voter| nodes.contains(voter)).count();
         self.layout.map.groups.iter().all(|place| 2 * among(place) > place.voters.len())
+    }
+
+    /// Whether `node` cannot have been part of any quorum, given that the nodes `unbegun` have never voted.
+    pub fn rules_out_votes_of(&self, node: NodeId, unbegun: &BTreeSet<NodeId>) -> bool {
+        let unknown = |place: &GroupPlacement| place.voters.iter().filter(|voter| !unbegun.contains(voter)).count();
+        let mut own = self.layout.map.groups.iter().filter(|place| place.voters.contains(&node));
+        // A group with a single voter has no other witness than the rest of the cluster.
+        unbegun.len() + 1 == self.layout.nodes.len() || own.all(|place| 2 * unknown(place) <= place.voters.len())
+    }
+
+    /// The name and address of every node. An address in `peers` is newer than that in the plan.
+    pub fn members(&self, peers: &[(String, String)]) -> Vec<(String, String)> {
+        let configured = |name: &String| peers.iter().find(|(peer, _)| peer == name).cloned();
+        let nodes = self.layout.nodes.iter();
+        nodes.map(|node| configured(&node.name).unwrap_or_else(|| (node.name.clone(), node.address.clone()))).collect()
     }
 
     /// A shard with too few voters keeps copies, and is coded once it has grown.

@@ -1,5 +1,5 @@
-//! Makes the plan of a restore. It splits shards only if they do not fit otherwise, and fills no disk beyond the usual
-//! limit unless it has to: the hardware of a cluster that was full must be able to take its backup.
+//! Makes the plan of a restore. It splits a shard only if that is more than a node's share or does not fit, and fills no
+//! disk beyond the usual limit unless it has to: the hardware of a cluster that was full must be able to take its backup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,8 +21,11 @@ use crate::index::{Index, RootRecord};
 use crate::node::log_start;
 use crate::plan::targets::FULL;
 
-/// Shards are split until this many fit on an average node, for each number in turn. 0 splits nothing.
+/// Shards are split until this many fit on an average node, for each number in turn. With 0, only those that would
+/// leave other nodes idle are split.
 const PARTS_PER_NODE: [u64; 4] = [0, 4, 16, 64];
+/// A shard up to this many bytes is not split only to keep nodes busy.
+const SMALL_SHARD: u64 = if cfg!(test) { 8 << 20 } else { 1 << 30 };
 
 /// Keeps what it has read of a backup, so that another attempt with other disks is cheap.
 pub struct Planner<'a> {
@@ -86,7 +89,7 @@ impl<'a> Planner<'a> {
         Ok(Self { target, restore, backup, root, old, sources, nodes, erasure, voters, k, surveys: BTreeMap::new() })
     }
 
-    /// Plans the restore onto `disks`, with a new cluster ID and the current time.
+    /// Plans the restore onto `disks`, with a new cluster ID and the current time. It lists no directories yet.
     pub async fn plan(&mut self, disks: &Disks) -> Result<RestorePlan, RestoreError> {
         let Division { layout, groups } = self.arrange(disks).await?;
         let seams = self.target.seams;
@@ -95,6 +98,7 @@ impl<'a> Planner<'a> {
             cluster: ClusterId(seams.random.next_u128()),
             backup: self.backup.id.clone(),
             layout: Layout { version: log_start::after(highest, seams), ..layout },
+            directories: BTreeMap::new(),
             groups,
             erasure: self.erasure,
             buckets: self.root.buckets().iter().map(|bucket| bucket.id).collect(),
@@ -105,9 +109,7 @@ impl<'a> Planner<'a> {
 
     async fn arrange(&mut self, disks: &Disks) -> Result<Division, RestoreError> {
         let least = self.on_all_voters(self.sources.iter().map(|(_, group)| Size::at_least(group, self.k)).sum());
-        // A log without its reserve takes no writes.
-        let reserve = self.target.config.log.reserve_bytes;
-        let usual = disks.map(|room| room.saturating_sub(reserve).min((room as f64 * FULL) as u64));
+        let usual = disks.map(|room| (room as f64 * FULL) as u64);
         // Splitting gains nothing if every node holds every group.
         let divisions = if self.voters < self.nodes.len() { &PARTS_PER_NODE[..] } else { &PARTS_PER_NODE[..1] };
         // The last attempt measures every coded shard, because the summary gives only a loose bound for fragments.
@@ -155,7 +157,13 @@ impl<'a> Planner<'a> {
 
     /// The room for one shard if an average node is to hold `parts` of them.
     fn limit(&self, disks: &Disks, parts: u64) -> Option<Room> {
-        (parts > 0).then(|| disks.total().map(|room| room / (parts * self.nodes.len() as u64)))
+        let nodes = self.nodes.len() as u64;
+        if parts > 0 {
+            return Some(disks.total().map(|room| room / (parts * nodes)));
+        }
+        let all = self.on_all_voters(self.sources.iter().map(|(_, group)| Size::at_most(group, self.k)).sum());
+        let share = all.files.saturating_add(all.index) / nodes;
+        (self.voters < self.nodes.len()).then_some(Room { blobs: share.max(SMALL_SHARD), index: None })
     }
 
     /// Surveys the shards that exceed `limit`, or all that have blobs.

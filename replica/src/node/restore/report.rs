@@ -19,7 +19,12 @@ pub enum RestoreStage {
     /// It cannot take part yet.
     Blocked,
     /// It can read the backup, and has no plan.
-    Ready(Box<RestoreRequest>, Room),
+    Ready {
+        request: Box<RestoreRequest>,
+        room: Room,
+        /// The log salt of its data directory.
+        directory: u64,
+    },
     /// It has stored the plan of this cluster.
     Restoring(ClusterId),
     /// It has its whole share of that plan.

@@ -17,6 +17,7 @@ use crate::format::Format;
 use crate::index::engine::Engine;
 use crate::log::Log;
 use crate::node::NodeConfig;
+use crate::plan::targets::FULL;
 
 /// The room of a file system that does not report its size, as some network file systems do.
 const UNKNOWN_ROOM: u64 = 1 << 50;
@@ -42,9 +43,12 @@ impl Target<'_> {
             0 => UNKNOWN_ROOM,
             _ => disk.free.saturating_sub(reserve).min(UNKNOWN_ROOM),
         };
+        // With less than this, the log may refuse writes.
+        let log = self.config.log.reserve_bytes + 2 * self.config.log.segment_bytes;
+        let blobs = self.blobs.reserve(space.blobs.total).max(if space.index.is_none() { log } else { 0 });
         Ok(Room {
-            blobs: room(space.blobs, self.blobs.reserve(space.blobs.total)),
-            index: space.index.map(|disk| room(disk, NodeSpace::index_reserve(disk.total))),
+            blobs: room(space.blobs, blobs),
+            index: space.index.map(|disk| room(disk, NodeSpace::index_reserve(disk.total).max(log))),
         })
     }
 
@@ -61,11 +65,17 @@ impl Target<'_> {
     pub fn adopt(&self, plan: &RestorePlan) -> Result<(), RestoreError> {
         let node = plan.check(self.config)?;
         self.check_empty()?;
-        let lacking = self.room()?.lacks(plan.groups_of(node).iter().map(|(_, group)| group.size).sum());
+        let (room, size) = (self.room()?, plan.groups_of(node).iter().map(|(_, group)| group.size).sum());
+        let lacking = room.lacks(size);
         if lacking > 0 {
             return Err(Shortage::Node { lacking }.into());
         }
-        state_file::save(&**self.files, &RestorePlan::path(&self.config.data), plan)
+        if room.map(|room| (room as f64 * FULL) as u64).lacks(size) > 0 {
+            tracing::warn!(
+                "the restore may take more than 80 % of this node's free space; little will be left for writes"
+            );
+        }
+        plan.save(&**self.files, &self.config.data, &self.config.name)
     }
 
     /// Stores whatever is missing of the node's share. It is durable on return.

@@ -158,7 +158,7 @@ async fn a_restore_needs_room_for_whole_copies_beside_the_reserve() {
     kept.groups.get_mut(&GroupId(1)).unwrap().0.blob_bytes = 1000 << 20;
     let refused = cluster.restore(0, &kept).await.unwrap_err().to_string();
     assert!(refused.contains("needs 1001 MiB") && refused.contains("`restore-from`"), "{refused}");
-    kept.groups.get_mut(&GroupId(1)).unwrap().0.blob_bytes = 950 << 20;
+    kept.groups.get_mut(&GroupId(1)).unwrap().0.blob_bytes = 800 << 20;
     cluster.restore(0, &kept).await.expect("the refusal has left the directory usable");
 }
 

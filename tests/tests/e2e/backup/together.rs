@@ -7,7 +7,8 @@ use super::*;
 use crate::disk::Small;
 
 const NODES: usize = 6;
-const DISK_MIB: u32 = 32;
+/// The log reserves 192 MiB of each, which leaves at most 32 MiB for data.
+const DISK_MIB: u32 = 224;
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Waits until the readiness probe of node `at` gives this reason.
@@ -23,7 +24,7 @@ async fn until_reported(cluster: &mut Cluster, at: usize, text: &str) -> Test {
     Ok(())
 }
 
-/// Fills one top-level directory, and so one shard, with more than twice a disk, and backs it up.
+/// Fills one top-level directory, and so one shard, with more than twice the room of a node, and backs it up.
 async fn back_up(place: &str) -> Result<Objects, Failure> {
     let old = &mut Cluster::start_with(Options { nodes: 1, shards: 2, ..Options::default() }).await?;
     let (mut objects, mut s3, bytes) = (Objects::new(), client(old, 0), Rng::new(3).bytes(1 << 20));
@@ -52,7 +53,8 @@ async fn small_nodes_restore_a_large_shard_with_erasure_coding_and_resume() -> T
     let backups = tempfile::tempdir()?;
     let place = backups.path().display().to_string();
     let objects = back_up(&place).await?;
-    let env = vec![("HOLDFAST_RESTORE_FROM".to_owned(), place.clone())];
+    let env = [("HOLDFAST_RESTORE_FROM", &place[..]), ("HOLDFAST_ERASURE_DELAY", "0")];
+    let env = env.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
     let data = disks.iter().map(|disk| disk.0.path().join("data")).enumerate().collect();
     let cluster = &mut Cluster::lay_out(Options { nodes: NODES, env, data, ..Options::default() })?;
     let alone = disks[0].0.path().join("alone");
@@ -74,16 +76,13 @@ async fn small_nodes_restore_a_large_shard_with_erasure_coding_and_resume() -> T
     }
     until_reported(cluster, 0, "damaged or missing blobs").await?;
     (0..NODES).for_each(|at| cluster.node(at).kill());
+    let files: Vec<_> = (0..NODES).flat_map(|at| cluster.blobs(at)).collect();
+    assert!(!files.is_empty() && files.iter().all(|blob| blob.is_fragment));
     std::fs::rename(&aside, &blob)?;
-    // The plan is fixed by now. The log needs more free space than these disks have before it takes writes.
-    for disk in &disks {
-        assert!(Command::new("mount").args(["-o", "remount,size=512m"]).arg(disk.0.path()).status().await?.success());
-    }
     (0..NODES).try_for_each(|at| cluster.node(at).start())?;
     cluster.ready().await?;
 
     assert!(cluster.status(0).await?.groups.len() > 3, "the shard was split");
-    assert!((0..NODES).flat_map(|at| cluster.blobs(at)).all(|blob| blob.is_fragment));
     cluster.settled(Some("2+1"), WITHIN).await?;
     let (mut objects, mut s3) = (objects, client(cluster, 1));
     put(&mut s3, &mut objects, "photos", "all/new".to_owned(), vec![7; 200_000]).await?;

@@ -43,6 +43,13 @@ impl Backed {
         Arc::new(Location { backup, reads: AtomicUsize::new(0), reads_max: AtomicUsize::new(usize::MAX) })
     }
 
+    /// The number of blobs of which a disk has a durable file.
+    fn stored_on(&self, disk: &SimulatedFiles) -> usize {
+        let path = |group: u32, blob: &BlobId| format!("/data/blobs/{group}/{}/{blob}", &blob.to_string()[..2]);
+        let has = |blob: &&BlobId| (1..20).any(|group| disk.durable_bytes_of(path(group, blob).as_ref()).is_some());
+        self.backup.blobs.keys().filter(has).count()
+    }
+
     /// Reads every object from one of its shard's running members.
     async fn check(&self, cluster: &Cluster) {
         for (key, body) in &self.objects {
@@ -179,28 +186,42 @@ async fn a_shard_that_is_larger_than_any_node_is_split_and_too_little_room_is_re
     assert!(new.host(0).member().layout().map.shards().count() > 2);
     assert_eq!((new.check_files().await, location.reads.load(Ordering::Relaxed)), (0, 3 * 80));
     backed.check(&new).await;
+
+    let mut roomy = Cluster::empty(6, 1);
+    roomy.restore_from(&location, false);
+    roomy.start_stopped().await;
+    roomy.wait_ready().await;
+    assert!(roomy.disks.iter().all(|disk| backed.stored_on(disk) < 40), "several nodes share the work");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_restore_resumes_after_power_cuts_at_any_point() {
     let backed = Backed::of(14, 70_000, 14).await;
     let (mut new, location) = (Cluster::empty(3, 3), backed.location());
-    new.restore_from(&location, true);
+    // Until the others have been checked, n3 keeps the cluster from running, and so from repairing what they lack.
+    let (held_back, mut is_checked) = (backed.location().fail_after(0), false);
     let has_identity = |disk: &SimulatedFiles| NodeIdentity::owner_of(disk, "/data".as_ref()).is_some();
     let mut cuts = 0;
     while !new.disks.iter().all(has_identity) {
         cuts += 1;
         assert!(cuts < 400, "the restore makes no progress");
         for at in 0..3 {
+            new.restore_from(if at == 2 { &held_back } else { &location }, true);
             new.disks[at].crash_after(cuts * (at as u64 + 2));
             new.nodes[at] = new.starting(at).await.ok();
         }
         sleep(Duration::from_secs(5)).await;
+        let is_complete = |at: usize| new.nodes[at].is_some() && new.reason(at).contains("has its share");
+        if !is_checked && is_complete(0) && is_complete(1) {
+            assert_eq!([0, 1].map(|at| backed.stored_on(&new.disks[at])), [14; 2]);
+            held_back.clone().fail_after(usize::MAX);
+            is_checked = true;
+        }
         for at in 0..3 {
             drop(new.nodes[at].take());
             new.over[at].store(true, Ordering::Relaxed);
             new.net.kill(&name(at));
-            new.disks[at].power_cut(PowerCut::Clean);
+            new.disks[at].power_cut(if cuts % 2 == 0 { PowerCut::Torn } else { PowerCut::Clean });
             new.engines[at].cut_power(cuts % 3);
         }
         sleep(Duration::from_millis(10)).await;
@@ -222,13 +243,7 @@ async fn a_node_reads_no_finished_blob_again_and_even_the_first_may_lose_its_dis
     sleep(Duration::from_secs(2)).await;
     let [first, others] = [(); 2].map(|()| backed.location());
     new.mount(0, Volume::empty());
-    let stored = |at: usize| {
-        let path = |group: u32, blob: &BlobId| format!("/data/blobs/{group}/{}/{blob}", &blob.to_string()[..2]);
-        let has =
-            |blob: &&BlobId| [1, 2].iter().any(|group| new.disks[at].len_of(path(*group, blob).as_ref()).is_some());
-        backed.backup.blobs.keys().filter(has).count()
-    };
-    let done = stored(1) + stored(2);
+    let done = backed.stored_on(&new.disks[1]) + backed.stored_on(&new.disks[2]);
     assert!(done > 0);
     new.cut_power(1);
     new.cut_power(2);
@@ -236,7 +251,7 @@ async fn a_node_reads_no_finished_blob_again_and_even_the_first_may_lose_its_dis
     new.start_node(0).await;
     new.restore_from(&others, false);
     new.start_node(1).await;
-    new.until_reported([0], "waiting for n3 at n3:1").await;
+    new.until_reported([0], "waiting for n3: this node has lost its directory").await;
     assert_eq!(first.reads.load(Ordering::Relaxed), 0, "n3 might know a vote of the lost disk");
     new.start_node(2).await;
     new.whole_again(3).await;
@@ -329,4 +344,53 @@ async fn nodes_that_disagree_neither_restore_nor_bootstrap() {
     new.start_stopped().await;
     new.wait_ready().await;
     assert_eq!((new.cluster_of(0), new.read(0, backed.bucket, "d0/new").await), (cluster, Some("new".into())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_half_restored_directory_serves_only_its_own_node() {
+    let backed = Backed::of(6, 70_000, 6).await;
+    let mut new = Cluster::empty(3, 3);
+    new.restore_from(&backed.location().fail_after(8), true);
+    new.start_stopped().await;
+    new.until("a node is stuck", || (0..3).any(|at| new.reason(at).contains("no connection"))).await;
+    let first = new.mount(0, Volume::empty());
+    new.mount(1, first);
+    new.start_node(1).await;
+    assert_eq!(new.running_node(1).failed().await, r#"the data directory belongs to node "n1", not "n2""#);
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_volumes_do_not_take_the_ids_of_nodes_that_may_have_voted() {
+    let backed = Backed::of(2, 70_000, 2).await;
+    let (mut new, location) = (Cluster::empty(3, 3), backed.location());
+    new.config.replace_after = Duration::from_secs(2);
+    new.restore_from(&backed.location().fail_after(0), false);
+    new.start_node(2).await;
+    new.restore_from(&location, false);
+    new.start_stopped().await;
+    new.until_reported([2], "no connection").await;
+    new.kill(2);
+    new.wait_ready().await;
+    new.put(backed.bucket, "d0/new", b"new").await;
+
+    let volumes = [0, 1].map(|at| new.mount(at, Volume::empty()));
+    new.start_stopped().await;
+    sleep(Duration::from_secs(10)).await;
+    new.until_reported([0, 1], "Mount the old volumes").await;
+    assert!(new.has_no_identity());
+    volumes.into_iter().enumerate().for_each(|(at, volume)| drop(new.mount(at, volume)));
+    new.start_stopped().await;
+    new.whole_again(3).await;
+    assert_eq!(new.read(2, backed.bucket, "d0/new").await, Some("new".into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_node_does_not_count_as_two() {
+    let backed = Backed::of(1, 70_000, 1).await;
+    let mut new = Cluster::empty(3, 3);
+    new.config.peers[2].1 = "n2:1".to_owned();
+    new.restore_from(&backed.location(), false);
+    new.start_node(0).await;
+    new.start_node(1).await;
+    new.until_reported([0, 1], "the node at this address is n2").await;
 }
