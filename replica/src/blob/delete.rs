@@ -18,6 +18,8 @@ pub struct DeletionProof {
     group: GroupId,
     /// `None`: the group's whole directory.
     blobs: Option<Vec<BlobId>>,
+    /// Whether an earlier state of the index may reference the files.
+    was_proposed: bool,
     /// Keeps the blobs from being counted as copies until they are gone.
     _condemned: Option<DeletionGuard>,
 }
@@ -35,17 +37,17 @@ impl DeletionProof {
 
     /// Only for `custody::proof`, which checks that the group's directory may go.
     pub(crate) fn directory(group: GroupId) -> Self {
-        Self { group, blobs: None, _condemned: None }
+        Self { group, blobs: None, was_proposed: true, _condemned: None }
     }
 
     /// Only for `custody::proof`, which checks that nothing references these of the `condemned` blobs.
     pub(crate) fn of_condemned(group: GroupId, blobs: Vec<BlobId>, condemned: DeletionGuard) -> Self {
-        Self { group, blobs: Some(blobs), _condemned: Some(condemned) }
+        Self { group, blobs: Some(blobs), was_proposed: true, _condemned: Some(condemned) }
     }
 
     /// *Never proposed*: the upload has failed. Every attempt has a new blob id, so no entry will reference this one.
     pub(super) fn never_proposed(group: GroupId, blob: BlobId) -> Self {
-        Self { group, blobs: Some(vec![blob]), _condemned: None }
+        Self { group, blobs: Some(vec![blob]), was_proposed: false, _condemned: None }
     }
 }
 
@@ -56,7 +58,7 @@ impl BlobStore {
     pub async fn delete(&self, proof: DeletionProof) -> Result<(), BlobError> {
         // An index from before the proof still references the files, and the disk may no longer be this node's. A full
         // disk must be able to free space regardless.
-        if proof.blobs().is_none_or(|blobs| !blobs.is_empty()) {
+        if proof.was_proposed && proof.blobs().is_none_or(|blobs| !blobs.is_empty()) {
             self.checkpoint()
                 .await
                 .or_else(|error| if matches!(error, BlobError::NoSpace) { Ok(()) } else { Err(error) })?;

@@ -55,6 +55,9 @@ pub struct Marker {
     pub blobs: PathBuf,
     /// Where its file system was mounted.
     pub mount: PathBuf,
+    /// The size of that file system in bytes; 0 if it is unknown.
+    pub disk_total: u64,
+    /// 0 in a blobs directory that no node is using: a move has not finished with it, or has left it.
     #[serde(skip)]
     pub counter: u64,
 }
@@ -145,7 +148,7 @@ mod tests {
     #[test]
     fn one_damaged_slot_is_survived_and_a_damaged_record_is_refused() {
         let (blobs, mount) = ("/hdd/blobs".into(), "/hdd".into());
-        let marker = Marker { pair: 7, name: "n1".into(), owner: None, blobs, mount, counter: 6 };
+        let marker = Marker { pair: 7, name: "n1".into(), owner: None, blobs, mount, disk_total: 9, counter: 6 };
         let bytes = marker.encode().unwrap();
         for at in (0..16).chain(ALIGNED..ALIGNED + 16).chain(RECORD_OFFSET..bytes.len()) {
             let mut damaged = bytes.clone();

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::planted::PlantedBug;
@@ -22,6 +22,9 @@ pub struct DiskPair {
     lane: Lane,
     /// Held while the markers are in use, because a lane may be inline.
     busy: Mutex<()>,
+    /// The number of checkpoints that have begun, and the number of the last one that has succeeded.
+    begun: AtomicU64,
+    finished: AtomicU64,
     /// Why the directories can no longer be used.
     failure: Mutex<Option<String>>,
 }
@@ -36,7 +39,8 @@ impl DiskPair {
         files.sync_dir(&data)?;
         files.sync_dir(&blobs)?;
         let lane = files.lane("blob-marker");
-        let pair = Self { files, data, blobs, lane, busy: Mutex::default(), failure: Mutex::default() };
+        let (busy, begun, finished, failure) = Default::default();
+        let pair = Self { files, data, blobs, lane, busy, begun, finished, failure };
         match pair.advance() {
             Err(error) if !is_full(error.kind()) => Err(error),
             _ => Ok(pair),
@@ -69,6 +73,16 @@ impl DiskPair {
         if marker.counter == begun { self.advance() } else { Ok(()) }
     }
 
+    /// Takes a checkpoint, unless one has succeeded that began after the first `earlier` ones. All callers that wait
+    /// share one, so that no number of them builds a queue.
+    fn advance_after(&self, earlier: u64) -> io::Result<()> {
+        if self.finished.load(Ordering::SeqCst) > earlier {
+            return Ok(());
+        }
+        let number = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
+        self.advance().map(|()| self.finished.store(number, Ordering::SeqCst))
+    }
+
     fn set_owner(&self, owner: (ClusterId, NodeId)) -> io::Result<()> {
         let (_, (_, marker)) = self.markers()?;
         if marker.owner == Some(owner) {
@@ -94,7 +108,8 @@ impl BlobStore {
     /// # Errors
     /// [`BlobError::SyncFailed`] if a disk has failed or gone. The store has then [failed](Self::failure) for good.
     pub async fn checkpoint(&self) -> Result<(), BlobError> {
-        self.with_pair(DiskPair::advance).await
+        let earlier = self.0.pair.as_ref().map_or(0, |pair| pair.begun.load(Ordering::SeqCst));
+        self.with_pair(move |pair| pair.advance_after(earlier)).await
     }
 
     /// Checks that both disks are still mounted, without writing. Fails like [`checkpoint`](Self::checkpoint).
@@ -149,4 +164,35 @@ impl BlobStore {
 /// Whether an error is a shortage, and says nothing about the disk's health.
 fn is_transient(error: &io::Error) -> bool {
     is_full(error.kind()) || matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use futures::FutureExt;
+    use holdfast_wire::seam::SystemClock;
+
+    use super::*;
+    use crate::blob::BlobOptions;
+    use crate::file::SimulatedFiles;
+
+    #[tokio::test]
+    async fn callers_that_wait_share_a_checkpoint_and_a_later_one_gets_its_own() {
+        let (disk, (data, blobs)) = (SimulatedFiles::new(1), (PathBuf::from("/data"), PathBuf::from("/hdd")));
+        let (name, mount) = (String::new(), blobs.clone());
+        let marker = Marker { pair: 1, name, owner: None, blobs: blobs.clone(), mount, disk_total: 0, counter: 0 };
+        for (side, dir) in [(PairSide::Data, &data), (PairSide::Blobs, &blobs)] {
+            disk.create_dir_all(dir).and_then(|()| marker.write(&disk, side, dir)).unwrap();
+        }
+        let (jobs, queue) = mpsc::channel();
+        let pair = DiskPair::open(Arc::new(disk.clone()), data, blobs.clone()).unwrap();
+        let (files, pair) = (Arc::new(disk.clone()), DiskPair { lane: Lane::queued(jobs), ..pair });
+        let store = BlobStore::open_paired(files, pair, Arc::new(SystemClock), BlobOptions::default()).await.unwrap();
+        for (callers, counter) in [(100, 4), (1, 6)] {
+            (0..callers).for_each(|_| assert!(store.checkpoint().now_or_never().is_none()));
+            queue.try_iter().for_each(|job| job());
+            assert_eq!(Marker::read(&disk, PairSide::Blobs, &blobs).unwrap().unwrap().counter, counter);
+        }
+    }
 }

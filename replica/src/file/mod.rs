@@ -106,6 +106,11 @@ pub trait Files: Send + Sync + 'static {
     fn mount_point(&self, _path: &Path) -> io::Result<PathBuf> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// Whether two paths are, or would be, on the same file system. Unlike their mount points, this sees through a bind
+    /// mount.
+    fn share_file_system(&self, one: &Path, other: &Path) -> io::Result<bool> {
+        Ok(self.mount_point(one)? == self.mount_point(other)?)
+    }
     /// The path without symbolic links.
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         Ok(path.to_owned())

@@ -150,6 +150,11 @@ impl Files for RealFiles {
         Ok(path)
     }
 
+    fn share_file_system(&self, one: &Path, other: &Path) -> io::Result<bool> {
+        let device = |path| super::on_existing_ancestor(path, |path| path.metadata()).map(|about| about.dev());
+        Ok(device(one)? == device(other)?)
+    }
+
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         path.canonicalize()
     }

@@ -103,6 +103,10 @@ impl Files for SlowFiles {
         self.inner.mount_point(path)
     }
 
+    fn share_file_system(&self, one: &Path, other: &Path) -> io::Result<bool> {
+        self.inner.share_file_system(one, other)
+    }
+
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         self.inner.real_path(path)
     }

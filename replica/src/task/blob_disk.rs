@@ -1,7 +1,7 @@
 //! Watches a blob disk that is separate from the log's, and stops the node if it fails, hangs or is unmounted. The log
 //! would otherwise go on working, and the node would vote without its blobs.
 //!
-//! Its checkpoints also bound how far either disk can be rolled back unnoticed.
+//! Its checkpoints also limit how far either disk can be rolled back unnoticed.
 
 use std::pin::pin;
 use std::sync::Arc;

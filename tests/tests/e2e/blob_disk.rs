@@ -109,6 +109,11 @@ async fn blobs_move_to_a_disk_that_dies_and_is_replaced_and_then_move_back() {
         exits(cluster, 1, &format!("blobs directory {shown}")).await?;
         disk.take_off()?;
         is_refused(cluster, "no disk is mounted there").await?;
+        // A sandbox makes a mount point of the empty directory.
+        let bind = r#"mount --bind "$0" "$0" && exec "$@""#;
+        cluster.node(AT).wrap = ["unshare", "--mount", "sh", "-c", bind, shown].map(str::to_owned).to_vec();
+        is_refused(cluster, "no disk is mounted there").await?;
+        cluster.node(AT).wrap.clear();
         assert_eq!(std::fs::read_dir(&hdd)?.count(), 0, "nothing is written");
 
         let _new = make()?;

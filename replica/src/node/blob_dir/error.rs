@@ -18,6 +18,13 @@ pub enum BlobDirError {
         blobs.display(), mount.display()
     )]
     Unmounted { blobs: PathBuf, mount: PathBuf },
+    /// In a container, this is how a disk looks that the host has not mounted.
+    #[error(
+        "blobs directory {}: it is empty, and its file system has {} MiB where the node's disk had {} MiB, so that disk \
+         may only be unmounted. Mount it. To use a smaller disk instead, empty the data directory too {RUNBOOK}",
+        blobs.display(), total >> 20, before >> 20
+    )]
+    Smaller { blobs: PathBuf, total: u64, before: u64 },
     #[error(
         "blobs directory {}: it has no marker, but is not empty (it contains `{entry}`). Mount this node's disk or an \
          empty one {RUNBOOK}",

@@ -28,7 +28,7 @@ use holdfast_wire::seam::{Random, Seams};
 use super::{NodeConfig, NodeIdentity};
 use crate::blob::marker::{Marker, PairMismatch, PairSide};
 use crate::blob::{BlobOptions, BlobStore, DiskPair};
-use crate::file::{self, Files};
+use crate::file::{self, Files, NodeSpace};
 use crate::format::Format;
 
 pub use error::BlobDirError;
@@ -75,6 +75,7 @@ pub fn inspect(files: &dyn Files, data: &Path, blobs: Option<&Path>) -> Result<B
     let is_node = NodeIdentity::exists(files, data).map_err(failed(data))?;
     let (blobs, data) = (dir.to_owned(), data.to_owned());
     match (recorded, read(files, PairSide::Blobs, dir)?) {
+        (None, Some(marker)) if is_node && marker.counter > 0 => Err(in_use(files, data, blobs, &marker)),
         (None, _) if is_node => Err(elsewhere(path(&data, None))),
         (None, Some(marker)) => Err(BlobDirError::DataMissing { blobs, data, owner: marker.describe_owner() }),
         (Some(recorded), Some(marker)) => match recorded.check_against(&marker) {
@@ -93,12 +94,26 @@ pub fn inspect(files: &dyn Files, data: &Path, blobs: Option<&Path>) -> Result<B
             if mount != recorded.mount && recorded.mount.starts_with(&mount) {
                 return Err(BlobDirError::Unmounted { blobs, mount });
             }
-            check_empty(files, dir).map(|()| BlobDirState::Emptied)
+            check_empty(files, dir)?;
+            match (disk_total(files, dir)?, recorded.disk_total) {
+                (total, before) if total < before / 2 => Err(BlobDirError::Smaller { blobs, total, before }),
+                _ => Ok(BlobDirState::Emptied),
+            }
         }
         (_, None) => {
             own_mount(files, &data, dir)?;
             check_empty(files, dir).map(|()| BlobDirState::New)
         }
+    }
+}
+
+/// The error for a blobs directory that a node has been using, and of which `data` knows nothing. If that node is the
+/// same, `data` is from before its blobs were moved.
+fn in_use(files: &dyn Files, data: PathBuf, blobs: PathBuf, marker: &Marker) -> BlobDirError {
+    let own = NodeIdentity::read(files, &data).ok().flatten().map(|identity| (identity.cluster, identity.node));
+    match own.is_some() && own == marker.owner {
+        true => BlobDirError::DataRolledBack { blobs, data },
+        false => BlobDirError::Foreign { blobs, data, owner: marker.describe_owner() },
     }
 }
 
@@ -179,30 +194,49 @@ pub(super) fn pair_as_found(files: &dyn Files, config: &NodeConfig, random: &dyn
     }
 }
 
-/// Follows a disk that is mounted at another path than before.
+/// Follows a disk that has grown, or is mounted at another path than before.
 fn record_location(files: &dyn Files, data: &Path, blobs: &Path) -> Result<(), BlobDirError> {
     let Some(recorded) = read(files, PairSide::Data, data)? else { return Ok(()) };
     let mount = files.mount_point(blobs).map_err(failed(blobs))?;
-    let current = Marker { blobs: absolute(blobs)?, mount, ..recorded.clone() };
-    if current == recorded { Ok(()) } else { write(files, &current, PairSide::Data, data) }
+    let current = Marker { blobs: absolute(blobs)?, mount, disk_total: disk_total(files, blobs)?, ..recorded.clone() };
+    match (current != recorded).then(|| write(files, &current, PairSide::Data, data)) {
+        // A node must be able to start on a full disk, to free space.
+        Some(Err(BlobDirError::Io { error, .. })) if file::is_full(error.kind()) => Ok(()),
+        written => written.unwrap_or(Ok(())),
+    }
 }
 
 fn new_marker(files: &dyn Files, name: String, blobs: &Path, random: &dyn Random) -> Result<Marker, BlobDirError> {
     let mount = files.mount_point(blobs).map_err(failed(blobs))?;
-    Ok(Marker { pair: random.next_u128(), name, owner: None, blobs: absolute(blobs)?, mount, counter: 0 })
+    Ok(Marker {
+        pair: random.next_u128(),
+        name,
+        owner: None,
+        blobs: absolute(blobs)?,
+        mount,
+        disk_total: disk_total(files, blobs)?,
+        counter: 0,
+    })
 }
 
-/// The mount point of `blobs`, which must not be that of the root file system or of `data`. A directory that has yet to
-/// be created must be directly below it.
+fn disk_total(files: &dyn Files, blobs: &Path) -> Result<u64, BlobDirError> {
+    Ok(NodeSpace::measure(files, blobs, None).map_err(failed(blobs))?.blobs.total)
+}
+
+/// The mount point of `blobs`, which must be neither on the root file system nor on that of `data`. A directory that has
+/// yet to be created must be directly below it.
 fn own_mount(files: &dyn Files, data: &Path, blobs: &Path) -> Result<PathBuf, BlobDirError> {
-    let mount_of = |path: &Path| files.mount_point(path).map_err(failed(path));
-    let mount = mount_of(blobs)?;
+    let unmounted = |mount: &Path| BlobDirError::Unmounted { blobs: blobs.to_owned(), mount: mount.to_owned() };
+    // Sandboxes and containers bind-mount directories, so a mount point alone proves nothing.
+    for other in [Path::new("/"), data] {
+        if files.share_file_system(blobs, other).map_err(failed(blobs))? {
+            return Err(unmounted(other));
+        }
+    }
+    let mount = files.mount_point(blobs).map_err(failed(blobs))?;
     let parent = absolute(blobs)?.parent().and_then(|parent| files.real_path(parent).ok());
     let is_stray = entries(files, blobs)?.is_none() && parent.as_ref() != Some(&mount);
-    if is_stray || mount == Path::new("/") || mount == mount_of(data)? {
-        return Err(BlobDirError::Unmounted { blobs: blobs.to_owned(), mount });
-    }
-    Ok(mount)
+    if is_stray { Err(unmounted(&mount)) } else { Ok(mount) }
 }
 
 fn check_empty(files: &dyn Files, blobs: &Path) -> Result<(), BlobDirError> {

@@ -81,6 +81,7 @@ impl BlobMove {
         }
         match read(disk, PairSide::Blobs, &to)? {
             _ if in_place => {}
+            Some(marker) if marker.counter > 0 => return Err(super::in_use(disk, data.clone(), to, &marker).into()),
             Some(marker) if marker.owner != Some((identity.cluster, identity.node)) => {
                 let owner = marker.describe_owner();
                 return Err(BlobDirError::Foreign { blobs: to, data: data.clone(), owner }.into());
@@ -110,7 +111,7 @@ impl BlobMove {
                 let removed = file::remove(files, &side.marker_in(dir)).and_then(|()| files.sync_dir(dir));
                 removed.map_err(failed(dir))?;
             }
-            return Ok(());
+            return self.release_source();
         }
         // No data directory knows this pair yet. The owner lets a repeated move recognize its own files.
         let marker = super::new_marker(files, self.identity.name.clone(), to, random)?;
@@ -121,7 +122,14 @@ impl BlobMove {
         format.need(SEPARATE_BLOBS_FORMAT.into()).map_err(failed(data))?;
         write(files, &marker, PairSide::Data, data)?;
         DiskPair::open(self.files.clone(), data.clone(), to.clone()).map_err(failed(to))?;
-        Ok(())
+        self.release_source()
+    }
+
+    /// Marks the former directory as unused, so that the blobs may move back there.
+    fn release_source(&self) -> Result<(), BlobMoveError> {
+        let marker = read(&*self.files, PairSide::Blobs, &self.from)?.filter(|_| !self.in_place);
+        let Some(marker) = marker else { return Ok(()) };
+        Ok(write(&*self.files, &Marker { counter: 0, ..marker }, PairSide::Blobs, &self.from)?)
     }
 
     /// Returns the bytes of all files.

@@ -174,3 +174,38 @@ async fn a_move_takes_no_disk_that_is_in_use_absent_or_too_small() {
     disk.mount_from(HDD.as_ref(), &other);
     assert!(refusal(HDD).contains("belongs to another data directory"));
 }
+
+#[tokio::test]
+async fn a_data_directory_from_before_a_move_is_not_paired_again() {
+    let (disk, _) = node(None).await;
+    let earlier = disk.fork();
+    move_to(&disk, Some(HDD)).unwrap();
+    earlier.mount_from(HDD.as_ref(), &disk);
+    assert!(matches!(verdict(&earlier, Some(HDD)), Err(BlobDirError::DataRolledBack { .. })));
+    let again = move_to(&earlier, Some(HDD));
+    assert!(matches!(again, Err(BlobMoveError::Directory(BlobDirError::DataRolledBack { .. }))));
+
+    for to in [None, Some(HDD)] {
+        move_to(&disk, to).unwrap();
+        assert_whole(&start(&disk, to).await.unwrap()).await;
+    }
+}
+
+#[tokio::test]
+async fn a_data_directory_from_before_a_deletion_is_refused() {
+    let (disk, store) = node(Some(HDD)).await;
+    let earlier = disk.fork();
+    store.delete(crate::custody::proof::left_earlier(GroupId(1))).await.unwrap();
+    earlier.mount_from(HDD.as_ref(), &disk);
+    assert!(matches!(verdict(&earlier, Some(HDD)), Err(BlobDirError::DataRolledBack { .. })));
+}
+
+#[tokio::test]
+async fn a_much_smaller_empty_file_system_is_not_taken_for_a_new_disk() {
+    let (disk, _) = node(Some(HDD)).await;
+    disk.mount_empty(HDD.as_ref());
+    disk.set_capacity(900 << 30);
+    assert_eq!(verdict(&disk, Some(HDD)).unwrap(), BlobDirState::Emptied);
+    disk.set_capacity(100 << 30);
+    assert!(matches!(verdict(&disk, Some(HDD)), Err(BlobDirError::Smaller { .. })));
+}

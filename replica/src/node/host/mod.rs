@@ -52,6 +52,8 @@ use crate::task::split::Splitting;
 
 /// How long a shutdown waits for the last save of the repair queues.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long it waits for a separate blob disk.
+const LAST_CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The owner of a node's parts. Workers and request handlers get the parts that they need, never the host.
 pub(super) struct Host {
@@ -251,5 +253,9 @@ impl Host {
         let groups = self.member().running().take_all();
         futures::future::join_all(groups.iter().map(|group| group.stop())).await;
         self.hosted.log.clone().close().await;
+        // No copy of either directory from before the last write is accepted after a clean stop.
+        if !matches!(timeout(LAST_CHECKPOINT_TIMEOUT, self.blobs().checkpoint()).await, Ok(Ok(()))) {
+            tracing::warn!("failed to take a last checkpoint of the blobs directory");
+        }
     }
 }

@@ -14,7 +14,9 @@ use crate::node::{NodeConfig, NodeIdentity};
 /// returns a warning.
 pub fn check_own(files: &dyn Files, config: &NodeConfig) -> Result<Option<String>, BlobDirError> {
     let what = match blob_dir::inspect(files, &config.data, config.blobs.as_deref()) {
-        Ok(BlobDirState::Emptied) => "is empty: only small objects, and blobs from --with, are salvaged",
+        Ok(BlobDirState::Emptied) | Err(BlobDirError::Smaller { .. }) => {
+            "is empty: only small objects, and blobs from --with, are salvaged"
+        }
         Err(BlobDirError::BlobsRolledBack { .. }) => "is older than the data directory: newer blobs are missing",
         Err(BlobDirError::DataRolledBack { .. }) => {
             "is newer than the data directory: the files of newer objects will be deleted as orphans"

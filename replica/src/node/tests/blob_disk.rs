@@ -74,7 +74,7 @@ async fn an_empty_blob_disk_replaces_the_node_only_when_the_cluster_can_do_witho
 #[tokio::test(start_paused = true)]
 async fn a_replacement_that_is_interrupted_at_any_step_is_repeated() {
     let (mut cluster, bucket) = with_blob_disks(3).await;
-    for step in (0..30).step_by(2) {
+    for step in 0..30 {
         cluster.cut_power(2);
         let old = cluster.disks[2].fork();
         cluster.disks[2].mount_empty(hdd());
@@ -82,9 +82,10 @@ async fn a_replacement_that_is_interrupted_at_any_step_is_repeated() {
         if let Ok(node) = cluster.starting(2).await {
             cluster.nodes[2] = Some(node);
             cluster.until("the power fails", || cluster.disks[2].has_crashed()).await;
+            cluster.disks[2].power_cut(PowerCut::Torn);
             cluster.cut_power(2);
         }
-        cluster.disks[2].power_cut(PowerCut::Clean);
+        cluster.disks[2].power_cut(PowerCut::Torn);
 
         let returned = cluster.disks[2].fork();
         returned.mount_from(hdd(), &old);
@@ -177,4 +178,39 @@ async fn a_full_index_disk_refuses_large_objects_too() {
     };
     let written = cluster.running_node(0).service().call(Request::Write(write), Body::empty()).await;
     assert_eq!(written.err(), Some(CallError::NoSpace));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_copy_from_before_the_last_write_is_accepted_after_a_clean_stop() {
+    let (mut cluster, bucket) = with_blob_disks(1).await;
+    let earlier = cluster.disks[0].fork();
+    cluster.put(bucket, "newer", b"two").await;
+    cluster.stop_node(0).await;
+    earlier.mount_from(hdd(), &cluster.disks[0]);
+    assert!(crate::node::blob_dir::inspect(&earlier, Path::new("/data"), Some(hdd())).is_err());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_blob_that_a_brief_rollback_takes_is_fetched_again_unless_the_disk_is_refused() {
+    let (mut cluster, bucket) = with_blob_disks(3).await;
+    let mut refused = Vec::new();
+    for wait_ms in (0..=700).step_by(50) {
+        let (earlier, key) = (cluster.disks[2].fork(), format!("after-{wait_ms}"));
+        let blob = cluster.put_blob(bucket, &key, large()).await;
+        sleep(Duration::from_millis(wait_ms)).await;
+        cluster.kill(2);
+        let current = cluster.disks[2].fork();
+        cluster.disks[2].mount_from(hdd(), &earlier);
+        cluster.nodes[2] = cluster.starting(2).await.ok();
+        refused.push(cluster.nodes[2].is_none());
+        if cluster.nodes[2].is_none() {
+            cluster.disks[2].mount_from(hdd(), &current);
+            cluster.start_node(2).await;
+        }
+        cluster.whole_again(3).await;
+        let (shard, name) = (cluster.shard_of(bucket, &key.parse().unwrap()), blob.to_string());
+        let file = hdd().join(format!("{shard}/{}/{name}", &name[..2]));
+        cluster.until("n3 has the blob", || cluster.disks[2].len_of(&file).is_some()).await;
+    }
+    assert!(refused.contains(&true) && refused.contains(&false), "{refused:?}");
 }
