@@ -6,6 +6,7 @@ use holdfast_wire::id::{BlobId, GroupId};
 
 use super::error::BlobError;
 use super::store::{BlobStore, BlobStoreShared};
+use crate::file::FileStat;
 
 /// How many files are looked up before other work gets a turn on the lane.
 const BATCH: usize = 32;
@@ -23,16 +24,18 @@ impl BlobStore {
     /// Those of `blobs` that are in `group`'s own directory, each with the time at which its file was written, in Unix
     /// milliseconds by the file system's clock.
     pub async fn stored_times(&self, group: GroupId, blobs: &[BlobId]) -> Result<Vec<(BlobId, u64)>, BlobError> {
-        self.look_up(blobs, move |shared, id| Ok(shared.stored_ms(group, id)?.map(|ms| (id, ms)))).await
+        self.look_up(blobs, move |shared, id| Ok(shared.stat(group, id)?.map(|file| (id, file.modified_ms)))).await
     }
 
-    /// Those of `blobs` for which `group` finds no file, not even in the directory of an older shard.
+    /// Those of `blobs` whose file is empty, cannot be looked up, or is not even in the directory of an older shard.
     pub async fn absent(&self, group: GroupId, blobs: &[BlobId]) -> Result<Vec<BlobId>, BlobError> {
         let absent = move |shared: &BlobStoreShared, id| {
             // The own directory comes last too, because a file may be linked there and lose its older name meanwhile.
             for directory in [group].into_iter().chain(shared.older_than(group)).chain([group]) {
-                if shared.stored_ms(directory, id)?.is_some() {
-                    return Ok(None);
+                match shared.stat(directory, id) {
+                    Ok(Some(file)) => return Ok((file.len == 0).then_some(id)),
+                    Ok(None) => {}
+                    Err(_) => break,
                 }
             }
             Ok(Some(id))
@@ -66,8 +69,8 @@ impl BlobStoreShared {
         }
     }
 
-    fn stored_ms(&self, directory: GroupId, id: BlobId) -> io::Result<Option<u64>> {
-        match self.files.modified_ms(&self.path(directory, id)) {
+    fn stat(&self, directory: GroupId, id: BlobId) -> io::Result<Option<FileStat>> {
+        match self.files.stat(&self.path(directory, id)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             found => found.map(Some),
         }

@@ -4,7 +4,7 @@ use holdfast_wire::erasure::Seat;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::planted::PlantedBug;
 
-use super::Custody;
+use super::{Custody, pending};
 use crate::group::RaftGroup;
 use crate::index::Effects;
 
@@ -36,7 +36,9 @@ impl Custody {
         {
             self.follow(&group);
             self.queue_coded(&group, &effects.coded);
-            if effects.everything || self.is_among(&effects.reseated) {
+            if effects.everything {
+                pending::snapshot::installed(self, &group, index);
+            } else if self.is_among(&effects.reseated) {
                 self.repair.rescan(id);
             }
         }

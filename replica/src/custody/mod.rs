@@ -40,7 +40,6 @@ use holdfast_wire::id::GroupId;
 
 use crate::blob::{BlobError, BlobStore};
 use crate::file::Lane;
-use crate::group::RaftGroup;
 use crate::index::IndexError;
 use crate::member::Member;
 
@@ -72,12 +71,6 @@ impl Custody {
             heirs: Default::default(),
             missing: Default::default(),
         }
-    }
-
-    /// Makes the saved queues durable.
-    pub async fn persist(&self, group: &RaftGroup) -> Result<(), IndexError> {
-        let index = group.index().clone();
-        self.lane.run(move || index.persist()).await
     }
 }
 

@@ -15,7 +15,7 @@ use holdfast_wire::erasure::Seat;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, NodeId};
 use holdfast_wire::planted::PlantedBug;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::blob::{BlobClaim, BlobForm};
 use crate::custody::descendants::Descendants;
@@ -53,6 +53,10 @@ pub async fn look_up(
         let row = reader.blob_row(claim.id()).map_err(CallError::unavailable)?.filter(|row| row.references > 0);
         shares.extend(row.map(|row| ClaimedShare { claim, row, form: share::called_for(row.k, seat) }));
     }
+    drop(reader);
+    // An entry may be applied before it is in the local log, where a restart must find the reason for every new file.
+    let flushed = timeout(READ_INDEX_TIMEOUT, group.log().flushed()).await;
+    flushed.map_err(CallError::unavailable)?.map_err(CallError::unavailable)?;
     Ok((shares, seats))
 }
 

@@ -38,6 +38,15 @@ pub enum OpenMode {
     Create,
 }
 
+/// What the file system knows of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileStat {
+    /// The size in bytes.
+    pub len: u64,
+    /// Last modification, Unix milliseconds.
+    pub modified_ms: u64,
+}
+
 /// One entry of a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirEntry {
@@ -78,11 +87,13 @@ pub trait Files: Send + Sync + 'static {
     fn names(&self, path: &Path) -> io::Result<Vec<String>> {
         Ok(self.read_dir(path)?.into_iter().map(|entry| entry.name).collect())
     }
-    /// The last modification of a file, in Unix milliseconds, without opening it.
-    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
+    /// Looks a file up without opening it.
+    fn stat(&self, path: &Path) -> io::Result<FileStat> {
         let entries = self.read_dir(path.parent().unwrap_or(Path::new(".")))?;
         let found = entries.iter().find(|entry| path.file_name().is_some_and(|name| *name == *entry.name));
-        found.map(|entry| entry.modified_ms).ok_or_else(|| io::ErrorKind::NotFound.into())
+        found
+            .map(|entry| FileStat { len: entry.len, modified_ms: entry.modified_ms })
+            .ok_or_else(|| io::ErrorKind::NotFound.into())
     }
     /// Renames a file, replacing what was there.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use super::{DirEntry, DiskSpace, File, Files, Lane, OpenMode};
+use super::{DirEntry, DiskSpace, File, FileStat, Files, Lane, OpenMode};
 
 /// The operating system's files.
 pub struct RealFiles;
@@ -91,8 +91,10 @@ impl Files for RealFiles {
         fs::read_dir(path)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
-    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
-        Ok(fs::metadata(path)?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
+    fn stat(&self, path: &Path) -> io::Result<FileStat> {
+        let about = fs::metadata(path)?;
+        let modified = about.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Ok(FileStat { len: about.len(), modified_ms: modified.as_millis() as u64 })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use super::{DirEntry, DiskSpace, File, Files, Lane, OpenMode};
+use super::{DirEntry, DiskSpace, File, FileStat, Files, Lane, OpenMode};
 
 /// The extra latency of every sync, in milliseconds. Clones are cheap and share the value.
 #[derive(Clone, Default)]
@@ -65,8 +65,8 @@ impl Files for SlowFiles {
         self.inner.names(path)
     }
 
-    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
-        self.inner.modified_ms(path)
+    fn stat(&self, path: &Path) -> io::Result<FileStat> {
+        self.inner.stat(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

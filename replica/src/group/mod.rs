@@ -34,9 +34,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::file::Lane;
 use crate::format::Format;
-use crate::index::Index;
 use crate::index::command::CommandOutcome;
 use crate::index::engine::EngineOutage;
+use crate::index::{Index, IndexError};
 use crate::log::{GroupLog, Log};
 use crate::peers::Peers;
 use crate::position::Position;
@@ -432,9 +432,14 @@ impl RaftGroup {
             .map_err(|_| "timed out building a snapshot".to_owned())?
             .map_err(|error| error.to_string())?;
         // The awaited snapshot may be an older one, and purged entries must always be in the synced index.
-        let index = self.index.clone();
-        self.index_syncs.run(move || index.persist()).await.map_err(|error| error.to_string())?;
+        self.persist_index().await.map_err(|error| error.to_string())?;
         self.raft.trigger().purge_log(upto).await.map_err(|error| error.to_string())
+    }
+
+    /// Syncs the index engine, which all groups share.
+    pub(crate) async fn persist_index(&self) -> Result<(), IndexError> {
+        let index = self.index.clone();
+        self.index_syncs.run(move || index.persist()).await
     }
 
     /// This member's role, log positions and voters.

@@ -1,10 +1,10 @@
 //! Erasure coding in the index: the switch in the root group, and each shard's seats and the code of each blob.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_wire::erasure::{CodeWidth, CodedUsage, ErasureSetting, ShardCoding};
-use holdfast_wire::id::BlobId;
+use holdfast_wire::erasure::{CodeWidth, CodedUsage, ErasureSetting, Seat, ShardCoding};
+use holdfast_wire::id::{BlobId, NodeId};
 
 use super::engine::{KeySpace, behind};
 use super::key::{self, Table};
@@ -71,6 +71,12 @@ impl IndexReader {
         }
         Ok(blobs)
     }
+}
+
+/// The nodes that have to check all their files when the seats change, which none has to unless blobs are `coded`.
+pub(super) fn reseated(before: &BTreeMap<NodeId, Seat>, after: &BTreeMap<NodeId, Seat>, coded: bool) -> Vec<NodeId> {
+    let nodes: BTreeSet<NodeId> = before.keys().chain(after.keys()).copied().collect();
+    nodes.into_iter().filter(|node| coded && before.get(node) != after.get(node)).collect()
 }
 
 /// The code and the length under which a row is counted, if it is that of a referenced, coded blob.

@@ -500,7 +500,7 @@ impl Index {
             resident: Resident::default(),
             local: LocalRecord::default(),
         };
-        self.replace(state, Requests::default(), totals::BlobCount::default().finish())
+        self.replace(state, Requests::default(), totals::BlobCount::default().finish(), None)
     }
 }
 

@@ -4,12 +4,15 @@
 //! written under a new generation, in batches of limited size, and one synced batch then activates that generation. A
 //! crash before that batch leaves the old state, and a crash after it leaves the new one.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use holdfast_wire::id::BlobId;
 
 use super::chunk::{self, put_row};
 use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, PREFIX, Suffix, Table};
+use super::pending::SnapshotDifference;
 use super::reader::IndexReader;
 use super::record::{self, ApplyProgress};
 use super::requests::Requests;
@@ -17,6 +20,7 @@ use super::resident::Resident;
 use super::rows::{GroupRows, read};
 use super::totals::BlobCount;
 use super::{Applied, Index, IndexError, IndexState};
+use crate::position::Position;
 
 /// A chunk ends with the row that brings it to this many bytes.
 const CHUNK: usize = 1 << 20;
@@ -105,13 +109,32 @@ pub struct Installer {
     format: u8,
     /// The blobs so far; `None` if their rows have to be counted afterwards.
     count: Option<BlobCount>,
+    /// `None` if every blob has to be compared with the disk afterwards.
+    difference: Option<SnapshotDifference>,
 }
 
 impl Installer {
     pub(super) fn new(index: Index, generation: u32) -> Self {
         let prefix = key::generation(index.0.group, generation);
         let count = Some(BlobCount::default());
-        Self { index, generation, prefix, batch: Vec::new(), batch_bytes: 0, applied: None, format: 1, count }
+        Self {
+            index,
+            generation,
+            prefix,
+            batch: Vec::new(),
+            batch_bytes: 0,
+            applied: None,
+            format: 1,
+            count,
+            difference: None,
+        }
+    }
+
+    /// Spares the new state a comparison with the disk if the group is still at `base` in the end. The files must be those
+    /// of that state, except for `suspects`.
+    pub fn over(mut self, base: Position, suspects: BTreeSet<BlobId>) -> Self {
+        self.difference = Some(SnapshotDifference::new(&self.index, base, suspects));
+        self
     }
 
     /// Adds a chunk. After an error, the installation must be abandoned.
@@ -131,8 +154,10 @@ impl Installer {
                 self.format = read(&suffix, record::decode(&value))?;
             }
             if space == KeySpace::Records && suffix.first() == Some(&(Table::Blobs as u8)) {
-                let blob = key::read_id(&suffix).map(BlobId);
-                self.count = self.count.and_then(|count| count.walk(blob?, record::decode(&value).ok()?));
+                let row = key::read_id(&suffix).map(BlobId).zip(record::decode(&value).ok());
+                self.count = self.count.zip(row).and_then(|(count, (blob, row))| count.walk(blob, row));
+                self.difference =
+                    self.difference.take().zip(row).and_then(|(found, (blob, row))| found.add(&self.index, blob, row));
             }
             self.batch_bytes += bytes;
             self.batch.push(Mutation::Put(space, self.whole(&suffix), value));
@@ -164,7 +189,12 @@ impl Installer {
         inner.engine.write(std::mem::take(&mut self.batch), Durability::Buffered)?;
         let state = IndexState::load(&*inner.engine, inner.group, self.generation)?;
         let requests = Requests::load(GroupRows::new(&*inner.engine, self.prefix))?;
-        self.index.replace(state, requests, self.count.map(BlobCount::finish).unwrap_or_default())?;
+        self.index.replace(
+            state,
+            requests,
+            self.count.map(BlobCount::finish).unwrap_or_default(),
+            self.difference.take(),
+        )?;
         Ok(self.index.applied())
     }
 
@@ -191,12 +221,26 @@ impl Index {
         mut state: IndexState,
         requests: Requests,
         count: BlobCount,
+        difference: Option<SnapshotDifference>,
     ) -> Result<(), IndexError> {
         let inner = &self.0;
         let mut writer = inner.writer.lock();
-        let pointer = Mutation::Put(KeySpace::Records, key::pointer(inner.group), record::encode(&state.generation));
-        state.local = inner.state.read().local.replaced(state.progress, count);
-        inner.engine.write(vec![pointer, state.put_local(inner.group)], Durability::Synced)?;
+        let mut batch =
+            vec![Mutation::Put(KeySpace::Records, key::pointer(inner.group), record::encode(&state.generation))];
+        let (local, row) = {
+            let old = inner.state.read();
+            (old.local, difference.and_then(|difference| difference.finish(&old, &state.resident.coding)))
+        };
+        match row.zip(state.progress.position).filter(|_| count.is_complete()) {
+            Some((row, position)) => {
+                state.local = local;
+                state.local.count = count;
+                batch.push(state.local.append(inner.group, position.index, &row));
+            }
+            None => state.local = local.replaced(state.progress, count),
+        }
+        batch.push(state.put_local(inner.group));
+        inner.engine.write(batch, Durability::Synced)?;
         let old = std::mem::replace(&mut *inner.state.write(), state).generation;
         *inner.requests.write() = requests;
         let halving = inner.halving.lock().take();

@@ -60,6 +60,10 @@ impl BlobCount {
         Self { totals, walked_to: None, is_complete: true }
     }
 
+    pub fn is_complete(&self) -> bool {
+        self.is_complete
+    }
+
     /// Follows the change of a blob's row.
     pub fn update(&mut self, blob: BlobId, before: Option<BlobRow>, after: BlobRow) {
         if self.is_complete || Some(blob) <= self.walked_to {

@@ -12,6 +12,7 @@ use openraft::storage::Snapshot;
 use tokio::time::timeout;
 
 use super::Handler;
+use crate::custody::pending;
 use crate::position::Ballot;
 use crate::raft::machine::SnapshotData;
 use crate::raft::message::SnapshotHead;
@@ -29,7 +30,7 @@ pub async fn receive(handler: &Handler, head: SnapshotHead, payload: Body) -> Re
     handler.divergence.compare(&group, head.ballot, [head.applied])?;
     let members = MemberSets::decode(&head.members).map_err(|error| unavailable(&error))?;
     tracing::info!(group = %head.group, upto = head.applied.index, "receiving a snapshot");
-    let mut installer = group.index().install();
+    let mut installer = pending::snapshot::install(&group).await;
     let mut bytes = Unframer::new(payload.stream);
     let mut buffer = BytesMut::new();
     loop {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 
-use holdfast_replica::file::{DirEntry, DiskSpace, File, Files, Lane, LaneJob, OpenMode, SimulatedFiles};
+use holdfast_replica::file::{DirEntry, DiskSpace, File, FileStat, Files, Lane, LaneJob, OpenMode, SimulatedFiles};
 use holdfast_wire::id::{BlobId, GroupId};
 use parking_lot::Mutex;
 
@@ -113,8 +113,8 @@ impl Files for Attached {
         self.disk.names(path)
     }
 
-    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
-        self.disk.modified_ms(path)
+    fn stat(&self, path: &Path) -> io::Result<FileStat> {
+        self.disk.stat(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

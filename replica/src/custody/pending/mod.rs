@@ -2,9 +2,9 @@
 //! other: *every referenced blob whose right file is not durable is pending*.
 //!
 //! ```text
-//! log entry ──────────▶ journal ─┐                        ┌─▶ settled: its rows are removed
-//! snapshot, split, ───▶ cursor ──┼─▶ window in memory ────┤
-//! new seat              backlog ─┘                        └─▶ not yet: it gets a row in the backlog
+//! entry, snapshot ────▶ journal ─┐                        ┌─▶ settled: its rows are removed
+//! first snapshot, ────▶ cursor ──┼─▶ window in memory ────┤
+//! split, seat           backlog ─┘                        └─▶ not yet: it gets a row in the backlog
 //! ```
 //!
 //! [`load`] reads the stored queue when a group starts, and [`spot_check`] tests whether it can be trusted. [`compare`]
@@ -13,6 +13,7 @@
 
 mod compare;
 mod save;
+pub mod snapshot;
 pub mod spot_check;
 
 use std::sync::Arc;
@@ -50,7 +51,8 @@ pub async fn load(custody: &Custody, group: &Arc<RaftGroup>, sample: u64) -> Res
     }
     let (journal, backlog, cursor) = (index.journal(JOURNAL_MAX)?, index.backlog_len(), index.comparison());
     with_queue(custody, group, |queue| {
-        queue.load(journal.iter().flat_map(|row| row.blobs.iter().copied()), backlog, cursor);
+        queue.recheck(journal.iter().flat_map(|row| row.blobs.iter().copied()));
+        queue.load(backlog, cursor);
         if journal.len() == JOURNAL_MAX || journal.iter().any(|row| custody.is_among(&row.reseated)) {
             queue.restart_comparison();
         }

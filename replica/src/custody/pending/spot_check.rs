@@ -1,5 +1,6 @@
 //! Notices at a start that the blob directory was emptied or copied incompletely, by looking up the names of a bounded
-//! sample of blobs. If one has vanished, the whole group is compared with the disk.
+//! sample of blobs. If one has vanished, every group is compared with the disk, because the others' samples are too
+//! small to clear them.
 //!
 //! After a crash the index may be older than the files, and so reference a blob that was deleted for good reason. The
 //! verdict therefore waits until the group has applied its log again. Until then the group is not reported as whole.
@@ -52,11 +53,17 @@ pub async fn judge(custody: &Custody, group: &Arc<RaftGroup>) -> Result<(), Pend
         count += u64::from(group.index().references(blob)? > 0);
     }
     if count > 0 {
-        tracing::warn!(group = %group.id(), count, "blob files have vanished; comparing the shard with the disk");
-        custody.repair.rescan(group.id());
+        tracing::warn!(group = %group.id(), count, "blob files have vanished; comparing all shards with the disk");
+        for group in custody.member.groups() {
+            custody.repair.rescan(group.id());
+            group.index().demand_comparison()?;
+        }
         // Repair removes the evidence, so the next start would not notice again.
-        group.index().demand_comparison()?;
-        custody.persist(group).await?;
+        group.persist_index().await?;
+        // One comparison answers every shard's suspicion.
+        for group in custody.member.groups() {
+            custody.repair.with(group.id(), |queue| queue.vanished = None);
+        }
     }
     with_queue(custody, group, |queue| queue.vanished = None)
 }

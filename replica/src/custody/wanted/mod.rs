@@ -169,6 +169,11 @@ impl Repair {
         self.room.notify_one();
     }
 
+    /// Treats a group's parked blobs as if nothing were known about them, if any was found unreadable.
+    pub fn expire_verdicts(&self, group: GroupId) {
+        self.with(group, |queue| queue.parked.expire_verdicts());
+    }
+
     /// Records this node's seat in a group.
     pub fn seated(&self, group: GroupId, seat: Option<Seat>) {
         self.with(group, |queue| queue.is_seated = seat.is_some());

@@ -19,7 +19,7 @@ pub(super) struct Parked {
     ahead: Shortfall,
     /// The last row that this pass has read.
     pub loaded_to: Option<BlobId>,
-    /// The rows ahead may be those of an earlier process, whose findings do not count.
+    /// The rows ahead may have findings that no longer count, such as those of an earlier process.
     is_first_pass: bool,
 }
 
@@ -27,6 +27,12 @@ impl Parked {
     /// The rows that are found at a start.
     pub fn inherited(count: u64) -> Self {
         Self { ahead: Shortfall::unknown(count), is_first_pass: count > 0, ..Self::default() }
+    }
+
+    pub fn expire_verdicts(&mut self) {
+        if self.ahead.has_verdicts() || self.behind.has_verdicts() {
+            *self = Self::inherited(self.count());
+        }
     }
 
     pub fn count(&self) -> u64 {

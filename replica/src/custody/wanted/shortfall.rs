@@ -70,6 +70,11 @@ impl Shortfall {
         self.lost.count + self.unreachable.count + self.others.count
     }
 
+    /// Whether any of the blobs is lost or unreachable.
+    pub fn has_verdicts(&self) -> bool {
+        self.lost.count + self.unreachable.count > 0
+    }
+
     pub fn add(&mut self, lack: &Lack) {
         self.kind_of(lack).add(Missing { count: 1, from: Some(lack.at) });
         if lack.last >= RepairOutcome::Unreachable {
@@ -81,7 +86,7 @@ impl Shortfall {
         let kind = self.kind_of(lack);
         kind.count = kind.count.saturating_sub(1);
         kind.from = kind.from.filter(|_| kind.count > 0);
-        if self.lost.count + self.unreachable.count == 0 {
+        if !self.has_verdicts() {
             self.dispensable = None;
         }
     }

@@ -184,8 +184,20 @@ async fn the_verdicts_of_an_earlier_process_do_not_count() {
     let mut saved = Saved::new();
     let lost = Lack { last: RepairOutcome::Lost, ..Lack::since(7) };
     saved.backlog.extend((1..=20).map(|blob| (BlobId(blob), lost.clone())));
-    saved.repair.with(GROUP, |queue| queue.load(std::iter::empty(), 20, None));
+    saved.repair.with(GROUP, |queue| queue.load(20, None));
     saved.turn(50);
     let report = saved.repair.report(GROUP, 50);
     assert_eq!((report.missing, report.reachable_to(), report.unreadable.0), (20, 0, None));
+}
+
+#[tokio::test]
+async fn the_verdicts_of_parked_blobs_expire_when_other_nodes_can_be_asked() {
+    let mut saved = Saved::new();
+    (1..=20).for_each(|blob| saved.repair.want(GROUP, BlobId(blob)));
+    saved.try_all(|_| RepairOutcome::Unreachable);
+    saved.turn(50);
+    assert_eq!(saved.repair.report(GROUP, 50).reachable_to(), 50);
+    saved.repair.expire_verdicts(GROUP);
+    let report = saved.repair.report(GROUP, 50);
+    assert_eq!((report.missing, report.reachable_to()), (20, 0));
 }

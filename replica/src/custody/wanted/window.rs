@@ -1,7 +1,8 @@
 //! Decides which blobs of a group are in memory, and which rows the index needs for them. It reads and writes nothing.
 //!
 //! The comparison and the parked rows fill the window. Blobs that cannot be fetched are parked to make room, and so are
-//! new blobs that arrive faster than they are fetched. Corrupt blobs stay in memory, as the blob store's marks of them do.
+//! new blobs that arrive faster than they are fetched. Corrupt blobs that cannot be repaired stay in memory beside the
+//! window, as the blob store's marks of them do.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,7 +10,7 @@ use std::collections::BTreeMap;
 use holdfast_wire::id::BlobId;
 
 use super::parked::Parked;
-use super::queue::GroupQueue;
+use super::queue::{GroupQueue, WantedBlob};
 use super::shortfall::Lack;
 use crate::custody::share::ShareState;
 use crate::index::{ComparisonCursor, Settlement};
@@ -34,9 +35,13 @@ pub struct SavePlan {
 }
 
 impl GroupQueue {
-    /// Takes over what the index has stored: the blobs in its journal, the size of its backlog, and its cursor.
-    pub fn load(&mut self, journal: impl Iterator<Item = BlobId>, backlog: u64, cursor: Option<ComparisonCursor>) {
-        journal.for_each(|blob| _ = self.renew(blob, Lack::UNKNOWN));
+    /// Queues blobs from the journal, which may have been missing for any time.
+    pub fn recheck(&mut self, blobs: impl IntoIterator<Item = BlobId>) {
+        blobs.into_iter().for_each(|blob| self.renew(blob, Lack::UNKNOWN).lack.at = 0);
+    }
+
+    /// Takes over what the index has stored: the size of its backlog, and its cursor.
+    pub fn load(&mut self, backlog: u64, cursor: Option<ComparisonCursor>) {
         self.parked = Parked::inherited(backlog);
         if self.comparison.is_none() {
             self.comparison = cursor.map(|cursor| (cursor, self.next_serial()));
@@ -62,7 +67,8 @@ impl GroupQueue {
 
     /// How many blobs may be added until `limit` of them take room in the window.
     fn room_up_to(&self, limit: usize) -> usize {
-        limit.saturating_sub(self.wanted.values().filter(|wanted| !wanted.is_new && !wanted.lack.corrupt).count())
+        let is_outside = |wanted: &&WantedBlob| wanted.is_new || wanted.lack.corrupt && wanted.is_stuck;
+        limit.saturating_sub(self.wanted.values().filter(|wanted| !is_outside(wanted)).count())
     }
 
     /// `None` unless a comparison is under way and a quarter of the window is free.

@@ -15,7 +15,7 @@ use holdfast_wire::seam::Clock;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::disk::{Change, Dir, Disk, Inode, crashed, eio, not_found, set_len, split, write_at};
-use super::{DirEntry, DiskSpace, File, Files, Lane, OpenMode};
+use super::{DirEntry, DiskSpace, File, FileStat, Files, Lane, OpenMode};
 
 /// Torn writes are torn at multiples of this many bytes.
 pub const SECTOR: usize = 512;
@@ -270,13 +270,14 @@ impl Files for SimulatedFiles {
         Ok(entries)
     }
 
-    fn modified_ms(&self, path: &Path) -> io::Result<u64> {
+    fn stat(&self, path: &Path) -> io::Result<FileStat> {
         let (dir, name) = split(path)?;
         let mut disk = self.lock()?;
         disk.fault(None)?;
         let inode = *disk.dir(&dir)?.current.get(&name).ok_or_else(not_found)?;
         disk.lookups += 1;
-        Ok(disk.inodes[&inode].modified)
+        let inode = &disk.inodes[&inode];
+        Ok(FileStat { len: inode.current.len() as u64, modified_ms: inode.modified })
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

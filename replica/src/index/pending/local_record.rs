@@ -55,10 +55,13 @@ impl LocalRecord {
         if blobs.is_empty() && effects.reseated.is_empty() || PlantedBug::PendingDropped.is_planted() {
             return None;
         }
+        Some(self.append(group, index, &JournalRow { blobs, reseated: effects.reseated.clone() }))
+    }
+
+    pub fn append(&mut self, group: GroupId, index: u64, row: &JournalRow) -> Mutation {
         let (from, to) = self.journal;
         self.journal = if from < to { (from.min(index), to.max(index + 1)) } else { (index, index + 1) };
-        let row = JournalRow { blobs, reseated: effects.reseated.clone() };
-        Some(Mutation::Put(KeySpace::Records, local::journal(group, index), record::encode(&row)))
+        Mutation::Put(KeySpace::Records, local::journal(group, index), record::encode(row))
     }
 
     /// Stores the record as that of the given state.

@@ -3,20 +3,23 @@
 //! A referenced blob is *pending* in one of three ways:
 //!
 //! - The *journal* names it. Each entry that references, codes or decodes blobs adds a row, in the entry's own batch.
+//!   So does a snapshot, for its [`difference`] from the old state.
 //! - It has a row in the *backlog*, which is where a blob moves whose repair takes longer than a moment.
-//! - A *comparison* of all rows with the disk has yet to reach it. A state that did not come entry by entry needs one.
+//! - A *comparison* of all rows with the disk has yet to reach it. Any other change of the state needs one.
 //!
 //! Only [`Index::save_pending`] takes a blob out. Its batches are buffered, because losing one only repeats a check.
 //!
 //! No scan passes over removed rows for long: the journal is read from its first live row, and the backlog moves to
 //! new keys whenever it is empty.
 
+mod difference;
 mod local_record;
 
 use holdfast_wire::id::{BlobId, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::difference::SnapshotDifference;
 pub(super) use self::local_record::LocalRecord;
 use self::local_record::{CORRUPT, decode};
 use super::engine::{KeySpace, Mutation, behind};
@@ -79,6 +82,12 @@ impl Index {
         let ((from, to), group) = (self.local().journal, self.0.group);
         let rows = self.0.engine.range(KeySpace::Records, &local::journal(group, from), &local::journal(group, to));
         rows.take(if from < to { limit } else { 0 }).map(|row| decode(&row?.1)).collect()
+    }
+
+    /// The journal's row for the snapshot that was just installed at `index`; `None` if it needs a comparison.
+    pub fn snapshot_row(&self, index: u64) -> Result<Option<JournalRow>, IndexError> {
+        let row = self.0.engine.get(KeySpace::Records, &local::journal(self.0.group, index))?;
+        row.filter(|_| self.local().replaced_at.is_none()).map(|value| decode(&value)).transpose()
     }
 
     /// The number of rows in the backlog.

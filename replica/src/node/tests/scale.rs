@@ -126,7 +126,7 @@ async fn a_scrub_finds_a_file_that_has_vanished_and_is_paced_by_files() {
 async fn a_refill_passes_blobs_that_it_cannot_get_in_bounded_memory_and_forgets_none() {
     const COUNT: u32 = 90;
     let mut cluster = Cluster::with_blobs(3, COUNT, config(1000)).await;
-    let is_lost = |number: &u32| number % 2 == 0;
+    let is_lost = |number: &u32| number.is_multiple_of(2);
     cluster.stop_node(2).await;
     (0..COUNT).for_each(|number| cluster.lose_file(2, blob(number)));
     (0..COUNT).filter(is_lost).for_each(|number| (0..2).for_each(|at| cluster.lose_file(at, blob(number))));
@@ -169,4 +169,37 @@ async fn a_search_for_orphans_resumes_at_its_first_suspect_after_a_restart() {
     assert!(cluster.has_file(0, orphan), "its observation begins again");
     cluster.until("the orphan is gone", || !cluster.has_file(0, orphan)).await;
     assert!(cluster.disks[0].lookups() - before < 50, "the other directories are not listed again");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_returns_by_snapshot_looks_only_at_the_blobs_that_it_has_missed() {
+    let mut cluster = Cluster::with_blobs(3, 200, NodeConfig { log_retain_entries: 2, ..config(0) }).await;
+    let bucket = cluster.group(2).unwrap().index().buckets()[0].id;
+    cluster.group(2).unwrap().index().persist().unwrap();
+    cluster.cut_power(2);
+    let keys = (0..).map(|number| format!("e{number}/k"));
+    let mut missed = Vec::new();
+    for key in keys.filter(|key| cluster.shard_of(bucket, &key.parse().unwrap()) == SHARD).take(10) {
+        missed.push(cluster.put_blob(bucket, &key, Bytes::from_static(b"y")).await);
+    }
+    let purged = |at| cluster.group(at).unwrap().log().first_index() > cluster.group(at).unwrap().applied() - 8;
+    cluster.until("only a snapshot helps", || purged(0) && purged(1)).await;
+    let before = cluster.disks[2].lookups();
+    cluster.start_node(2).await;
+    cluster.until("it has them", || missed.iter().all(|blob| cluster.has_file(2, *blob))).await;
+    cluster.whole_again(3).await;
+    assert!(cluster.disks[2].lookups() - before < 100, "{} files", cluster.disks[2].lookups() - before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_file_in_one_shard_has_every_shard_compared() {
+    let mut cluster = Cluster::with_blobs(3, 5, config(1000)).await;
+    cluster.stop_node(2).await;
+    cluster.disks[2].corrupt(&path(blob(3)), Vec::clear).unwrap();
+    cluster.start_node(2).await;
+    cluster.until("the file is replaced", || cluster.disks[2].len_of(&path(blob(3))) > Some(0)).await;
+    // The demand was synced, and the end of so short a comparison is not.
+    cluster.cut_power(2);
+    let other = crate::index::Index::open(cluster.engines[2].clone(), GroupId(2)).unwrap();
+    assert!(other.comparison().is_some());
 }

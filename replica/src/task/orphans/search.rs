@@ -96,7 +96,13 @@ impl OrphanSearch {
         settings: &OrphanSettings,
     ) -> Result<bool, String> {
         let (is_listing, mut listed) = (self.progress.next.is_some(), 0);
+        if self.progress.next == Some(0) {
+            // A replica that has been away still has rows that the others have removed.
+            group.confirm(Instant::now() + CONFIRM_TIMEOUT).await.map_err(|error| error.to_string())?;
+        }
         while let Some(prefix) = self.progress.next.filter(|_| listed < NAMES_PER_STEP) {
+            // A subdirectory that cannot be read is reported, and left to the next search.
+            self.progress.next = prefix.checked_add(1);
             let mut names = custody.blobs.names(group.id(), prefix).await.map_err(|error| error.to_string())?;
             listed += names.len();
             if !names.is_empty() {
@@ -115,7 +121,6 @@ impl OrphanSearch {
             for blob in names {
                 self.suspects.entry(blob).and_modify(|earlier| *earlier = due.min(*earlier)).or_insert(due);
             }
-            self.progress.next = prefix.checked_add(1);
         }
         Ok(is_listing)
     }

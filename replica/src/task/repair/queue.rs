@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
@@ -27,6 +27,9 @@ pub struct RepairQueueKeeper {
     samples: Option<BTreeMap<GroupId, u64>>,
     /// The group that took the last step of a comparison.
     turn: GroupId,
+    /// The live peers, and each group's version in the shard map, in the last round.
+    live: Vec<NodeId>,
+    epochs: BTreeMap<GroupId, Epoch>,
     saved: Instant,
     persisted: Instant,
     /// The number of blobs that were compared since `persisted`.
@@ -48,6 +51,7 @@ impl Worker for RepairQueueKeeper {
         if self.saved.elapsed() >= SAVE_GAP {
             self.save(&groups, activity).await;
         }
+        self.expire_verdicts(&groups);
         for group in &groups {
             if let Err(error) = self.fill(group).await {
                 report(activity, group.id(), &error);
@@ -79,7 +83,30 @@ impl Worker for RepairQueueKeeper {
 impl RepairQueueKeeper {
     pub fn new(custody: Arc<Custody>) -> Self {
         let now = Instant::now();
-        Self { custody, samples: None, turn: GroupId::ROOT, saved: now, persisted: now, compared: 0 }
+        Self {
+            custody,
+            samples: None,
+            turn: GroupId::ROOT,
+            live: Vec::new(),
+            epochs: BTreeMap::new(),
+            saved: now,
+            persisted: now,
+            compared: 0,
+        }
+    }
+
+    /// A parked blob is not tried again for a long time, so its verdict has to end with the facts that it rests on.
+    fn expire_verdicts(&mut self, groups: &[Arc<RaftGroup>]) {
+        let (member, layout) = (&self.custody.member, self.custody.member.layout());
+        let live = layout.nodes.iter().map(|node| node.id).filter(|node| member.peer(*node).is_some()).collect();
+        let is_same = std::mem::replace(&mut self.live, live) == self.live;
+        let before = std::mem::take(&mut self.epochs);
+        for id in groups.iter().map(|group| group.id()) {
+            self.epochs.extend(layout.map.group(id).map(|place| (id, place.epoch)));
+            if !is_same || before.get(&id) != self.epochs.get(&id) {
+                self.custody.repair.expire_verdicts(id);
+            }
+        }
     }
 
     async fn fill(&mut self, group: &Arc<RaftGroup>) -> Result<(), PendingError> {
@@ -103,8 +130,7 @@ impl RepairQueueKeeper {
                 || groups.iter().all(|it| it.index().comparison().is_none()))
             && let Some(group) = groups.first()
         {
-            // All groups share the engine.
-            if let Err(error) = self.custody.persist(group).await {
+            if let Err(error) = group.persist_index().await {
                 report(activity, group.id(), &error.into());
             }
             (self.persisted, self.compared) = (Instant::now(), 0);

@@ -36,6 +36,8 @@ use crate::member::Groups;
 
 /// The checkpoint is saved after this many blobs.
 const SAVE_INTERVAL: u64 = 200;
+/// Large blobs do not delay it for longer than this.
+const SAVE_TIME: Duration = Duration::from_secs(60);
 /// The number of blobs that are read from the index at once.
 const PAGE: usize = 200;
 /// The interval between checks whether a scrub is due.
@@ -177,6 +179,7 @@ impl ScrubWorker {
             }
             self.scrub.checkpoint.lock().repaired_before = self.repaired();
             self.scrub.note(|report| report.total_bytes = total);
+            self.save(activity);
         }
         let mut index_is_damaged = None;
         for group in &groups {
@@ -229,6 +232,7 @@ impl ScrubWorker {
         mut after: Option<BlobId>,
         activity: &Activity,
     ) -> Result<(), String> {
+        let mut saved = Instant::now();
         let mut pace = ScrubPace::new(self.bytes_per_second, self.client_requests());
         loop {
             let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
@@ -271,8 +275,11 @@ impl ScrubWorker {
                     // The blob store has notified repair.
                     Err(_) => self.scrub.count(at, |report| report.corrupt += 1),
                 };
-                if (report.blobs + report.missing + report.corrupt).is_multiple_of(SAVE_INTERVAL) {
+                if (report.blobs + report.missing + report.corrupt).is_multiple_of(SAVE_INTERVAL)
+                    || saved.elapsed() >= SAVE_TIME
+                {
                     self.save(activity);
+                    saved = Instant::now();
                 }
                 activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
                 pace.pause_after(began, read, self.client_requests()).await;

@@ -87,6 +87,14 @@ pub const UNDELETE: Duration = Duration::from_secs(3);
 /// How long a node is silent before it is replaced, in the runs that wait for that.
 const REPLACE_AFTER: Duration = Duration::from_secs(2);
 
+/// Small windows make comparisons wait for repair, and park blobs. Small spot checks make a start rely on its stored queue,
+/// as that of a large node does. [`Scenario::Recode`] ends by removing one file of a stopped node, which has to notice.
+fn repair_limits(seed: u64, scenario: Scenario) -> RepairLimits {
+    let RepairLimits { window, spot_check } = RepairLimits::default();
+    let spot_check = if scenario == Scenario::Recode { spot_check } else { [0, spot_check, 16][seed as usize % 3] };
+    RepairLimits { window: [window, 4, 4, 16][seed as usize % 4], spot_check }
+}
+
 /// A clock's speed, in thousandths: up to 5 % off.
 fn drawn_rate(rng: &mut Rng) -> u64 {
     950 + rng.below(101)
@@ -155,8 +163,7 @@ impl Cluster {
             upload_max: scenario.upload_max(),
             gc_every: scenario.collects_every(),
             orphan_search_every: 20 * scenario.collects_every(),
-            // Small windows make comparisons wait for repair, and park blobs.
-            repair: RepairLimits { window: [defaults.repair.window, 4, 4, 16][seed as usize % 4], ..defaults.repair },
+            repair: repair_limits(seed, scenario),
             changes_max: FeedLimit::of(seed).changes_max().filter(|_| scenario == Scenario::Feed),
             erasure_delay: if erasure { ERASURE_DELAY } else { defaults.erasure_delay },
             replace_after: if replaces { REPLACE_AFTER } else { defaults.replace_after },

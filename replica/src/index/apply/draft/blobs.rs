@@ -1,6 +1,6 @@
 //! An entry's changes to blobs: their reference counts, the trash, their codes and the seats.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use holdfast_wire::erasure::{CodeWidth, Seat, ShardCoding};
 use holdfast_wire::id::{BlobId, NodeId};
@@ -63,9 +63,7 @@ impl Draft<'_> {
         if self.coding().seats != seats {
             let changed = if seats.is_empty() { 0 } else { self.place.position.index };
             let ShardCoding { seats: before, coded, .. } = self.coding();
-            let mut nodes: BTreeSet<NodeId> = before.keys().chain(seats.keys()).copied().collect();
-            nodes.retain(|node| before.get(node) != seats.get(node) && !coded.is_empty());
-            self.changes.effects.reseated = nodes.into_iter().collect();
+            self.changes.effects.reseated = coding::reseated(before, &seats, !coded.is_empty());
             let coding = self.coding_mut();
             (coding.seats, coding.changed) = (seats, changed);
             self.changes.effects.seats = true;
