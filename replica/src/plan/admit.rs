@@ -47,8 +47,7 @@ pub fn admit(input: PlanInput<'_>, node: JoiningNode, is_coding: bool) -> Result
         let bytes = input.size(place.group);
         let limit = targets.spread_limit(&place.voters, &[node.id], SharedZones::Refused);
         let purpose = if bytes == 0.0 || gains(place) { CopyPurpose::Move } else { CopyPurpose::Rebuild };
-        let rank = |other| (targets.backlog(other, purpose), other != node.id);
-        let home = targets.choose(&staying(place), bytes, limit, rank).ok();
+        let home = targets.choose(&staying(place), bytes, limit.for_purpose(purpose), |other| other != node.id).ok();
         home.inspect(|home| targets.assign(*home, bytes));
         match home {
             Some(home) if home != node.id => {

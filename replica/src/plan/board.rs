@@ -7,7 +7,7 @@ use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 
-use super::domains::{Crowding, Location, OpenNodes};
+use super::domains::{Crowding, Location, MisplacedVoter, OpenNodes};
 use super::pairs::SharedGroups;
 use super::targets::{CopyTargets, FULL, PlanInput, SharedZones};
 use super::{Cooldowns, GroupReport, NodeReport, RESOURCES};
@@ -265,9 +265,10 @@ impl<'a> Board<'a> {
         let located = Vec::from_iter(voters.iter().map(|at| (self.nodes[*at].id, self.nodes[*at].location)));
         // Prefer a voter in the most crowded place, and then one that is not the leader.
         let leader = self.groups[group].leader.map(|at| self.nodes[at].id);
-        let first = |(voter, crowding): &(NodeId, Crowding)| (Reverse(*crowding), leader == Some(*voter));
-        let (voter, _) = self.open.misplaced(&located).into_iter().min_by_key(first)?;
-        Some((self.numbers.get(voter)?, MoveReason::Zones))
+        let first = |voter: &MisplacedVoter| (Reverse(voter.crowding), leader == Some(voter.node));
+        // What only evens out a group waits for rebuilds.
+        let misplaced = self.open.misplaced(&located).into_iter().filter(|voter| voter.is_at_risk || !self.degraded);
+        Some((self.numbers.get(misplaced.min_by_key(first)?.node)?, MoveReason::Zones))
     }
 
     /// How bad `place` is for the replica that is on `from`.

@@ -33,21 +33,36 @@ impl VoterCounts {
 
     /// How bad a place with this many other voters is, in a group of `voters`.
     pub fn crowding(self, voters: usize) -> Crowding {
-        Crowding {
-            unsafe_on_machine: (self.machine + 1).saturating_sub(may_fail(voters)),
-            zone: self.zone,
-            machine: self.machine,
-        }
+        let excess = |others: usize| (others + 1).saturating_sub(may_fail(voters));
+        let risk = DomainRisk { machine: excess(self.machine), zone: excess(self.zone) };
+        Crowding { risk, zone: self.zone, machine: self.machine }
     }
 }
 
-/// Lower is better. Surviving the loss of a machine comes before even zones: a zone that has one of four machines gets
-/// two of six voters, and not three.
+/// By how many voters a place exceeds those that may fail. Surviving the loss of a machine comes first: a zone that has
+/// one of four machines gets two of six voters, and not three.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DomainRisk {
+    machine: usize,
+    zone: usize,
+}
+
+/// Lower is better. Among places of equal risk, even zones come before even machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Crowding {
-    unsafe_on_machine: usize,
+    pub risk: DomainRisk,
     zone: usize,
     machine: usize,
+}
+
+/// A voter for which there is a better place.
+#[derive(Clone, Copy, Debug)]
+pub struct MisplacedVoter {
+    pub node: NodeId,
+    /// That of its present place.
+    pub crowding: Crowding,
+    /// The better place has a lower risk. Otherwise it only spreads the group more evenly.
+    pub is_at_risk: bool,
 }
 
 /// The zone and the machine of a node, as numbers.
@@ -129,16 +144,16 @@ impl OpenNodes {
         Self(kinds.into_values().collect())
     }
 
-    /// The voters for which one of these nodes is a better place, each with the crowding of its present place.
-    pub fn misplaced(&self, voters: &[(NodeId, Location)]) -> Vec<(NodeId, Crowding)> {
+    /// The voters for which one of these nodes is a better place.
+    pub fn misplaced(&self, voters: &[(NodeId, Location)]) -> Vec<MisplacedVoter> {
         let is_spare = |(node, _): &&(NodeId, Location)| voters.iter().all(|(voter, _)| voter != node);
         let misplaced = voters.iter().filter_map(|&(voter, location)| {
             let others = || voters.iter().filter(|(other, _)| *other != voter).map(|(_, location)| *location);
             let shared = Some(location.shared_with(others())).filter(|shared| shared.zone > 0)?;
             let crowding = shared.crowding(voters.len());
-            let mut spare = self.0.iter().filter_map(|kind| kind.iter().find(is_spare));
-            let is_better = |(_, place): &(_, Location)| place.shared_with(others()).crowding(voters.len()) < crowding;
-            spare.any(is_better).then_some((voter, crowding))
+            let spare = self.0.iter().filter_map(|kind| kind.iter().find(is_spare));
+            let best = spare.map(|(_, place)| place.shared_with(others()).crowding(voters.len())).min()?;
+            (best < crowding).then_some(MisplacedVoter { node: voter, crowding, is_at_risk: best.risk < crowding.risk })
         });
         misplaced.collect()
     }

@@ -37,6 +37,7 @@ struct LostNode {
 struct LostCopy {
     bytes: u64,
     fetched: u64,
+    /// The live node that receives it.
     successor: Option<NodeId>,
     complete: bool,
 }
@@ -58,9 +59,11 @@ impl RebuildTracker {
                 copy.successor = None;
             }
         }
+        let mut stuck: BTreeSet<NodeId> = replacements.iter().filter(|it| is_stuck(it)).map(|it| it.node).collect();
         for report in input.groups {
             for &node in report.voters.iter().filter(|voter| !live.contains(voter)) {
                 let (bytes, successor) = (report.takes.disk as u64, successor(input, report, node));
+                stuck.extend(successor.is_some_and(|successor| !live.contains(&successor)).then_some(node));
                 let successor = successor.filter(|successor| live.contains(successor));
                 let fetched = successor.and_then(|successor| fetched.get(&(successor, report.group)));
                 let copy =
@@ -74,7 +77,7 @@ impl RebuildTracker {
         // A group without a leader may have a copy of any size on a lost node.
         let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
         let progress = self.lost.iter_mut().map(|(&node, lost)| {
-            let can_end = all_report && !replacements.iter().any(|state| state.node == node && is_stuck(state));
+            let can_end = all_report && !stuck.contains(&node);
             lost.progress(node, self.names.get(&node).cloned(), can_end, now_ms)
         });
         progress.collect()
@@ -101,6 +104,8 @@ impl LostNode {
             }
             false => self.rate(now_ms, bytes - bytes_left),
         };
+        // With all bytes in place, a copy waits for something whose duration is unknown.
+        let can_end = can_end && bytes_left > 0;
         RebuildProgress {
             node,
             name,

@@ -10,7 +10,7 @@ use holdfast_wire::balance::{PlacementObstacle, Replacement};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::placement::GroupPlacement;
 
-use super::silence::SilenceTimers;
+use super::silence::{SilenceTimers, TARGET_TIMEOUT};
 use super::targets::{CopyPurpose, CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
 /// The number of copies that a node receives at once. The others stay in place, in case the node that is down returns.
@@ -61,58 +61,77 @@ pub fn too_many_down(input: PlanInput<'_>) -> Option<PlacementObstacle> {
         .then_some(PlacementObstacle::TooManyDown { down: count as u32, limit: limit as u32 })
 }
 
+/// The vote of a node that is down, in the shard map.
+struct LostVote<'a> {
+    node: NodeId,
+    place: &'a GroupPlacement,
+    due_in: Duration,
+    hold: Option<PlacementObstacle>,
+    /// The live voters that the group has when it is this vote's turn.
+    live_voters: usize,
+}
+
 /// Plans the replacement of the nodes that have been down for `after`, and predicts it for the others that are down.
 pub fn replace(input: PlanInput<'_>, timers: &SilenceTimers, after: Duration) -> ReplacementPlan {
-    let live = input.live();
-    let down = input.layout.nodes.iter().map(|node| node.id).filter(|node| !live.contains(node));
+    let (live, mut plan) = (input.live(), ReplacementPlan::default());
     // A drain is the operator's own decision to move the copies. It gets here when its first target was down too.
     let drained = |node: NodeId| input.layout.draining.contains(&node);
     let due_in = |node| if drained(node) { Duration::ZERO } else { after.saturating_sub(timers.of(node).counted) };
-    let mut down: Vec<(Duration, NodeId)> = down.map(|node| (due_in(node), node)).collect();
-    let mut plan = ReplacementPlan::default();
+    let state =
+        |node| Replacement { node, copies: 0, moving: 0, blocked: None, due_in_ms: due_in(node).as_millis() as u64 };
+    let down = input.layout.nodes.iter().map(|node| node.id).filter(|node| !live.contains(node));
+    let mut down: BTreeMap<NodeId, Replacement> = down.map(|node| (node, state(node))).collect();
     if down.is_empty() {
         return plan;
     }
-    // Predictions come last, so that they take no room from a node that is due.
-    down.sort_unstable();
     let automatic = after.is_zero().then_some(PlacementObstacle::TurnedOff).or_else(|| too_many_down(input));
-    let (mut targets, mut predicted) = (CopyTargets::new(input), BTreeMap::new());
-    let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
-    let places = input.largest_first();
-    for (due_in, node) in down {
-        let hold = if drained(node) { input.hold_on_drains() } else { automatic.or(input.hold) };
-        let due_in_ms = due_in.as_millis() as u64;
-        let mut state = Replacement { node, copies: 0, moving: 0, blocked: None, due_in_ms };
-        for place in &places {
-            if !place.voters.contains(&node) {
-                let leaving = input.report(place.group).is_some_and(|report| report.voters.contains(&node));
-                state.copies += u32::from(leaving);
-                state.moving += u32::from(leaving);
-                continue;
-            }
-            state.copies += 1;
-            let voters = predicted.entry(place.group).or_insert_with(|| place.voters.clone());
-            let successor = match hold.map_or_else(|| size_if_ready(input, &live, place, node), Err) {
-                // A drain is no consent to shared zones. Its node and its target may be disks of a machine that restarts.
-                Ok(bytes) => targets.reserve_successor(voters, node, bytes, CopyPurpose::Rebuild),
-                Err(obstacle) => Err(obstacle),
-            };
-            match successor {
-                Ok(to) => {
-                    exchange(voters, node, to);
-                    if due_in.is_zero() && targets.entering(to) <= ENTERING_MAX {
-                        exchange(plan.changes.entry(place.group).or_insert_with(|| place.voters.clone()), node, to);
-                        state.moving += 1;
-                    }
-                }
-                Err(obstacle) => state.blocked.get_or_insert((0, obstacle)).0 += 1,
-            }
+    let mut votes = Vec::new();
+    for place in input.largest_first() {
+        let voters = input.report(place.group).map_or(&place.voters, |report| &report.voters);
+        for leaving in voters.iter().filter(|voter| !place.voters.contains(voter)) {
+            down.entry(*leaving)
+                .and_modify(|state| (state.copies, state.moving) = (state.copies + 1, state.moving + 1));
         }
-        if state.copies > 0 || all_report {
-            plan.nodes.push(state);
+        let has_removed_voter = voters.iter().any(|voter| !live.contains(voter) && !down.contains_key(voter));
+        let lost = || place.voters.iter().copied().filter(|voter| down.contains_key(voter));
+        for (live_voters, node) in (place.voters.len() - lost().count()..).zip(lost()) {
+            let (due_in, hold) = match drained(node) {
+                true => (Duration::ZERO, input.hold_on_drains()),
+                // It was to succeed a node that cannot return, so the move cannot be cancelled and must not wait.
+                false if has_removed_voter && !voters.contains(&node) => {
+                    (TARGET_TIMEOUT.saturating_sub(timers.of(node).total), input.hold_on_drains())
+                }
+                false => (due_in(node), automatic.or(input.hold)),
+            };
+            votes.push(LostVote { node, place, due_in, hold, live_voters });
         }
     }
-    plan.nodes.sort_by_key(|state| state.node);
+    // Predictions come last, so that they take no room from a vote that is due. Otherwise the groups come first that are
+    // closest to losing data.
+    votes.sort_by_key(|vote| (vote.due_in, vote.live_voters));
+    let (mut targets, mut predicted) = (CopyTargets::new(input), BTreeMap::new());
+    for LostVote { node, place, due_in, hold, .. } in votes {
+        let Some(state) = down.get_mut(&node) else { continue };
+        state.copies += 1;
+        let voters = predicted.entry(place.group).or_insert_with(|| place.voters.clone());
+        // A drain is no consent to shared zones. Its node and its target may be disks of a machine that restarts.
+        let bytes = hold.map_or_else(|| size_if_ready(input, &live, place, node), Err);
+        match bytes.and_then(|bytes| targets.reserve_successor(voters, node, bytes, CopyPurpose::Rebuild)) {
+            Ok(to) => {
+                exchange(voters, node, to);
+                if due_in.is_zero() && targets.entering(to) <= ENTERING_MAX {
+                    exchange(plan.changes.entry(place.group).or_insert_with(|| place.voters.clone()), node, to);
+                    state.moving += 1;
+                }
+            }
+            Err(obstacle) => {
+                let (count, first) = state.blocked.unwrap_or((0, obstacle));
+                state.blocked = Some((count + 1, if first == PlacementObstacle::Unsettled { obstacle } else { first }));
+            }
+        }
+    }
+    let all_report = input.layout.map.groups.iter().all(|place| input.report(place.group).is_some());
+    plan.nodes = down.into_values().filter(|state| state.copies > 0 || all_report).collect();
     plan
 }
 

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use holdfast_wire::id::NodeId;
 
+/// A move is cancelled or sent elsewhere if its target node has been down for this long.
+pub const TARGET_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most that one round adds. A leader that was suspended, or whose rounds failed, has observed nothing meanwhile.
 const STEP_MAX: Duration = Duration::from_secs(30);
 

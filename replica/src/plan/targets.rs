@@ -117,19 +117,24 @@ impl SharedZones {
     }
 }
 
-/// How far a group may be concentrated.
+/// How far a new copy may concentrate its group.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SpreadLimit {
     /// The number of voters that the group is to have.
     voters: usize,
     /// The most of them that the zone and the machine of a new voter may have.
     most: VoterCounts,
+    purpose: CopyPurpose,
 }
 
 impl SpreadLimit {
     /// The group survives the loss of a new voter's zone.
     pub fn safe(voters: usize) -> Self {
-        Self { voters, most: VoterCounts::both(may_fail(voters)) }
+        Self { voters, most: VoterCounts::both(may_fail(voters)), purpose: CopyPurpose::Move }
+    }
+
+    pub fn for_purpose(self, purpose: CopyPurpose) -> Self {
+        Self { purpose, ..self }
     }
 }
 
@@ -138,7 +143,8 @@ impl SpreadLimit {
 pub(super) enum CopyPurpose {
     /// No copy is missing, so the emptiest disk takes it, where it can stay.
     Move,
-    /// A copy is lost. The disk with the least to receive takes it, so that all disks write at once.
+    /// A copy is lost. Of the places that are equally safe, the disk with the least to receive takes it, so that all
+    /// disks write at once. Rebalancing spreads the group evenly afterwards.
     Rebuild,
 }
 
@@ -166,6 +172,11 @@ impl CopyTarget<'_> {
     fn load(&self, bytes: f64) -> (u64, u64) {
         let step = if self.disk > 0.0 { (self.assigned + bytes) / self.disk / DISK_STEP } else { 0.0 };
         (step as u64, self.copies * 1000 / u64::from(self.report.weight.max(1)))
+    }
+
+    /// For a rebuild, the bytes and the copies that the node has yet to receive.
+    fn backlog(&self, purpose: CopyPurpose) -> Option<(u64, u32)> {
+        (purpose == CopyPurpose::Rebuild).then_some((self.incoming as u64, self.entering))
     }
 
     fn add(&mut self, bytes: f64, arrived: bool) {
@@ -221,12 +232,6 @@ impl<'a> CopyTargets<'a> {
         self.nodes.get(&node).map_or(0, |target| target.load(bytes).0)
     }
 
-    /// A rank for [`choose`](Self::choose): for a rebuild, the bytes and the copies that a node has yet to receive.
-    pub fn backlog(&self, node: NodeId, purpose: CopyPurpose) -> Option<(u64, u32)> {
-        let target = self.nodes.get(&node).filter(|_| purpose == CopyPurpose::Rebuild)?;
-        Some((target.incoming as u64, target.entering))
-    }
-
     /// Whether a node can take another copy of `bytes`.
     pub fn has_room(&self, node: NodeId, bytes: f64) -> bool {
         self.nodes.get(&node).is_some_and(|target| target.has_room(bytes))
@@ -240,7 +245,8 @@ impl<'a> CopyTargets<'a> {
     }
 
     /// The best node with room for `bytes` to join `voters` within `limit`. It is in the least [crowded](Crowding)
-    /// place. Among such nodes the lowest `rank` wins, and then the lowest load.
+    /// place, unless it is for a [rebuild](CopyPurpose::Rebuild). Among such nodes the lowest `rank` wins, and
+    /// then the lowest load.
     pub fn choose<R: Ord>(
         &self,
         voters: &[NodeId],
@@ -260,8 +266,10 @@ impl<'a> CopyTargets<'a> {
             return Err(PlacementObstacle::Zones);
         }
         let roomy = spare.into_iter().filter(|(.., target)| target.has_room(bytes));
-        let ranked =
-            roomy.map(|(shared, node, target)| (shared.crowding(limit.voters), rank(node), target.load(bytes), node));
+        let ranked = roomy.map(|(shared, node, target)| {
+            let crowding = shared.crowding(limit.voters);
+            (crowding.risk, target.backlog(limit.purpose), crowding, rank(node), target.load(bytes), node)
+        });
         ranked.min().map(|(.., node)| node).ok_or(PlacementObstacle::NoRoom)
     }
 
@@ -301,7 +309,7 @@ impl<'a> CopyTargets<'a> {
         limit: SpreadLimit,
         purpose: CopyPurpose,
     ) -> Result<NodeId, PlacementObstacle> {
-        let node = self.choose(voters, bytes, limit, |node| self.backlog(node, purpose))?;
+        let node = self.choose(voters, bytes, limit.for_purpose(purpose), |_| ())?;
         self.assign(node, bytes);
         Ok(node)
     }
@@ -349,7 +357,7 @@ impl<'a> CopyTargets<'a> {
         let fullest = self.locations.fullest(voters);
         let most = |has: usize| if has <= may_fail(voters.len()) { may_fail(wanted) } else { usize::MAX };
         let most = VoterCounts { zone: most(fullest.zone), machine: most(fullest.machine) };
-        let (limit, mut voters) = (SpreadLimit { voters: wanted, most }, voters.to_vec());
+        let (limit, mut voters) = (SpreadLimit { most, ..SpreadLimit::safe(wanted) }, voters.to_vec());
         while voters.len() < wanted {
             let node = match shared {
                 SharedZones::Refused => self.choose(&voters, bytes, limit, |_| ())?,

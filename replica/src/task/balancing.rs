@@ -10,12 +10,12 @@ use futures::future::join_all;
 use holdfast_wire::balance::{BALANCE, Balance, FIGURES, NodeFigures, Pause};
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{Heartbeat, Layout};
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::transport::{decode, encode};
 use parking_lot::Mutex;
 
-use super::domains::{KnownDomains, has_names};
+use super::domains::KnownDomains;
 use super::split::Splitting;
 use crate::file::{self, Files};
 use crate::member::Member;
@@ -98,10 +98,14 @@ impl Balancing {
     pub(super) async fn learn_domains(&self) {
         let (member, known) = (&self.member, self.domains.all());
         let lacks_some = member.layout().nodes.iter().any(|node| !known.contains_key(&node.id));
-        let may_lead = member.group(GroupId::ROOT).is_ok() && has_names(&known);
+        let may_lead = member.group(GroupId::ROOT).is_ok();
         let Some(leader) = member.leading_peer(GroupId::ROOT).filter(|_| lacks_some || may_lead) else { return };
         match member.ask_peer::<_, Balance>(leader.node.id, BALANCE, &None::<bool>, TIMEOUT).await {
-            Ok(balance) => self.domains.learn(balance.known_domains(), &member.layout()),
+            Ok(balance) => {
+                // A leader of an earlier release knows no machines, so it only fills gaps.
+                let is_news = |(node, _): &(NodeId, _)| balance.domains.0.is_some() || !known.contains_key(node);
+                self.domains.learn(balance.known_domains().into_iter().filter(is_news), &member.layout());
+            }
             Err(error) => tracing::debug!(%error, "failed to fetch the failure domains of the nodes; will retry"),
         }
     }

@@ -67,6 +67,6 @@ impl KnownDomains {
 }
 
 /// Whether any node has a zone or a machine.
-pub(super) fn has_names(domains: &NodeDomains) -> bool {
+fn has_names(domains: &NodeDomains) -> bool {
     domains.values().any(|domain| *domain != FailureDomain::default())
 }

@@ -35,7 +35,7 @@ use crate::plan::grow::{grow, is_recoding};
 use crate::plan::index_room::IndexDensity;
 use crate::plan::rebuild::{FetchedBytes, RebuildTracker};
 use crate::plan::replace::{ReplacementPlan, redirect, replace, too_many_down};
-use crate::plan::silence::SilenceTimers;
+use crate::plan::silence::{SilenceTimers, TARGET_TIMEOUT};
 use crate::plan::split::{self, ShardSize};
 use crate::plan::targets::{PlanInput, VoterChanges};
 use crate::plan::{Amounts, BalancePlan, Cooldowns, GroupReport, NodeReport, is_stranded, plan};
@@ -49,8 +49,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const SPLIT_COOLDOWN: Duration = Duration::from_secs(600);
 /// The delay before a shard that could not be split is tried again.
 const SPLIT_RETRY_DELAY: Duration = Duration::from_secs(6 * 3600);
-/// A move is cancelled if its target node has been down for this long.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The heartbeat and the figures of each live node.
 pub type NodeSamples = [(Arc<Heartbeat>, NodeFigures)];
@@ -264,7 +262,7 @@ impl PlannerHistory {
 
     /// Cancels moves whose target node stays down, so that those groups can move elsewhere.
     async fn cancel_stranded(&self, member: &Member, input: PlanInput<'_>) {
-        let may_return = |node: NodeId| self.silences.of(node).total < SILENCE_TIMEOUT;
+        let may_return = |node: NodeId| self.silences.of(node).total < TARGET_TIMEOUT;
         for place in &input.layout.map.groups {
             let Some(GroupReport { voters, .. }) = input.report(place.group) else { continue };
             if !is_stranded(input.layout, place, voters, may_return) {

@@ -73,7 +73,9 @@ impl fmt::Display for RebuildNote<'_> {
                 let (left, end) = (Duration::from_millis(end_ms - now_ms), date((end_ms / 1000) as i64));
                 write!(f, "at {}/s it ends in about {} ({end})", HumanBytes(rate), HumanDuration(left))
             }
-            (Some(rate @ 1..), None) => write!(f, "{}/s, but some copies cannot begin", HumanBytes(rate)),
+            (Some(rate @ 1..), None) => {
+                write!(f, "{}/s, but some copies are held up, so its end is unknown", HumanBytes(rate))
+            }
             (Some(0), None) => write!(f, "no progress was measured, so its end is unknown"),
             (None, _) => write!(f, "its end is not known yet"),
         }
@@ -104,7 +106,7 @@ mod tests {
     fn the_status_gives_an_end_only_if_it_is_known() {
         for (bytes_per_second, seconds_left, expected) in [
             (Some(1 << 20), Some(7200), "at 1.00 MiB/s it ends in about 2 hours (1970-01-01"),
-            (Some(1 << 20), None, "1.00 MiB/s, but some copies cannot begin"),
+            (Some(1 << 20), None, "1.00 MiB/s, but some copies are held up"),
             (Some(0), None, "no progress was measured"),
             (None, None, "its end is not known yet"),
         ] {

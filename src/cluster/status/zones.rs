@@ -38,8 +38,8 @@ impl DomainKind {
 }
 
 impl ClusterStatus {
-    /// Copies that could be spread better degrade the cluster. If they cannot, and one of several zones or machines holds
-    /// more voters than may fail, the cluster is as healthy as its nodes allow, and the operator gets advice.
+    /// A zone or machine that holds more voters than may fail degrades the cluster if a safer place exists. Otherwise
+    /// the cluster is as healthy as its nodes allow, and the operator gets advice.
     pub(super) fn diagnose_zones(&mut self) {
         use DomainKind::{Machine, Zone};
         let nodes: BTreeMap<NodeId, &NodeView> = self.nodes.iter().map(|node| (NodeId(node.id), node)).collect();
@@ -50,6 +50,7 @@ impl ClusterStatus {
         let kinds: Vec<DomainKind> = [Machine, Zone].into_iter().filter(has_several).collect();
         let mut misplaced: BTreeMap<(DomainKind, String, usize, usize), Vec<String>> = BTreeMap::new();
         let mut dominated: BTreeMap<(DomainKind, String, &str), Vec<String>> = BTreeMap::new();
+        let mut uneven = 0;
         for group in &self.groups {
             let voters = Vec::from_iter(group.voters.iter().map(|id| (NodeId(*id), locations.of(NodeId(*id)))));
             // The name of a voter's zone or machine and the number of voters there, if it has company.
@@ -58,17 +59,23 @@ impl ClusterStatus {
                 let name = kind.name(nodes.get(&voter)?);
                 (count > 1 && !name.is_empty()).then_some((count, kind, name))
             };
-            if let Some((voter, _)) = open.misplaced(&voters).into_iter().max_by_key(|(_, crowding)| *crowding) {
-                if let Some((count, kind, name)) = shared(Machine, voter).or_else(|| shared(Zone, voter)) {
+            let worst = open.misplaced(&voters).into_iter().max_by_key(|voter| (voter.is_at_risk, voter.crowding));
+            if let Some(voter) = worst.filter(|voter| voter.is_at_risk) {
+                let mut shared = [Machine, Zone].into_iter().filter_map(|kind| shared(kind, voter.node));
+                if let Some((count, kind, name)) = shared.find(|(count, ..)| *count > may_fail(voters.len())) {
                     misplaced.entry((kind, name.to_owned(), count, voters.len())).or_default().push(group.title());
                 }
                 continue;
             }
+            uneven += usize::from(worst.is_some());
             let fullest = kinds.iter().filter_map(|kind| voters.iter().filter_map(|(id, _)| shared(*kind, *id)).max());
             for (count, kind, name) in fullest.filter(|(count, ..)| *count > may_fail(voters.len())) {
                 let part = if 2 * count > voters.len() { "a majority" } else { "half" };
                 dominated.entry((kind, name.to_owned(), part)).or_default().push(group.title());
             }
+        }
+        if uneven > 0 {
+            self.doing(format!("rebalancing can spread {uneven} groups more evenly over zones and machines"));
         }
         for ((kind, name, count, of), groups) in misplaced {
             let (groups, kind) = (self.listed(&groups), kind.word());
@@ -155,6 +162,8 @@ mod tests {
             assert!(unavoidable.todo.iter().any(|it| it.contains("machine 1 holds half")), "{:?}", unavoidable.todo);
         }
         assert_eq!(on_machines(6, "aabbbba", "1122341").health, Health::Ok, "even zones would endanger machine 1");
+        let uneven = on_machines(6, "-------", "1122334");
+        assert_eq!((uneven.health, uneven.doing.len()), (Health::Ok, 1), "a rebuild leaves groups like this");
         assert_eq!(on_machines(3, "----", "1111").todo, Vec::<String>::new(), "there is only one machine");
     }
 

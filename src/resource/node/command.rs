@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Subcommand, value_parser};
 use tokio::time::{Instant, sleep};
 
+use super::machine::SelectionError;
 use super::{DrainNode, RemoveNode, machine, ordinal, safety};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::cluster::RemovalRisk;
@@ -21,6 +22,8 @@ const DRAIN_PATH: &str = "/v1/cluster/drain-node";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the responding process may take to see a drain that has just been started.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the root leader and then the responding process may take to learn a node's machine.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
 const NODE_IS_OLDER: &str = "the responding node runs an older release that can lose objects during drains, removals \
     and splits: upgrade all nodes first";
 
@@ -110,7 +113,7 @@ impl NodeAction {
             Self::Drained { node, wait, linger } => {
                 let node = node.as_deref().or(client.name());
                 let node = node.ok_or_else(|| failed("specify a node, or set HOLDFAST_NAME"))?;
-                for node in select(client, node).await? {
+                for node in if wait { select_stopping(client, node).await? } else { select(client, node).await? } {
                     watch(client, &node.name, if wait { WaitMode::Wait } else { WaitMode::Once }).await?;
                 }
                 sleep(Duration::from_secs(linger)).await;
@@ -157,7 +160,19 @@ fn drain_request(node: &str, drain: bool) -> DrainNode {
 
 /// The node with this name or id, or all nodes of the machine with this name.
 async fn select(client: &AdminClient, text: &str) -> Result<Vec<NodeView>, CommandError> {
-    Ok(machine::select(&client.status().await?, text).map_err(failed)?.into_iter().cloned().collect())
+    Ok(machine::select_all(&client.status().await?, text).map_err(failed)?.into_iter().cloned().collect())
+}
+
+/// As [`select`], for a stop hook. It waits until the machine of a node that has just joined is known.
+async fn select_stopping(client: &AdminClient, text: &str) -> Result<Vec<NodeView>, CommandError> {
+    let since = Instant::now();
+    loop {
+        let status = client.status().await?;
+        match machine::select(&status, text) {
+            Err(SelectionError::Unreported { .. }) if since.elapsed() < REPORT_TIMEOUT => sleep(POLL_INTERVAL).await,
+            selected => return Ok(selected.map_err(failed)?.into_iter().cloned().collect()),
+        }
+    }
 }
 
 /// Drains the selected nodes that are down. Their copies can then only be rebuilt.
@@ -170,7 +185,7 @@ async fn rebuild(client: &AdminClient, text: &str, allow_shared_zones: bool) -> 
     start_drains(client, nodes.iter().collect(), allow_shared_zones).await?;
     for NodeView { name, .. } in nodes {
         Stdout.line(format!(
-            "{name} is being drained, so its copies are rebuilt now: `holdfast cluster status` shows the progress"
+            "{name} is being drained: `holdfast cluster status` shows the progress of the rebuild, or what it waits for"
         ));
     }
     Ok(())

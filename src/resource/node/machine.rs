@@ -11,6 +11,8 @@ pub enum SelectionError {
     /// Leaving that node out could make a drain look complete.
     #[error("node {wanted} does not exist, and the machine of {node} is not known yet: try again in 20 seconds")]
     Unreported { wanted: String, node: String },
+    #[error("{node} is down and still votes, and may be a disk of machine {wanted}: name the nodes one by one")]
+    Unplaced { wanted: String, node: String },
     #[error("several zones have a machine {0}: name its nodes one by one")]
     Ambiguous(String),
 }
@@ -32,6 +34,18 @@ pub fn select<'a>(status: &'a ClusterStatus, text: &str) -> Result<Vec<&'a NodeV
     }
 }
 
+/// Like [`select`], but fails if a machine may have a further node whose copies are still needed.
+pub fn select_all<'a>(status: &'a ClusterStatus, text: &str) -> Result<Vec<&'a NodeView>, SelectionError> {
+    let nodes = select(status, text)?;
+    let votes = |node: &NodeView| status.groups.iter().any(|group| group.voters.contains(&node.id));
+    let is_unplaced =
+        |node: &&NodeView| !node.alive && node.machine.as_ref().is_none_or(String::is_empty) && votes(node);
+    match status.nodes.iter().find(is_unplaced).filter(|_| status.node(text).is_none()) {
+        Some(node) => Err(SelectionError::Unplaced { wanted: text.to_owned(), node: node.name.clone() }),
+        None => Ok(nodes),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -48,6 +62,9 @@ mod tests {
         status.nodes[2].machine = Some(String::new());
         assert_eq!(ids(&status, "a"), Ok(vec![1, 2]));
         assert_eq!(ids(&status, ""), Err(SelectionError::Unknown(String::new())));
+        status.nodes[2].alive = false;
+        assert!(matches!(select_all(&status, "a"), Err(SelectionError::Unplaced { .. })));
+        assert!(select_all(&status, "n1").is_ok());
         status.nodes[0].zone = Some("east".to_owned());
         assert_eq!(ids(&status, "a"), Err(SelectionError::Ambiguous("a".to_owned())));
     }

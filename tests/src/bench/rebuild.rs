@@ -32,6 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub async fn table(options: &Options, asked: impl Fn(&str) -> bool) -> Measured<()> {
     println!("| Nodes | Lost | Disks that read | Disks that wrote | Most read from one | Time | Rate | Nodes' CPU |");
     println!("|---|---|---|---|---|---|---|---|");
+    let mut rates = Vec::new();
     for nodes in [6, 12, 24].into_iter().filter(|nodes: &usize| asked(&nodes.to_string())) {
         let dir = tempfile::TempDir::with_prefix("holdfast-rebuild-")?;
         let disk = |at| Disk::make(dir.path(), &format!("disk{at}"), disk::Kind::Ext4, 1 << 30);
@@ -40,13 +41,13 @@ pub async fn table(options: &Options, asked: impl Fn(&str) -> bool) -> Measured<
         let throttles = disks.iter().enumerate().map(|(at, disk)| DiskThrottle::make(&name(at), disk.path()));
         let throttles = throttles.collect::<Result<Vec<_>, _>>()?;
         let mut cluster = Cluster::start_with(settings(options, &disks)).await?;
-        measure(&mut cluster, &disks, &throttles).await?;
+        rates.push(measure(&mut cluster, &disks, &throttles).await?);
     }
     println!(
         "\nEach disk reads and writes at most {} KiB/s. The time begins with `cluster rebuild`.",
         BYTES_PER_SECOND >> 10
     );
-    Ok(())
+    if rates.is_sorted() { Ok(()) } else { Err("a larger cluster was slower".into()) }
 }
 
 fn settings(options: &Options, disks: &[Disk]) -> Options {
@@ -65,7 +66,8 @@ fn settings(options: &Options, disks: &[Disk]) -> Options {
     options
 }
 
-async fn measure(cluster: &mut Cluster, disks: &[Disk], throttles: &[DiskThrottle]) -> Measured<()> {
+/// Prints a row, and returns the rate of the rebuild.
+async fn measure(cluster: &mut Cluster, disks: &[Disk], throttles: &[DiskThrottle]) -> Measured<f64> {
     let mut subject = fill(cluster).await?;
     let before: Vec<u64> = disks.iter().map(|disk| uncached_bytes(disk.path())).collect::<Result<_, _>>()?;
     // The victim is the most average of the nodes without a vote in the root group, whose election would be timed too.
@@ -108,7 +110,7 @@ async fn measure(cluster: &mut Cluster, disks: &[Disk], throttles: &[DiskThrottl
         mib / seconds,
         cpu_ms as f64 / 1e3 / seconds
     );
-    Ok(())
+    Ok(mib / seconds)
 }
 
 /// Stores the objects as fragments, evenly over all shards.

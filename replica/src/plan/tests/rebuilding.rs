@@ -1,6 +1,9 @@
 //! A dead disk is rebuilt by all others, and the progress of that.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_wire::balance::PlacementObstacle;
 
 use super::machines::DISK;
 use super::replacing::{AFTER, ids, watched};
@@ -155,6 +158,42 @@ fn a_dead_disk_of_48_with_1280_shards_is_rebuilt_by_all_others() {
 }
 
 #[test]
+fn the_other_machines_take_part_although_only_the_dead_disks_own_would_be_even() {
+    for (zones, disks) in [("-----", 12), ("------", 2), ("abcdef", 2)] {
+        let world = World::of_machines(zones, disks, 8 * zones.len() * disks as usize, 6);
+        let (domains, mut world) = (world.domains(), world.without(&[DEAD.0]));
+        let input = PlanInput { domains: &domains, ..world.input() };
+        let changes = vacate(input, &[DEAD], false, SharedZones::Refused).unwrap();
+        world.apply(&changes);
+        let width = world.width();
+        assert!(width.most_received <= width.copies.div_ceil(world.nodes.len()) + 1, "{zones}: {width:?}");
+        assert_eq!(world.most_on_a_machine(disks), 2, "{zones}");
+    }
+}
+
+#[test]
+fn shards_without_a_spare_fragment_are_rebuilt_first() {
+    let world = World::of_machines("----", 12, 480, 6);
+    let (domains, world) = (world.domains(), world.without(&Vec::from_iter(1..=12)));
+    let plan = watched(PlanInput { domains: &domains, ..world.input() }, 60, AFTER);
+    assert!(plan.changes.len() >= 36 * 3, "{} groups move", plan.changes.len());
+    for (group, voters) in plan.changes {
+        let lost = |voters: &[NodeId]| voters.iter().filter(|voter| voter.0 <= 12).count();
+        assert_eq!((lost(&world.groups[group.0 as usize].voters), lost(&voters)), (2, 1), "group {group}");
+    }
+}
+
+#[test]
+fn the_dead_successor_of_a_replaced_disk_is_followed_by_another_even_in_a_pause() {
+    let mut world = World::new(5, &[[1, 2, 3]]).without(&[3, 4]);
+    world.layout.nodes.retain(|node| node.id != NodeId(3));
+    world.layout.map.groups[0].voters = ids(&[1, 2, 4]);
+    let input = PlanInput { hold: Some(PlacementObstacle::Paused), ..world.input() };
+    let after = |seconds| watched(input, seconds, Duration::ZERO).changes.remove(&GroupId::ROOT);
+    assert_eq!((after(50), after(60)), (None, Some(ids(&[1, 2, 5]))));
+}
+
+#[test]
 fn shards_that_come_from_splits_are_scattered_while_they_are_small() {
     let mut world = World::of_machines("----", 12, 5, 6);
     let (size, mut moved) = (0.6 * DISK * 48.0 / (1280.0 * 6.0), 0.0);
@@ -191,6 +230,11 @@ fn progress_counts_fetched_bytes_and_claims_an_end_only_while_it_advances() {
     world.settle(0);
     world.layout.nodes.retain(|node| node.id != NodeId(3));
     assert_eq!(observe(&world, 0, 116), Some((1, 3.0, Some(48))), "an empty disk has taken its name");
+    let absent = world.nodes.pop().unwrap();
+    world.layout.map.groups[2].voters = ids(&[1, 2, 5]);
+    assert_eq!(observe(&world, 0, 117), Some((1, 3.0, None)), "a successor is down");
+    world.layout.map.groups[2].voters = ids(&[1, 2, 3]);
+    world.nodes.push(absent);
     assert_eq!(observe(&world, 0, 500), Some((1, 3.0, None)));
     assert_eq!(observe(&world, 0, 510), Some((1, 3.0, None)), "it is stuck");
     world.layout.map.groups.iter_mut().for_each(|place| place.voters = ids(&[1, 2, 4]));
