@@ -139,9 +139,10 @@ impl Process {
         let read = |path: &std::path::Path| holdfast_replica::file::read(&*files, path);
         let provision = config.provision.as_ref().map(|path| Provision::load(path, &read)).transpose()?;
         let client = Client::new(seams.clone(), config.shared_secret());
-        let membership = match &nodes[..] {
-            [only] => only.membership().clone(),
-            nodes => Membership::start(client.clone(), nodes.first().map(Node::service), seeds, seams.clone()),
+        let membership = match (&nodes[..], &machine) {
+            (_, Some(machine)) => Membership::start_with(machine.dial(client.clone()), None, seeds, seams.clone()),
+            ([only], None) => only.membership().clone(),
+            (nodes, None) => Membership::start(client.clone(), nodes.first().map(Node::service), seeds, seams.clone()),
         };
 
         let meters: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::meter)).collect();

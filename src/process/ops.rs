@@ -167,10 +167,8 @@ async fn route(ops: Arc<Ops>, request: Request<Bytes>) -> Response<HttpBody> {
             reasons.extend(ops.waiting());
             if let Some(machine) = &ops.machine {
                 reasons.extend(machine.waiting());
-                // A failed disk is a reason only on a machine that can serve nothing.
                 if !view.as_deref().is_some_and(serves_any_group) {
                     reasons.push("this machine reaches no quorum of any group".to_owned());
-                    reasons.extend(machine.failures());
                 }
             }
             let ready = reasons.is_empty();

@@ -1,6 +1,7 @@
 //! Detects a node whose data directory belongs to one cluster and whose configured peers belong to another. Such a node
 //! would serve its data to clients that mean the other cluster, so it stops, unless a member of its own cluster
 //! answers: then the peers are the ones that are wrong, typically because they lost their disks and bootstrapped again.
+//! The other nodes of its machine have the same `peers`, so they are no evidence.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +74,8 @@ async fn probe_peers(
     config: &NodeConfig,
     seams: &Seams,
 ) -> Result<PeerProbe, ClusterMismatch> {
-    let others = config.peers.iter().filter(|(name, _)| *name != config.name);
+    let others =
+        config.peers.iter().filter(|(name, address)| *name != config.name && !config.shares_port_with(address));
     let mut asked: FuturesUnordered<_> = others
         .map(|(name, address)| async move { (name, probe_cluster_id(identity, address, config, seams).await) })
         .collect();
@@ -121,11 +123,13 @@ pub async fn check(
         "configured peers belong to another cluster; waiting for a member of this node's own cluster"
     );
     let members = stored_members(&identity, engine);
-    let others = members.iter().filter(|node| node.id != identity.node);
+    let others = members.iter().filter(|node| node.id != identity.node && !config.shares_port_with(&node.address));
     let others: Vec<_> = others.map(|node| (node.name.clone(), node.address.clone())).collect();
     let alone = !members.is_empty() && others.is_empty();
     let deadline = Instant::now() + if alone { CALL_TIMEOUT } else { MEMBERS_TIMEOUT };
-    while !stamp.was_called_by(identity.cluster) && kin(&identity, &others, config, seams).await.is_empty() {
+    while !was_called_from_outside(stamp, config, identity.cluster)
+        && kin(&identity, &others, config, seams).await.is_empty()
+    {
         match probe_peers(&identity, config, seams).await {
             Ok(_) => break,
             Err(stray) if Instant::now() >= deadline => return Err(stray),
@@ -133,6 +137,12 @@ pub async fn check(
         }
     }
     Ok(())
+}
+
+/// Whether a process of `cluster` has connected that is not on this node's machine. Callers are anonymous, so a node that
+/// shares its machine cannot know.
+pub fn was_called_from_outside(stamp: &IdentityStamp, config: &NodeConfig, cluster: ClusterId) -> bool {
+    !config.shares_port_with(&config.address) && stamp.was_called_by(cluster)
 }
 
 /// The cluster's nodes as far as the data directory records them. A node that joined and holds no copy of root knows

@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_wire::balance::FailureDomain;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::request::{JoinReport, TrailingField};
+use holdfast_wire::seam::split_disk;
 
 use super::faults::FaultInjector;
 use super::restore::RestoreConfig;
@@ -108,6 +109,11 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
+    /// Whether `address` is that of this node's machine or of one of its nodes, which share a peer port.
+    pub fn shares_port_with(&self, address: &str) -> bool {
+        matches!(split_disk(&self.address), (port, Some(_)) if port == split_disk(address).0)
+    }
+
     /// The directory that holds the node's blob files.
     pub fn blob_dir(&self) -> PathBuf {
         super::blob_dir::path(&self.data, self.blobs.as_deref())

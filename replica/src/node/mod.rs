@@ -50,10 +50,10 @@ use tokio_util::task::TaskTracker;
 use crate::file::{self, Files};
 use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
-use crate::task::invite::INVITE;
 
 pub use crate::custody::wanted::RepairLimits;
 pub use crate::format;
+pub use crate::task::invite::INVITE;
 pub use audit::SplitStep;
 pub use bootstrap::HELLO;
 pub use cluster_mismatch::ClusterMismatch;

@@ -41,15 +41,18 @@ impl Worker for Inviter {
     }
 }
 
-/// Members that are silent or have an older layout, and configured peers that are not members.
+/// Members that are silent or have an older layout, and configured peers that are not members. All members, while the
+/// layout has an earlier address of this node.
 fn addresses(member: &Member) -> BTreeSet<String> {
     let layout = member.layout();
     if layout.version == 0 {
         return BTreeSet::new();
     }
     let others = layout.nodes.iter().filter(|node| node.id != member.id());
-    let members =
-        others.filter(|node| member.peer(node.id).is_none_or(|heartbeat| heartbeat.layout.version < layout.version));
+    let has_moved = layout.nodes.iter().any(|node| node.id == member.id() && node.address != member.info().address);
+    let members = others.filter(|node| {
+        has_moved || member.peer(node.id).is_none_or(|heartbeat| heartbeat.layout.version < layout.version)
+    });
     let is_member = |name: &str| name == member.info().name || layout.nodes.iter().any(|node| node.name == name);
     let peers = member.configured_peers().iter().filter(|(name, _)| !is_member(name));
     members.map(|node| &node.address).chain(peers.map(|(_, address)| address)).cloned().collect()

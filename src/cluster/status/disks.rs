@@ -85,12 +85,12 @@ impl ClusterStatus {
             }
             let advice = match member.is_none_or(|member| self.can_lose_disk(member)) {
                 true => format!(
-                    "repair disk {path} of machine {machine}, or unmount it and mount an empty disk at the same \
-                     path. Its node starts automatically"
+                    "fix the cause that machine {machine} reports for disk {path}. If the disk itself is broken, unmount it \
+                     and mount an empty disk at the same path. Its node starts automatically"
                 ),
                 false => format!(
-                    "repair and mount disk {path} of machine {machine}. Do not erase it: it may have the only copy of \
-                     some data"
+                    "fix the cause that machine {machine} reports for disk {path}. Do not erase it: it may have the only \
+                     copy of some data"
                 ),
             };
             self.problem(

@@ -10,10 +10,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Machine;
 use super::child::ChildProcess;
+use super::flapping::FailureHistory;
 use super::message::{Assignment, NodeMemory, NodeSpec, Report};
 use super::node::PROBE_INTERVAL;
 use super::peers::NodeList;
 use super::slot::{DiskSlot, PendingOrder};
+use crate::cluster::Cluster;
 use crate::config::MemoryBudget;
 use crate::host::mounts::Mount;
 use crate::process::logging;
@@ -31,6 +33,9 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct DiskKeeper {
     machine: Arc<Machine>,
     at: usize,
+    cluster: Cluster,
+    /// The errors and hangs that have ended a running node on the present mount.
+    failures: FailureHistory,
     /// A killed process that is blocked in the kernel, and the mount that blocks it.
     stuck: Option<(ChildProcess, Option<Mount>)>,
 }
@@ -46,8 +51,8 @@ enum End {
 }
 
 impl DiskKeeper {
-    pub fn new(machine: Arc<Machine>, at: usize) -> Self {
-        Self { machine, at, stuck: None }
+    pub fn new(machine: Arc<Machine>, at: usize, cluster: Cluster) -> Self {
+        Self { machine, at, cluster, failures: FailureHistory::default(), stuck: None }
     }
 
     fn slot(&self) -> &DiskSlot {
@@ -70,7 +75,7 @@ impl DiskKeeper {
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = sleep(backoff.next_delay()) => {}
-                () = machine.layout.changed(&slot.path, &mount) => backoff = RESTART,
+                () = machine.layout.changed(&slot.path, &mount) => (backoff, self.failures) = (RESTART, FailureHistory::default()),
             }
         }
     }
@@ -78,13 +83,29 @@ impl DiskKeeper {
     /// Runs one process to its end. The error is the cause of the disk's failure.
     async fn run_once(&mut self, nodes: &NodeList, mount: &Option<Mount>) -> Result<(), String> {
         self.machine.layout.claim(&self.slot().path)?;
-        if self.stuck.as_mut().is_some_and(|(child, blocking)| blocking == mount && child.is_running()) {
-            return Err(hung());
+        if let Some((child, blocking)) = &mut self.stuck
+            && child.is_running()
+        {
+            if blocking == mount {
+                return Err(self.hung());
+            }
+            if self.machine.disks.metadata.is_some() {
+                return Err(
+                    "its last process waits for the old disk and locks disks-metadata; detach that device".to_owned()
+                );
+            }
+        }
+        if self.failures.holds(Instant::now(), self.machine.config.replace_after) && self.has_every_quorum() {
+            return Err(
+                "its node has failed repeatedly, and stays stopped so that its data is rebuilt; the log has the causes"
+                    .to_owned(),
+            );
         }
         let (assignment, logs_text) = self.assignment(nodes);
         let spawned = ChildProcess::spawn(&assignment, logs_text).await;
         let mut child = spawned.map_err(|error| format!("cannot start the node's process: {error}"))?;
-        let end = self.watch(&mut child, nodes, mount).await;
+        let mut has_run = false;
+        let end = self.watch(&mut child, nodes, mount, &mut has_run).await;
         match end {
             End::MachineStops => child.terminate(STOP_TIMEOUT).await,
             End::PeersChanged | End::Unmounted => child.terminate(RESTART_TIMEOUT).await,
@@ -92,22 +113,46 @@ impl DiskKeeper {
         }
         self.slot().detach();
         let (last_error, exit) = (child.last_error(), child.finish().await);
+        if has_run && (last_error.is_some() || matches!(end, End::Hung)) {
+            self.failures.record(Instant::now());
+        }
         self.stuck = child.is_running().then(|| (child, mount.clone()));
         match end {
             End::MachineStops | End::PeersChanged => Ok(()),
             End::Unmounted => Err("it was unmounted while in use".to_owned()),
-            End::Hung => Err(last_error.unwrap_or_else(hung)),
-            End::Exited => Err(exit.unwrap_or_else(hung)),
+            End::Hung => Err(last_error.unwrap_or_else(|| self.hung())),
+            End::Exited => Err(exit.unwrap_or_else(|| self.hung())),
         }
     }
 
-    async fn watch(&self, child: &mut ChildProcess, nodes: &NodeList, mount: &Option<Mount>) -> End {
+    fn hung(&self) -> String {
+        let what = if self.machine.disks.metadata.is_some() { "the disk, disks-metadata" } else { "the disk" };
+        format!("{what} or its node has not responded for {} s", HUNG_AFTER.as_secs())
+    }
+
+    /// Whether the cluster can do without this node.
+    fn has_every_quorum(&self) -> bool {
+        let now = Instant::now();
+        self.cluster.known_view().is_ok_and(|view| view.map().groups.iter().all(|it| view.can_lead(it.group, now)))
+    }
+
+    async fn watch(
+        &self,
+        child: &mut ChildProcess,
+        nodes: &NodeList,
+        mount: &Option<Mount>,
+        has_run: &mut bool,
+    ) -> End {
         let (machine, slot) = (&self.machine, self.slot());
         let (mut orders, mut responder) = (None::<mpsc::Receiver<PendingOrder>>, None::<oneshot::Sender<Report>>);
         let (mut lists, mut is_inspected) = (machine.nodes.subscribe(), false);
-        let mut deadline = Instant::now() + HUNG_AFTER;
+        let (began, mut running) = (Instant::now(), None);
+        let (mut deadline, is_suspect) = (began + HUNG_AFTER, self.failures.is_suspect(began));
         let mut unmounted = std::pin::pin!(machine.layout.changed(&slot.path, mount));
         loop {
+            if let Some(waiting) = running.take_if(|_| !is_suspect || began.elapsed() >= STABLE_AFTER) {
+                slot.set_running(waiting);
+            }
             if is_inspected && !slot.is_member() && lists.borrow_and_update().as_ref() != Some(nodes) {
                 return End::PeersChanged;
             }
@@ -127,7 +172,7 @@ impl DiskKeeper {
                     }
                     Some(Report::Running { waiting, is_member }) => {
                         slot.set_member(is_member || slot.is_member());
-                        slot.set_running(waiting);
+                        (running, *has_run) = (Some(waiting), true);
                     }
                     Some(response @ (Report::Metrics(_) | Report::HandedOver)) => {
                         // Whoever asked may have given up.
@@ -177,8 +222,4 @@ impl DiskKeeper {
         };
         (Assignment { run: Some(spec), ..self.slot().assignment() }, logs_text)
     }
-}
-
-fn hung() -> String {
-    format!("the disk or its node has not responded for {} s", HUNG_AFTER.as_secs())
 }

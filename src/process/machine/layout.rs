@@ -117,7 +117,10 @@ pub async fn check(config: &Config, disks: &DisksConfig) -> Result<(DiskLayout, 
             return Err(LayoutError::HidesNode(config.data.clone()));
         }
     }
-    problems.into_iter().for_each(|(slot, problem)| slot.fail(problem));
+    for (slot, problem) in problems {
+        slot.stop_awaiting();
+        slot.fail(problem);
+    }
     Ok((layout, slots))
 }
 

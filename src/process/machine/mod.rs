@@ -13,6 +13,7 @@
 
 mod child;
 mod descriptor;
+mod flapping;
 mod keeper;
 mod layout;
 mod message;
@@ -27,9 +28,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_cluster::membership::Dial;
 use holdfast_cluster::worker::Workers;
+use holdfast_wire::id::ClusterId;
 use holdfast_wire::seam::{Listener, Seams};
 use holdfast_wire::transport::{self, Client};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -37,7 +41,7 @@ use tokio_util::task::TaskTracker;
 use self::keeper::DiskKeeper;
 use self::layout::{DiskLayout, MountWatcher};
 use self::message::{Order, Report};
-use self::peers::{NodeList, PeerResolver};
+use self::peers::{NodeList, OwnClusterDial, PeerResolver};
 use self::port::{MachineHandler, PeerPort};
 use self::slot::DiskSlot;
 use crate::cluster::Cluster;
@@ -61,6 +65,8 @@ pub struct Machine {
     listen: SocketAddr,
     /// `None` until the machines in `peers` have been asked once.
     nodes: watch::Sender<Option<NodeList>>,
+    /// The cluster of the last process that has dialled the machine's own address.
+    caller: Mutex<Option<ClusterId>>,
     keepers: TaskTracker,
     stop_nodes: CancellationToken,
     /// The tasks of the peer port, which the nodes need until they have stopped.
@@ -87,6 +93,7 @@ impl Machine {
             port,
             listen,
             nodes: watch::Sender::new(None),
+            caller: Mutex::default(),
             keepers: TaskTracker::new(),
             stop_nodes: CancellationToken::new(),
             servers: TaskTracker::new(),
@@ -112,10 +119,15 @@ impl Machine {
         self.servers.spawn(transport::serve(own, seams.clone(), secret, handler.clone(), handler, stop));
         self.servers.spawn(self.stop_servers.clone().run_until_cancelled_owned(port::route(self.clone())));
         workers.spawn(MountWatcher(self.clone()));
-        workers.spawn(PeerResolver::new(self.clone(), cluster.clone()));
+        workers.spawn(PeerResolver::new(self.clone(), cluster.clone(), client.clone()));
         for at in 0..self.slots.len() {
-            self.keepers.spawn(DiskKeeper::new(self.clone(), at).run());
+            self.keepers.spawn(DiskKeeper::new(self.clone(), at, cluster.clone()).run());
         }
+    }
+
+    /// Reaches only nodes of the cluster that the disks belong to, so that the gateway never serves another.
+    pub fn dial(&self, client: Client) -> Arc<dyn Dial> {
+        Arc::new(OwnClusterDial { client, cluster: self.layout.cluster })
     }
 
     pub fn report(&self) -> MachineReport {
@@ -124,18 +136,20 @@ impl Machine {
         MachineReport { name, address, disks }
     }
 
-    /// Why the machine is not ready. It waits once for each node that was in service, but never for a failed disk.
+    /// Why the machine is not ready. It waits once for each node that was in service, but not for a failed disk. If most
+    /// disks fail, the cause is probably a common one, and a rollout must not go on to the next machine.
     pub fn waiting(&self) -> Option<String> {
-        let reasons: Vec<_> = self.slots.iter().filter_map(DiskSlot::awaited).collect();
+        let mut reasons: Vec<_> = self.slots.iter().filter_map(DiskSlot::awaited).collect();
+        if 2 * self.slots.iter().filter(|slot| slot.has_failed()).count() > self.slots.len() {
+            reasons.extend(self.failures());
+        }
         (!reasons.is_empty()).then(|| reasons.join("; "))
     }
 
-    /// The failed disks with their causes, if there are any.
-    pub fn failures(&self) -> Option<String> {
+    /// The failed disks with their causes.
+    fn failures(&self) -> impl Iterator<Item = String> {
         let failed = self.report().disks.into_iter().filter(|disk| disk.state == DiskState::Failed);
-        let causes: Vec<_> =
-            failed.map(|disk| format!("disk {} has failed: {}", disk.path, disk.detail.unwrap_or_default())).collect();
-        (!causes.is_empty()).then(|| causes.join("; "))
+        failed.map(|disk| format!("disk {} has failed: {}", disk.path, disk.detail.unwrap_or_default()))
     }
 
     /// Adds the metrics of the nodes to those of this process.

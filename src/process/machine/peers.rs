@@ -8,10 +8,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::join_all;
+use holdfast_cluster::membership::Dial;
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_replica::node::HELLO;
+use holdfast_wire::id::ClusterId;
+use holdfast_wire::service::Service;
+use holdfast_wire::transport::{Client, PeerTarget};
 
 use super::Machine;
+use super::port::call_new_nodes;
 use super::slot::DiskSlot;
 use crate::cluster::Cluster;
 use crate::cluster::status::disks::MachineReport;
@@ -47,18 +54,31 @@ impl NodeList {
     }
 }
 
-/// Keeps the machine's [`NodeList`] up to date.
+/// Asks for `cluster` in every handshake, if that is known.
+pub struct OwnClusterDial {
+    pub client: Client,
+    pub cluster: Option<ClusterId>,
+}
+
+impl Dial for OwnClusterDial {
+    fn dial(&self, target: PeerTarget) -> Arc<dyn Service> {
+        self.client.dial(PeerTarget { cluster: target.cluster.or(self.cluster), ..target })
+    }
+}
+
+/// Keeps the machine's [`NodeList`] up to date, and tells its empty nodes of a cluster that has called the machine.
 pub struct PeerResolver {
     machine: Arc<Machine>,
     cluster: Cluster,
+    client: Client,
     /// The last report of each machine, by name.
     known: BTreeMap<String, MachineReport>,
 }
 
 impl PeerResolver {
-    pub fn new(machine: Arc<Machine>, cluster: Cluster) -> Self {
+    pub fn new(machine: Arc<Machine>, cluster: Cluster, client: Client) -> Self {
         let own = machine.report();
-        Self { machine, cluster, known: BTreeMap::from([(own.name.clone(), own)]) }
+        Self { machine, cluster, client, known: BTreeMap::from([(own.name.clone(), own)]) }
     }
 }
 
@@ -77,7 +97,8 @@ impl Worker for PeerResolver {
             // An outdated DNS record may lead to another machine.
             cluster.ask_machine(&peer.address).await.filter(|report| report.name == peer.name)
         });
-        let reports = join_all(reports).await;
+        let (reports, ()) =
+            tokio::join!(join_all(reports), call_new_nodes(&self.machine, &self.client, HELLO, Bytes::new()));
         self.known.extend(reports.into_iter().flatten().map(|report| (report.name.clone(), report)));
         let nodes = Some(NodeList::new(&config.peers, &self.known));
         if *self.machine.nodes.borrow() != nodes {

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use futures::future::{BoxFuture, select_ok};
-use holdfast_replica::node::{HELLO, Hello};
+use futures::future::{BoxFuture, join_all, select_ok};
+use holdfast_replica::node::{HELLO, Hello, INVITE};
 use holdfast_wire::error::CallError;
 use holdfast_wire::handshake::PeerIdentity;
+use holdfast_wire::id::ClusterId;
 use holdfast_wire::seam::{Accepted, Listener, SharedPort, UnroutedConnection};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{
@@ -96,6 +97,20 @@ async fn pass(machine: &Machine, mut connection: UnroutedConnection) -> io::Resu
     descriptor::send(node.as_fd(), socket.as_fd())
 }
 
+/// Calls the nodes that have no identity in the name of the cluster that has called the machine, if one has. A node that
+/// an existing cluster has called never bootstraps another.
+pub async fn call_new_nodes(machine: &Machine, client: &Client, path: &'static str, head: Bytes) {
+    let Some(cluster) = *machine.caller.lock() else { return };
+    let calls = machine.slots.iter().filter(|slot| !slot.is_member()).map(|slot| {
+        let target =
+            PeerTarget { address: slot.address(&machine.config.peer_address), cluster: Some(cluster), node: None };
+        let head = head.clone();
+        // Both kinds of call are repeated.
+        async move { client.ask(&target, path, head, Bytes::new(), HELLO_TIMEOUT).await.is_ok() }
+    });
+    join_all(calls).await;
+}
+
 /// Answers the peers that have dialled the machine's address in `peers`.
 #[derive(Clone)]
 pub struct MachineHandler {
@@ -135,6 +150,7 @@ impl MachineHandler {
         match path {
             MACHINE => Ok(serde_json::to_vec(&self.machine.report()).expect("a report is always encodable").into()),
             HELLO => self.hello().await,
+            INVITE => call_new_nodes(&self.machine, &self.client, INVITE, head).map(|()| Ok(Bytes::new())).await,
             ANNOUNCE => Ok(encode(&self.addresses.answer(decode(&head)?))),
             _ => {
                 if path == HEARTBEATS {
@@ -155,6 +171,10 @@ impl PeerHandler for MachineHandler {
 
 impl IdentityProvider for MachineHandler {
     fn identity(&self) -> PeerIdentity {
-        PeerIdentity { cluster: self.cluster.router().cluster(), node: None }
+        PeerIdentity { cluster: self.cluster.router().cluster().or(self.machine.layout.cluster), node: None }
+    }
+
+    fn called_by(&self, cluster: ClusterId) {
+        *self.machine.caller.lock() = Some(cluster);
     }
 }

@@ -39,6 +39,7 @@ struct SlotState {
     is_member: bool,
     /// Whether the machine's readiness still waits for the node.
     is_awaited: bool,
+    has_ever_failed: bool,
     connections: Option<Arc<UnixStream>>,
     orders: Option<mpsc::Sender<PendingOrder>>,
 }
@@ -51,6 +52,7 @@ impl DiskSlot {
             failed_since_ms: None,
             is_member: false,
             is_awaited: true,
+            has_ever_failed: false,
             connections: None,
             orders: None,
         };
@@ -98,6 +100,10 @@ impl DiskSlot {
         self.state.lock().is_awaited = false;
     }
 
+    pub fn has_failed(&self) -> bool {
+        self.state.lock().disk == DiskState::Failed
+    }
+
     pub fn is_member(&self) -> bool {
         self.state.lock().is_member
     }
@@ -123,7 +129,9 @@ impl DiskSlot {
             tracing::error!(disk = %self.path.display(), node = self.node, cause, "a disk has failed; will retry");
         }
         state.failed_since_ms.get_or_insert_with(|| SystemClock.unix_millis());
-        (state.disk, state.detail, state.is_awaited) = (DiskState::Failed, Some(cause), false);
+        // One crash during the start does not end the wait for the node to catch up.
+        state.is_awaited &= !state.has_ever_failed;
+        (state.disk, state.detail, state.has_ever_failed) = (DiskState::Failed, Some(cause), true);
     }
 
     /// Lets connections and orders reach the node's process, and returns the queue of the orders.

@@ -27,7 +27,7 @@ use rollback_check::RollbackCheck;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::cluster_mismatch::MismatchCheck;
+use super::cluster_mismatch::{MismatchCheck, was_called_from_outside};
 use super::host_factory::HostFactory;
 use super::{Bootstrap, NodeConfig, NodeIdentity};
 use crate::blob::BlobStore;
@@ -214,9 +214,12 @@ impl Host {
         if self.blobs().separate_dir().is_some() {
             workers.spawn(BlobDiskMonitor::new(hosted.health.clone(), hosted.log.clone(), self.blobs().clone()));
         }
-        let (member, stamp) = (hosted.member.clone(), hosted.stamp.clone());
+        let (member, stamp, config) = (hosted.member.clone(), hosted.stamp.clone(), self.config.clone());
         workers.spawn(MismatchCheck {
-            met: Box::new(move || member.view().peers().next().is_some() || stamp.was_called_by(member.cluster())),
+            met: Box::new(move || {
+                member.view().peers().any(|heard| !config.shares_port_with(&heard.heartbeat.node.address))
+                    || was_called_from_outside(&stamp, &config, member.cluster())
+            }),
             health: hosted.health.clone(),
             identity: self.identity.clone(),
             config: self.config.clone(),

@@ -52,8 +52,8 @@ fn prepare() -> Result<Option<(Config, LogConfig, SupervisorLink)>, AnyError> {
     if let Some((own, others)) = found.cluster.zip(spec.cluster).filter(|(own, others)| own != others) {
         return Err(format!("it belongs to cluster {own}, but this machine belongs to cluster {others}").into());
     }
+    probe::start(link.reporter(), &assignment.node, assignment.metadata.as_deref().and_then(Path::parent))?;
     let (config, log) = configure(assignment, spec)?;
-    probe::start(link.reporter())?;
     Ok(Some((config, log, link)))
 }
 

@@ -1,7 +1,7 @@
 //! Syncs one block at intervals, so that a dead or hung disk is noticed even while its node is idle.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,17 +12,18 @@ use crate::command::{FAILED, print_error};
 use crate::process::machine::message::Report;
 
 pub const INTERVAL: Duration = Duration::from_secs(5);
-/// The file is deleted as soon as it is open.
-const PATH: &str = "./disk-probe";
 
-/// Probes the working directory once, and then on a thread that ends the process at the first error.
-pub fn start(reporter: Reporter) -> io::Result<()> {
-    let mut probe = Probe { reporter, file: None };
-    probe.run()?;
+/// Probes the working directory and `metadata` once, and then on a thread that ends the process at the first error.
+pub fn start(reporter: Reporter, node: &str, metadata: Option<&Path>) -> io::Result<()> {
+    let probe = |directory: &Path, what| Probe { path: directory.join(format!(".probe-{node}")), what, file: None };
+    let mut probes = vec![probe(Path::new("."), "a test write".to_owned())];
+    probes.extend(metadata.map(|path| probe(path, format!("a test write to disks-metadata {}", path.display()))));
+    let mut round = move || probes.iter_mut().try_for_each(Probe::run).map(|()| reporter.send(&Report::Responsive));
+    round()?;
     let repeat = move || {
         loop {
             std::thread::sleep(INTERVAL);
-            if let Err(error) = probe.run() {
+            if let Err(error) = round() {
                 print_error(FAILED, &error);
                 std::process::exit(FAILED.into());
             }
@@ -32,26 +33,23 @@ pub fn start(reporter: Reporter) -> io::Result<()> {
 }
 
 struct Probe {
-    reporter: Reporter,
+    /// The file is deleted as soon as it is open.
+    path: PathBuf,
+    what: String,
     file: Option<Arc<dyn File>>,
 }
 
 impl Probe {
     fn run(&mut self) -> io::Result<()> {
-        match self.write() {
-            // A full disk works, and its node can still serve reads and deletes.
-            Err(error) if !file::is_full(error.kind()) => {
-                return Err(io::Error::new(error.kind(), format!("a test write failed: {error}")));
-            }
-            _ => self.reporter.send(&Report::Responsive),
-        }
-        Ok(())
+        // A full disk works, and its node can still serve reads and deletes.
+        let error = self.write().err().filter(|error| !file::is_full(error.kind()));
+        error.map_or(Ok(()), |error| Err(io::Error::new(error.kind(), format!("{} failed: {error}", self.what))))
     }
 
     fn write(&mut self) -> io::Result<()> {
         let file = match &self.file {
             Some(file) => file,
-            None => self.file.insert(create(Path::new(PATH))?),
+            None => self.file.insert(create(&self.path)?),
         };
         file.write_all_at(&[0; file::ALIGNED], 0)?;
         file.sync_data()

@@ -1,5 +1,7 @@
 //! Machines with `disks`: the documented configuration with real mounts, failing disks, and invalid layouts.
 
+mod membership;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,8 +18,8 @@ use http::{Method, StatusCode};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-const PAGE: &str = include_str!("../../../docs/several-disks.md");
-const UNIT: &str = include_str!("../../../packaging/holdfast.service");
+const PAGE: &str = include_str!("../../../../docs/several-disks.md");
+const UNIT: &str = include_str!("../../../../packaging/holdfast.service");
 const ROOT_SECRET: &str = "a-root-secret-for-machines";
 const CLUSTER_SECRET: &str = "a-cluster-secret-for-machines";
 const OBJECT_LEN: usize = 600_000;
@@ -153,7 +155,10 @@ async fn replace_a_disk(cluster: &mut Cluster, mounts: &mut Vec<Mount>) -> Resul
     }
 
     let old = cluster.id_of("host1-disk1", 2).await?;
+    // The node goes on storing fragments until its machine notices the unmount.
     drop(mounts.remove(0));
+    let put = Call::object(Method::PUT, "disks", "after-the-unmount").body(body::make(OBJECTS, OBJECT_LEN));
+    assert_eq!(s3.call(put).await?.status, StatusCode::OK);
     let status = until_failed(cluster, 2, &first, "mounted").await?;
     let named = format!("disk {} of machine host1 has failed (node host1-disk1)", first.display());
     assert!(status["problems"][0].as_str().unwrap().starts_with(&named), "{}", status["problems"]);
@@ -183,7 +188,7 @@ async fn replace_a_disk(cluster: &mut Cluster, mounts: &mut Vec<Mount>) -> Resul
         }
     };
     wait::until("the gateway", READY_WITHIN, is_ready).await?;
-    read_objects(&mut Raw::new(&gateway.at(gateway.ports.s3), cluster.keys().clone(), Duration::from_secs(30))).await?;
+    read_objects(&mut Raw::new(gateway.at(gateway.ports.s3), cluster.keys().clone(), Duration::from_secs(30))).await?;
     assert!(is_empty(&first), "something was written to the unmounted path");
 
     mounts.push(Mount::tmpfs(&first)?);
@@ -210,19 +215,27 @@ async fn the_documented_machines_name_a_failed_disk_and_use_its_replacement() {
     }
 }
 
-async fn refuse_layouts(cluster: &mut Cluster, disk: &Path) -> Result<(), Failure> {
-    let (bound, plain) = (cluster.dir().join("bound"), cluster.dir().join("plain"));
+async fn refuse_layouts(cluster: &mut Cluster, pool: &Path) -> Result<(), Failure> {
+    let [first, second, plain, used] = ["first", "second", "plain", "used"].map(|name| cluster.dir().join(name));
+    let volume = |path: &Path| {
+        let source = pool.join(path.file_name().unwrap());
+        fs::create_dir_all(&source)?;
+        Mount::new(&["--bind", &source.display().to_string()], path)
+    };
+    let _mounts = [volume(&first)?, volume(&second)?, Mount::tmpfs(&used)?];
     fs::create_dir_all(&plain)?;
-    let volume = disk.join("volume");
-    fs::create_dir_all(&volume)?;
-    let _bound = Mount::new(&["--bind", &volume.display().to_string()], &bound)?;
-    for (other, reason) in [(&plain, "no file system is mounted there"), (&bound, "it is on the same file system as")] {
-        set(cluster, 0, "DISKS", list(&[disk, other]));
+    fs::write(used.join("marker"), "")?;
+    for (other, reason) in [
+        (&plain, "no file system is mounted there"),
+        (&used, "a new disk must be empty"),
+        (&second, "it is on the same file system as"),
+    ] {
+        set(cluster, 0, "DISKS", list(&[&first, other]));
         cluster.node(0).start()?;
         assert_eq!(cluster.node(0).ended(READY_WITHIN).await?.code(), Some(2));
         let error = cluster.node(0).log_tail(1);
         assert!(error.contains(&format!("{}: {reason}", other.display())), "{error}");
-        assert!(is_empty(other) && fs::read_dir(disk)?.count() == 1, "something was written");
+        assert!([&first, &second, &plain].iter().all(|path| is_empty(path)), "something was written");
     }
     // With both nodes as voters, the cluster is ready only if mutual TLS works through the shared port.
     set(cluster, 0, "DISKS_CHECK", "mounted");
