@@ -11,6 +11,7 @@ use holdfast_wire::id::GroupId;
 use holdfast_wire::remote::RemoteBucket;
 use tokio::time::Instant;
 
+use super::status::ClusterStatus;
 use super::{Cluster, READ_TIMEOUT, WATCH_INTERVAL};
 
 /// How often the zones of the nodes are fetched. The root leader collects them at the same interval.
@@ -52,8 +53,9 @@ impl Worker for ProblemSampler {
         // A status costs time for every shard, and nothing begins or ends while the cluster is at rest.
         let at_rest = cluster.router.membership().view().is_at_rest(Instant::now());
         if !(std::mem::replace(&mut self.was_at_rest, at_rest) && at_rest)
-            && let Some(status) = cluster.status()
+            && let Some(view) = cluster.view()
         {
+            let status = ClusterStatus::undiagnosed(&view, &mut cluster.since.lock(), cluster.clock.unix_millis());
             let silent = status.nodes.into_iter().filter(|node| !node.alive);
             let calls = silent.map(|node| async move { Some((node.id, cluster.unreachable(&node.address).await?)) });
             let unreachable = join_all(calls).await.into_iter().flatten().collect();

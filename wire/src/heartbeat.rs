@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{ClusterId, GroupId, NodeId};
 use crate::placement::ShardMap;
+use crate::shared_list::SharedList;
 
 /// A node as the cluster knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,8 +89,9 @@ pub struct Heartbeat {
     /// Why it is not ready to serve, if it is not.
     pub not_ready: Option<String>,
     pub load: Load,
-    pub groups: Vec<GroupStatus>,
-    /// The newest layout that the node has applied or received. A heartbeat stream carries each layout only once.
+    /// In ascending order.
+    pub groups: SharedList<GroupStatus>,
+    /// The newest layout that the node has applied or received.
     pub layout: Arc<Layout>,
     /// Whether the disk is too full to accept new objects. Sent in a trailer, which older releases ignore.
     #[serde(skip)]
@@ -99,10 +101,10 @@ pub struct Heartbeat {
     pub custody: bool,
     /// Applied hashes of the node's groups. Sent in the same trailer, so it is empty for older releases.
     #[serde(skip)]
-    pub hashes: Vec<AppliedHash>,
+    pub hashes: SharedList<AppliedHash>,
     /// What the node has synced to disk, per group. Sent in the same trailer.
     #[serde(skip)]
-    pub durable: Vec<DurableMark>,
+    pub durable: SharedList<DurableMark>,
     /// Whether the node has `bootstrap = auto` although the cluster has nodes outside its `peers`. Sent in the same
     /// trailer.
     #[serde(skip)]
@@ -110,7 +112,7 @@ pub struct Heartbeat {
     /// Groups whose Raft heartbeats this heartbeat replaces, in ascending order: those that the node leads and offers
     /// to quiesce, and those in which it has stopped its election timer. Sent next, so it is empty for older releases.
     #[serde(skip)]
-    pub quiescent: Vec<GroupId>,
+    pub quiescent: SharedList<GroupId>,
     /// Whether the node can take part in an upload of fragments. Sent next, so it is false for older releases.
     #[serde(skip)]
     pub takes_fragments: bool,
@@ -132,6 +134,18 @@ pub struct NodeBuild {
 }
 
 impl Heartbeat {
+    pub fn status(&self, group: GroupId) -> Option<&GroupStatus> {
+        self.groups.binary_search_by_key(&group, |status| status.group).ok().map(|at| &self.groups[at])
+    }
+
+    /// Shares the lists that have not changed with an earlier heartbeat. Streams then find that out in constant time.
+    pub fn reuse(&mut self, earlier: &Self) {
+        self.groups.reuse(&earlier.groups);
+        self.hashes.reuse(&earlier.hashes);
+        self.durable.reuse(&earlier.durable);
+        self.quiescent.reuse(&earlier.quiescent);
+    }
+
     pub fn unreadable_in(&self, group: GroupId) -> Option<&UnreadableBlobs> {
         self.unreadable.iter().find(|blobs| blobs.group == group)
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -171,7 +172,7 @@ pub struct ParseVersionIdError;
 /// A bucket's name, valid by the S3 rules for general-purpose buckets.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct BucketName(String);
+pub struct BucketName(Arc<str>);
 
 /// The error for an invalid bucket name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -203,7 +204,7 @@ impl TryFrom<String> for BucketName {
             && text.parse::<std::net::Ipv4Addr>().is_err()
             && !["xn--", "sthree-", "amzn-s3-demo-"].iter().any(|reserved| text.starts_with(reserved))
             && !["-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3"].iter().any(|end| text.ends_with(end));
-        if sound { Ok(Self(text)) } else { Err(BucketNameError) }
+        if sound { Ok(Self(text.into())) } else { Err(BucketNameError) }
     }
 }
 
@@ -216,7 +217,7 @@ impl FromStr for BucketName {
 
 impl From<BucketName> for String {
     fn from(name: BucketName) -> String {
-        name.0
+        name.as_str().to_owned()
     }
 }
 

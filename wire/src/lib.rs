@@ -46,6 +46,7 @@ pub mod request;
 pub mod scrub;
 pub mod seam;
 pub mod service;
+pub mod shared_list;
 pub mod split;
 mod trailing;
 pub mod transport;

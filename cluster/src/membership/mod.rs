@@ -312,4 +312,6 @@ fn is_misdirected(heartbeat: &Heartbeat, source: &HeartbeatSource) -> bool {
 }
 
 #[cfg(test)]
+mod size_tests;
+#[cfg(test)]
 mod tests;

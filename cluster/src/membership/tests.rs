@@ -239,6 +239,9 @@ async fn the_highest_term_leads_and_ones_own_word_beats_hearsay() {
     expect(&view, 1, 5);
     view = step(&view, claims(&fleet, 3, RaftRole::Leader, None, 10), "n3");
     expect(&view, 3, 10);
+    let mut left = fleet.node(3).heartbeat();
+    left.groups.truncate(1);
+    expect(&step(&view, left, "n3"), 1, 5);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 //! The cluster state derived from heartbeats: an immutable view, and the pure function that applies a heartbeat to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,8 +68,7 @@ impl KnownNode {
 
     /// The status that the node last reported for `group`.
     pub fn status(&self, group: GroupId) -> Option<&GroupStatus> {
-        let groups = &self.heard.as_ref()?.heartbeat.groups;
-        groups.binary_search_by_key(&group, |status| status.group).ok().map(|at| &groups[at])
+        self.heard.as_ref()?.heartbeat.status(group)
     }
 }
 
@@ -255,7 +254,6 @@ impl MembershipView {
         let (cluster, id) = (heartbeat.cluster, heartbeat.node.id);
         let mut next = self.clone();
         next.cluster = Some(cluster);
-        heartbeat.groups.sort_unstable_by_key(|status| status.group);
 
         let newer = heartbeat.layout.version > self.layout.version || self.cluster.is_none();
         if newer {
@@ -279,7 +277,13 @@ impl MembershipView {
         };
         let link_lost = before.is_some_and(|node| node.link_lost && !fits(&own));
         let said_before = before.and_then(|node| node.heard.as_ref()).map(|heard| &*heard.heartbeat);
-        let same_claims = said_before.is_some_and(|said| claims(said).eq(claims(&heartbeat)));
+        let mut disputed = Vec::new();
+        if said_before.is_none_or(|said| !said.groups.is_same(&heartbeat.groups)) {
+            if !heartbeat.groups.is_sorted_by_key(|status| status.group) {
+                heartbeat.groups.sort_unstable_by_key(|status| status.group);
+            }
+            disputed = changed_claims(said_before, &heartbeat);
+        }
         let same_node = said_before.is_some_and(|said| said.node == heartbeat.node);
         let listed = before.is_some_and(|node| node.listed);
         let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at: now, lost: false, source };
@@ -300,12 +304,29 @@ impl MembershipView {
         let count = next.nodes.len();
         next.nodes.retain(|_, node| node.listed || node.alive(now));
         let mut material = newer || !was_known || !same_node || was_ready != Some(is_ready);
-        // Most heartbeats change nothing about any group, and cost nothing per group of the cluster.
-        if !same_claims || next.nodes.len() < count {
-            next.leaders = Arc::new(leaders(next.nodes.values()));
-            material |= next.leaders != self.leaders;
+        if next.nodes.len() < count {
+            disputed.extend(self.leaders.keys());
+        }
+        // The failure of one machine causes hundreds of elections, so only the groups concerned are looked at.
+        for group in disputed {
+            material |= next.review_leader(group);
         }
         Ok((next, material))
+    }
+
+    /// Adopts the claim with the highest term. Returns whether the group's leader or term has changed.
+    fn review_leader(&mut self, group: GroupId) -> bool {
+        let best = self.nodes.iter().filter_map(|(id, node)| claim(*id, node.status(group)?)).max();
+        let leader = best.map(|(term, _, node)| Leader { node, term });
+        if leader == self.leader(group) {
+            return false;
+        }
+        let leaders = Arc::make_mut(&mut self.leaders);
+        match leader {
+            Some(leader) => leaders.insert(group, leader),
+            None => leaders.remove(&group),
+        };
+        true
     }
 
     /// The view after a shard has reported its split; `None` if the split is already known.
@@ -333,19 +354,24 @@ impl MembershipView {
     }
 }
 
-/// The leader and term of each group according to one node, and whether that node is itself the leader.
-fn claims(heartbeat: &Heartbeat) -> impl Iterator<Item = (GroupId, (u64, bool, NodeId))> {
-    heartbeat.groups.iter().filter_map(|status| {
-        let own = status.role == RaftRole::Leader;
-        Some((status.group, (status.term, own, if own { heartbeat.node.id } else { status.leader? })))
-    })
+/// The term and the leader of a group according to node `by`. A node's claim about itself sorts above those of others.
+fn claim(by: NodeId, status: &GroupStatus) -> Option<(u64, bool, NodeId)> {
+    let own = status.role == RaftRole::Leader;
+    Some((status.term, own, if own { by } else { status.leader? }))
 }
 
-/// Picks the claim with the highest term for each group. A node's claim about itself wins over those of other nodes.
-fn leaders<'a>(nodes: impl Iterator<Item = &'a KnownNode>) -> BTreeMap<GroupId, Leader> {
-    let mut best: BTreeMap<GroupId, (u64, bool, NodeId)> = BTreeMap::new();
-    for (group, claim) in nodes.filter_map(|node| node.heard.as_ref()).flat_map(|heard| claims(&heard.heartbeat)) {
-        best.entry(group).and_modify(|known| *known = (*known).max(claim)).or_insert(claim);
+fn claims(heartbeat: &Heartbeat) -> impl Iterator<Item = (GroupId, (u64, bool, NodeId))> {
+    heartbeat.groups.iter().filter_map(|status| Some((status.group, claim(heartbeat.node.id, status)?)))
+}
+
+/// The groups for which a node claims something else than before.
+fn changed_claims(before: Option<&Heartbeat>, now: &Heartbeat) -> Vec<GroupId> {
+    if before.is_some_and(|before| claims(before).eq(claims(now))) {
+        return Vec::new();
     }
-    best.into_iter().map(|(group, (term, _, node))| (group, Leader { node, term })).collect()
+    let (before, now): (BTreeSet<_>, BTreeSet<_>) =
+        (before.into_iter().flat_map(claims).collect(), claims(now).collect());
+    let mut groups: Vec<GroupId> = before.symmetric_difference(&now).map(|(group, _)| *group).collect();
+    groups.dedup();
+    groups
 }

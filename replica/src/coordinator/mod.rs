@@ -4,6 +4,7 @@
 pub mod buckets;
 mod erasure;
 pub mod format;
+pub mod inventory;
 pub mod join;
 pub mod quota;
 pub mod request;

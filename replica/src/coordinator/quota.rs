@@ -53,8 +53,7 @@ pub async fn share_out(
     {
         return Ok(false);
     }
-    let buckets = coordinator.member.group(GroupId::ROOT)?.index().buckets();
-    let Some(found) = buckets.iter().find(|found| found.id == bucket) else { return Ok(true) };
+    let Some(found) = coordinator.member.group(GroupId::ROOT)?.index().bucket(bucket) else { return Ok(true) };
     let Some(quota) = found.configuration.quota.filter(|_| found.state == BucketState::Active) else { return Ok(true) };
     let _all = coordinator.all_shards_mapped(deadline).await?;
     let CommandOutcome::Round(round) = propose(&coordinator.member, None, RootCommand::BeginRound, deadline).await?

@@ -8,8 +8,8 @@
 //!
 //! Node heartbeats list the groups that are not `Active`, and take the place of those groups' Raft heartbeats: a
 //! follower starts an election as long after the last one as it would after the last Raft heartbeat. A release that
-//! lists no groups keeps its leader in `Offering`, which still sends Raft heartbeats. Timers only affect liveness: no
-//! read or commit relies on a lease.
+//! lists no groups keeps its leader in `Offering`, which still sends Raft heartbeats. Followers that are down do not
+//! count while a quorum is alive. Timers only affect liveness: no read or commit relies on a lease.
 
 use std::time::Duration;
 
@@ -38,9 +38,9 @@ enum QuiescencePhase {
 pub enum GroupObservation {
     /// The replica leads.
     Leader {
-        /// All members are voters and have the whole log, and all of it is committed.
+        /// All members are voters, the live ones have the whole log, and all of it is committed.
         settled: bool,
-        /// Every other member is alive and lists the group.
+        /// A quorum is alive, and every live follower lists the group.
         followers_quiescent: bool,
         /// When the last request was sent that a quorum has acknowledged.
         quorum_ack: Option<Instant>,

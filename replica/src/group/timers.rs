@@ -122,15 +122,17 @@ impl RaftGroup {
             return GroupObservation::Other { listed: listed.map(|heard| heard.at) };
         };
         let membership = metrics.membership_config.membership();
-        let followers = || membership.voter_ids().map(NodeId).filter(|voter| *voter != self.own);
+        // A voter that is down has no use for Raft heartbeats. Its first node heartbeat resumes them.
+        let is_live_follower = |voter: &NodeId| *voter != self.own && view.alive(*voter, now).is_some();
+        let followers = || membership.voter_ids().map(NodeId).filter(is_live_follower);
+        let has_quorum = 2 * (followers().count() + 1) > membership.voter_ids().count();
         let has_log = |node: NodeId| replication.get(&node.0).is_some_and(|at| at.is_some_and(|id| id.index == last));
         GroupObservation::Leader {
             settled: committed
                 && membership.get_joint_config().len() == 1
                 && membership.learner_ids().next().is_none()
                 && followers().all(has_log),
-            followers_quiescent: followers()
-                .all(|node| view.alive(node, now).is_some() && agreeing(node, RaftRole::Follower).is_some()),
+            followers_quiescent: has_quorum && followers().all(|node| agreeing(node, RaftRole::Follower).is_some()),
             quorum_ack: quorum_ack(&metrics),
         }
     }

@@ -6,6 +6,7 @@
 
 pub mod apply;
 mod batch;
+mod bucket_pool;
 mod checkpoints;
 mod chunk;
 mod coding;
@@ -43,14 +44,15 @@ pub mod transplant;
 mod versions;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 pub use apply::{Effects, add_node, check_codable, check_replicas};
+pub use bucket_pool::BucketPool;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::heartbeat::Layout;
-use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, GroupId, ObjectKey, UploadId};
+use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, ObjectKey, UploadId};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Part, Upload};
 use holdfast_wire::placement::HashRange;
@@ -150,6 +152,7 @@ struct IndexInner {
     halving: Mutex<Option<SplitBuilder>>,
     newborn: Mutex<Option<Index>>,
     checkpoints: Mutex<checkpoints::Checkpoints>,
+    bucket_pool: OnceLock<BucketPool>,
 }
 
 struct IndexWriter {
@@ -200,6 +203,7 @@ impl Index {
             halving: Mutex::default(),
             newborn: Mutex::default(),
             checkpoints: Mutex::default(),
+            bucket_pool: OnceLock::new(),
         }))
     }
 
@@ -284,6 +288,10 @@ impl Index {
         }
         inner.engine.write(batch, Durability::Buffered)?;
 
+        let mut resident = resident;
+        if let Some(pool) = inner.bucket_pool.get() {
+            resident.buckets.values_mut().flatten().for_each(|bucket| pool.share(bucket));
+        }
         inner.checkpoints.lock().applied(position.index, progress.hash);
         if let Some((request, at_ms)) = entering {
             let mut requests = inner.requests.write();
@@ -332,6 +340,11 @@ impl Index {
     /// The shard's hash range. `None` means that it accepts every key.
     pub fn range(&self) -> Option<HashRange> {
         self.0.state.read().resident.shard.map(|shard| shard.range)
+    }
+
+    /// The epoch of the map entry from which the shard has its range.
+    pub fn range_epoch(&self) -> Option<Epoch> {
+        self.0.state.read().resident.shard.map(|shard| shard.epoch)
     }
 
     /// The shard's parent and its latest child.
@@ -394,6 +407,11 @@ impl Index {
     /// A bucket's usage in this shard.
     pub fn usage(&self, bucket: BucketId) -> Usage {
         self.0.state.read().resident.usage.get(&bucket).copied().unwrap_or_default()
+    }
+
+    /// The usage of all buckets in this shard together.
+    pub fn total_usage(&self) -> Usage {
+        self.0.state.read().resident.total_usage
     }
 
     /// The usage of every bucket in this shard.

@@ -22,6 +22,8 @@ pub struct Resident {
     pub buckets: BTreeMap<BucketId, Arc<Bucket>>,
     pub names: BTreeMap<BucketName, BucketId>,
     pub usage: BTreeMap<BucketId, Usage>,
+    /// The sum of `usage`.
+    pub total_usage: Usage,
     /// The number and size of retained deleted objects.
     pub kept: RetainedUsage,
     /// The shard's hash range and epoch. `None` means that it accepts every key.
@@ -118,10 +120,11 @@ impl Resident {
             }
         }
         for (id, usage) in changes.usage {
-            match usage {
+            let before = match usage {
                 Some(usage) => self.usage.insert(id, usage),
                 None => self.usage.remove(&id),
             };
+            self.total_usage = self.total_usage.less(before.unwrap_or_default()).plus(usage.unwrap_or_default());
         }
         for (id, feed) in changes.feeds {
             match feed {

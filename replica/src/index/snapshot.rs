@@ -187,7 +187,10 @@ impl Installer {
         self.batch.push(Mutation::Put(KeySpace::Records, self.whole(&applied_key), value));
         let inner = &self.index.0;
         inner.engine.write(std::mem::take(&mut self.batch), Durability::Buffered)?;
-        let state = IndexState::load(&*inner.engine, inner.group, self.generation)?;
+        let mut state = IndexState::load(&*inner.engine, inner.group, self.generation)?;
+        if let Some(pool) = inner.bucket_pool.get() {
+            pool.share_all(&mut state.resident);
+        }
         let requests = Requests::load(GroupRows::new(&*inner.engine, self.prefix))?;
         self.index.replace(
             state,

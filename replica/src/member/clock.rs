@@ -7,6 +7,7 @@ use std::sync::Arc;
 use holdfast_cluster::membership::Membership;
 use holdfast_wire::heartbeat::CLOCK_UNKNOWN;
 use holdfast_wire::seam::Clock;
+use tokio::time::Instant;
 
 /// The clock that timestamps commands: the node's own, unless the majority disagrees.
 pub struct ClusterClock {
@@ -17,9 +18,9 @@ pub struct ClusterClock {
 impl ClusterClock {
     /// The current time on each node that has reported its clock, extrapolated from its last heartbeat.
     pub fn all(&self) -> Vec<u64> {
-        let view = self.membership.view();
+        let (view, now) = (self.membership.view(), Instant::now());
         let told = view.peers().filter(|heard| heard.heartbeat.clock_ms != CLOCK_UNKNOWN);
-        let others = told.map(|heard| heard.heartbeat.clock_ms + heard.at.elapsed().as_millis() as u64);
+        let others = told.map(|heard| heard.heartbeat.clock_ms + now.duration_since(heard.at).as_millis() as u64);
         others.chain([self.own.unix_millis()]).collect()
     }
 }

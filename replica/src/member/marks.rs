@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use holdfast_wire::heartbeat::DurableMark;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::shared_list::SharedList;
 use parking_lot::Mutex;
 
 use super::Member;
@@ -16,32 +17,47 @@ use crate::raft::types;
 /// The path of a node's request for the marks that a peer has seen of it. The head is its [`NodeId`].
 pub const MARKS: &str = "/marks";
 
-/// The marks of each peer, by group.
+/// The marks of each peer.
 #[derive(Default)]
-pub struct PeerMarks(Mutex<BTreeMap<NodeId, BTreeMap<GroupId, DurableMark>>>);
+pub struct PeerMarks(Mutex<BTreeMap<NodeId, SeenMarks>>);
+
+#[derive(Default)]
+struct SeenMarks {
+    highest: BTreeMap<GroupId, DurableMark>,
+    /// The marks in the last heartbeat that was collected. An idle peer repeats them.
+    collected: SharedList<DurableMark>,
+}
+
+impl SeenMarks {
+    fn raise(&mut self, mark: DurableMark) {
+        let known = self.highest.entry(mark.group).or_insert(mark);
+        (known.term, known.index) = (known.term.max(mark.term), known.index.max(mark.index));
+    }
+}
 
 impl PeerMarks {
     /// Handles [`MARKS`].
     pub fn of(&self, member: &Member, node: NodeId) -> Vec<DurableMark> {
         self.collect(member);
-        self.0.lock().get(&node).map(|marks| marks.values().copied().collect()).unwrap_or_default()
+        self.0.lock().get(&node).map(|seen| seen.highest.values().copied().collect()).unwrap_or_default()
     }
 
     /// Takes marks from heartbeats and, in the groups that this node leads, from the followers' acknowledgements, which
     /// are more recent.
     pub fn collect(&self, member: &Member) {
         let mut marks = self.0.lock();
-        let mut raise = |node: NodeId, mark: DurableMark| {
-            let known = marks.entry(node).or_default().entry(mark.group).or_insert(mark);
-            (known.term, known.index) = (known.term.max(mark.term), known.index.max(mark.index));
-        };
         for heard in member.view().peers() {
-            heard.heartbeat.durable.iter().for_each(|mark| raise(heard.heartbeat.node.id, *mark));
+            let (seen, reported) = (marks.entry(heard.heartbeat.node.id).or_default(), &heard.heartbeat.durable);
+            if !seen.collected.is_same(reported) {
+                reported.iter().for_each(|mark| seen.raise(*mark));
+                seen.collected = reported.clone();
+            }
         }
         for group in member.groups().iter().filter(|group| group.leads()) {
             let committed = committed(group);
             for (node, matched) in group.member_facts().into_iter().flat_map(|facts| facts.matched) {
-                raise(node, DurableMark { group: group.id(), term: 0, index: matched.min(committed) });
+                let mark = DurableMark { group: group.id(), term: 0, index: matched.min(committed) };
+                marks.entry(node).or_default().raise(mark);
             }
         }
     }

@@ -121,5 +121,5 @@ impl HostFactory {
 /// The heartbeat of a node with an injected crash: its identity, but no state that other nodes could rely on.
 fn last_heartbeat(last: Heartbeat) -> Heartbeat {
     let not_ready = Some(faults::CRASHED.to_owned());
-    Heartbeat { not_ready, groups: Vec::new(), hashes: Vec::new(), clock_ms: CLOCK_UNKNOWN, ..last }
+    Heartbeat { not_ready, groups: Default::default(), hashes: Default::default(), clock_ms: CLOCK_UNKNOWN, ..last }
 }

@@ -12,7 +12,6 @@ use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, UnreadableBlobs};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::{Clock, split_disk};
-use holdfast_wire::usage::Usage;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -56,10 +55,20 @@ pub struct Reporter {
     pub load: LoadMeter,
     pub settings: ReportedSettings,
     pub grid: Grid,
-    /// The last periodic heartbeat and the tick that it was built for. All streams share it.
-    pub periodic: Mutex<Option<(Instant, Heartbeat)>>,
+    /// The last heartbeat that was built for a stream. The other streams send it on the same occasion.
+    pub latest: Mutex<Option<(Occasion, Heartbeat)>>,
     /// Ends all heartbeat streams.
     pub ended: CancellationToken,
+}
+
+/// Why a heartbeat is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// A stream has been opened. Its first heartbeat must not be older than the request.
+    Subscription,
+    Tick(Instant),
+    /// The count of [`NodeHealth::changes`].
+    Change(u64),
 }
 
 /// The settings that reports depend on.
@@ -115,7 +124,7 @@ impl Reporter {
             clock_ms: self.clock.unix_millis(),
             not_ready: self.not_ready(),
             load: self.load.load(&*self.files, &self.blobs, self.sync_us()),
-            groups: statuses,
+            groups: statuses.into(),
             full: self.health.is_disk_full(),
             custody: true,
             hashes: groups.iter().flat_map(|group| group.index().hashes()).collect(),
@@ -129,12 +138,18 @@ impl Reporter {
         }
     }
 
-    /// The heartbeat of a tick, which is built only once. Without a tick, it is built now.
-    fn heartbeat_for(&self, tick: Option<Instant>) -> Heartbeat {
-        let Some(tick) = tick else { return self.heartbeat() };
-        let mut periodic = self.periodic.lock();
-        periodic.take_if(|(built_for, _)| *built_for != tick);
-        periodic.get_or_insert_with(|| (tick, self.heartbeat())).1.clone()
+    /// The heartbeat of a tick or a change is built only once, however many processes listen.
+    fn heartbeat_for(&self, occasion: Occasion) -> Heartbeat {
+        let mut latest = self.latest.lock();
+        let earlier = latest.take_if(|(built_for, _)| *built_for != occasion || occasion == Occasion::Subscription);
+        let build = || {
+            let mut heartbeat = self.heartbeat();
+            if let Some((_, earlier)) = &earlier {
+                heartbeat.reuse(earlier);
+            }
+            (occasion, heartbeat)
+        };
+        latest.get_or_insert_with(build).1.clone()
     }
 
     /// Whether this node and its peers would create a second cluster if they lost their disks while the other nodes are
@@ -165,8 +180,7 @@ impl Reporter {
         let groups = self.member.groups();
         let held = groups.iter().map(|group| {
             let kept = group.index().kept();
-            let all =
-                group.index().usages().into_iter().fold(Usage::default(), |sum, one| sum.plus(one.usage)).weight();
+            let all = group.index().total_usage().weight();
             GroupFigures {
                 group: group.id(),
                 rows: all.objects + kept.objects,
@@ -204,19 +218,19 @@ impl Reporter {
     /// A stream of heartbeats: at regular intervals, and at once when something changes.
     pub fn heartbeats(self: &Arc<Self>) -> BoxStream<'static, Heartbeat> {
         let (state, grid) = ((Arc::downgrade(self), self.health.changes(), None), self.grid);
-        futures::stream::unfold(state, move |(reporter, mut changes, mut tick)| async move {
-            if let Some(due) = tick {
-                tokio::select! {
-                    () = sleep_until(due) => {}
+        futures::stream::unfold(state, move |(reporter, mut changes, tick)| async move {
+            let occasion = match tick {
+                None => Occasion::Subscription,
+                Some(due) => tokio::select! {
+                    () = sleep_until(due) => Occasion::Tick(due),
                     changed = changes.changed() => {
                         changed.ok()?;
                         sleep(HEARTBEAT_GAP).await;
-                        changes.borrow_and_update();
-                        tick = None;
+                        Occasion::Change(*changes.borrow_and_update())
                     }
-                }
-            }
-            let heartbeat = reporter.upgrade()?.heartbeat_for(tick);
+                },
+            };
+            let heartbeat = reporter.upgrade()?.heartbeat_for(occasion);
             Some((heartbeat, (reporter, changes, Some(grid.after(HEARTBEAT_INTERVAL)))))
         })
         .take_until(self.ended.clone().cancelled_owned())

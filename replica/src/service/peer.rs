@@ -23,6 +23,7 @@ use super::place;
 use super::upload::{self, RECLAIM};
 use super::{Handler, snapshot};
 use crate::blob::{peer as blob_peer, verbatim};
+use crate::coordinator::inventory::{INVENTORY, inventory};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::fetch::{self, BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
@@ -67,6 +68,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         ROUND => round(handler, head).boxed(),
         MARKS => async move { Ok((encode(&handler.marks.of(&handler.member, decode(&head)?)), Body::empty())) }.boxed(),
         SHARD => shard(handler, head).boxed(),
+        INVENTORY => async move { Ok((encode(&inventory(&handler.member, decode(&head)?)?), Body::empty())) }.boxed(),
         ABORT_BATCH => async move {
             let aborted = abort_batch(&handler.member, decode(&head)?).await?;
             Ok((encode(&aborted), Body::empty()))

@@ -49,7 +49,7 @@ impl Worker for DivergenceCheck {
         for &(group, applied) in &self.earlier {
             let Some(ballot) = self.member.group(group).ok().and_then(|group| group.log().ballot()) else { continue };
             let is_short = |leader: &Heartbeat| {
-                let status = leader.groups.iter().find(|status| status.group == group);
+                let status = leader.status(group);
                 status.is_some_and(|it| it.role == RaftRole::Leader && it.term >= ballot.term && it.last_log < applied)
             };
             if self.divergence.check(group).is_ok()

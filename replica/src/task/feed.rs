@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
-use holdfast_wire::bucket::{AckMode, Bucket};
+use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedSettings, FeedStatus};
 use holdfast_wire::format::HISTORY_FORMAT;
@@ -110,9 +110,13 @@ impl GroupWorker for HistoryUpgrader {
     const INTERVAL: Duration = INTERVAL;
 
     fn is_due(&self, group: &RaftGroup) -> bool {
-        let is_primary = |bucket: &Arc<Bucket>| SiteRole::of(bucket).is_some_and(SiteRole::sends_to_standby);
         let index = group.index();
-        index.has_feeds() && !index.records_resumptions() && group.leads() && index.buckets().iter().any(is_primary)
+        let is_primary =
+            |id| index.bucket(id).and_then(|bucket| SiteRole::of(&bucket)).is_some_and(SiteRole::sends_to_standby);
+        index.has_feeds()
+            && !index.records_resumptions()
+            && group.leads()
+            && index.feeds().iter().any(|(id, _)| is_primary(*id))
     }
 
     async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {

@@ -15,9 +15,10 @@ use holdfast_wire::id::{BucketId, GroupId};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use crate::coordinator::{Coordinator, buckets, propose, push};
+use crate::coordinator::inventory::ShardSurvey;
+use crate::coordinator::{Coordinator, buckets, propose};
 use crate::group::RaftGroup;
-use crate::index::command::{Command, CommandOutcome, RootCommand};
+use crate::index::command::{CommandOutcome, RootCommand};
 use crate::member::Member;
 
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -42,12 +43,14 @@ pub struct RootWorker {
 #[derive(Default)]
 struct RootProgress {
     bootstrapped: bool,
-    ranges_set: bool,
+    /// The survey of the shards, while it is under way.
+    survey: Option<ShardSurvey>,
+    surveyed: bool,
     /// The revision of each bucket that is `Creating`, `Deleting` or not in every shard, and since when.
     unfinished: BTreeMap<BucketId, (u64, Instant)>,
     /// Whether every bucket has been installed in every shard.
     all_installed: bool,
-    /// The buckets that have been installed so far. Thousands of buckets take more than one round.
+    /// The buckets that the shards had already, or have been given so far. That can take more than one round.
     installed: BTreeSet<BucketId>,
     /// The applied index at which the last round left nothing to do.
     settled_at: Option<u64>,
@@ -82,18 +85,15 @@ impl RootWorker {
             }
             self.state.bootstrapped = true;
         }
-        if !self.state.ranges_set {
-            for place in root.index().layout().map.shards() {
-                if let Some(range) = place.range {
-                    push(member, place.group, &Command::SetRange { range, epoch: place.epoch }, deadline).await?;
-                }
-            }
-            self.state.ranges_set = true;
-        }
         for node in &member.layout().nodes {
             if let Some(node) = changed_info(member, node) {
                 propose(member, None, RootCommand::UpdateNode { node }, deadline).await?;
             }
+        }
+        if !self.state.surveyed {
+            let survey = self.state.survey.get_or_insert_with(|| ShardSurvey::new(root.index()));
+            self.state.installed = survey.finish(&self.coordinator, deadline).await?;
+            (self.state.survey, self.state.surveyed) = (None, true);
         }
         self.finish_buckets(root, deadline).await?;
         self.end_listening(root, deadline).await?;
@@ -101,7 +101,7 @@ impl RootWorker {
         Ok(())
     }
 
-    /// Completes interrupted bucket operations. After a change of leader, also installs every bucket in every shard.
+    /// Completes interrupted bucket operations. After a change of leader, also installs the buckets that a shard lacks.
     async fn finish_buckets(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
         let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().buckets());
         let is_finished = |bucket: &Bucket| bucket.state == BucketState::Active && coordinator.is_installed(bucket);

@@ -1,5 +1,7 @@
 //! Builds the nodes and groups of the status from heartbeats.
 
+use std::collections::BTreeMap;
+
 use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, Load, RaftRole};
 use holdfast_wire::id::{Epoch, GroupId, NodeId};
@@ -63,23 +65,24 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
     nodes
 }
 
-/// The reports on a group from current nodes, with their age in milliseconds.
-fn reports(view: &ClusterView, group: GroupId) -> impl Iterator<Item = (&Heartbeat, &GroupStatus, u64)> {
-    view.heartbeats
-        .iter()
-        .filter(|(heartbeat, _)| view.layout.nodes.iter().any(|node| node.id == heartbeat.node.id))
-        .filter_map(move |(heartbeat, age)| {
-            Some((heartbeat, heartbeat.groups.iter().find(|g| g.group == group)?, *age))
-        })
+/// A node's heartbeat, its status of one group, and whether the node is alive.
+type Report<'a> = (&'a Heartbeat, &'a GroupStatus, bool);
+
+/// The reports of the current nodes on all their groups.
+fn reports(view: &ClusterView) -> impl Iterator<Item = Report<'_>> {
+    let is_current = |id: NodeId| view.layout.nodes.iter().any(|node| node.id == id);
+    let current = view.heartbeats.iter().filter(move |(by, _)| is_current(by.node.id));
+    current.flat_map(|(by, age)| by.groups.iter().map(move |status| (by, status, is_alive(*age))))
 }
 
 /// The leader of a group: the live member that claims leadership in the highest term.
 pub fn leader(view: &ClusterView, group: GroupId) -> Option<NodeId> {
-    let alive = reports(view, group).filter(|(_, _, age)| is_alive(*age));
-    alive
-        .filter(|(_, status, _)| status.role == RaftRole::Leader)
-        .max_by_key(|(_, status, _)| status.term)
-        .map(|(heartbeat, _, _)| heartbeat.node.id)
+    leader_among(reports(view).filter(|(_, status, _)| status.group == group))
+}
+
+fn leader_among<'a>(reports: impl Iterator<Item = Report<'a>>) -> Option<NodeId> {
+    let claims = reports.filter(|(_, status, alive)| *alive && status.role == RaftRole::Leader);
+    claims.max_by_key(|(_, status, _)| status.term).map(|(by, _, _)| by.node.id)
 }
 
 /// The replication factor, or fewer if the cluster has had fewer nodes since its bootstrap. A split also raises a shard's
@@ -96,11 +99,20 @@ fn copies_wanted(view: &ClusterView, place: &GroupPlacement) -> usize {
     unchanged.map_or(usize::MAX, |place| place.voters.len()).min(copies)
 }
 
-/// The status of one group of the shard map.
-pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
-    let live = || reports(view, place.group).filter(|(_, _, age)| is_alive(*age));
+/// The status of every group of the shard map.
+pub fn groups(view: &ClusterView) -> Vec<RaftGroupView> {
+    let mut by_group: BTreeMap<GroupId, Vec<Report<'_>>> = BTreeMap::new();
+    for report @ (_, status, _) in reports(view) {
+        by_group.entry(status.group).or_default().push(report);
+    }
+    let places = view.layout.map.groups.iter();
+    places.map(|place| group(view, place, by_group.get(&place.group).map_or(&[], Vec::as_slice))).collect()
+}
+
+fn group(view: &ClusterView, place: &GroupPlacement, reports: &[Report<'_>]) -> RaftGroupView {
+    let live = || reports.iter().filter(|(_, _, alive)| *alive);
     let newest = live().max_by_key(|(_, status, _)| (status.role == RaftRole::Leader, status.term, status.last_log));
-    let mut members: Vec<_> = reports(view, place.group).map(|(by, status, _)| member(by, status)).collect();
+    let mut members: Vec<_> = reports.iter().map(|(by, status, _)| member(by, status)).collect();
     members.sort_by_key(|member| member.node);
     // A member with an empty log knows no voters. Only during the bootstrap does that mean that there are none.
     let reported = newest.map(|(_, status, _)| &status.voters);
@@ -110,7 +122,7 @@ pub fn group(view: &ClusterView, place: &GroupPlacement) -> RaftGroupView {
         kind: if place.group == GroupId::ROOT { "root" } else { "shard" }.to_owned(),
         range: place.range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
         epoch: place.epoch.0,
-        leader: leader(view, place.group).map(|id| id.0),
+        leader: leader_among(reports.iter().copied()).map(|id| id.0),
         term: live().map(|(_, status, _)| status.term).max().unwrap_or(0),
         arriving: place.voters.iter().filter(|id| !voters.contains(id)).map(|id| id.0).collect(),
         copies: 0,

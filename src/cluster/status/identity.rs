@@ -23,9 +23,15 @@ impl ClusterStatus {
     }
 
     fn diagnose_divergence(&mut self, heartbeats: &[&Heartbeat]) {
+        // Names are collected only where hashes differ, because a large cluster reports tens of thousands.
+        let mut hashes: Vec<(u32, u64, u64)> =
+            heartbeats.iter().flat_map(|it| &it.hashes).map(|at| (at.group.0, at.index, at.hash)).collect();
+        hashes.sort_unstable();
+        let differ = |pair: &&[(u32, u64, u64)]| (pair[0].0, pair[0].1) == (pair[1].0, pair[1].1) && pair[0] != pair[1];
+        let disputed: BTreeSet<u32> = hashes.windows(2).filter(differ).map(|pair| pair[0].0).collect();
         let mut reported: BTreeMap<(GroupId, u64), BTreeMap<u64, BTreeSet<&str>>> = BTreeMap::new();
         for heartbeat in heartbeats {
-            for at in &heartbeat.hashes {
+            for at in heartbeat.hashes.iter().filter(|at| disputed.contains(&at.group.0)) {
                 reported
                     .entry((at.group, at.index))
                     .or_default()

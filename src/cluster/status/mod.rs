@@ -247,6 +247,17 @@ impl ClusterStatus {
 
     /// The status at `now_ms`, in Unix milliseconds. Updates the history.
     pub fn seen(view: &ClusterView, since: &mut StatusHistory, now_ms: u64) -> ClusterStatus {
+        let mut status = Self::undiagnosed(view, since, now_ms);
+        status.add_disks(&since.machines);
+        status.diagnose();
+        status.diagnose_placement(&since.replacements, since.growth);
+        status.add_rebuilds(&since.rebuilds, now_ms);
+        status.diagnose_identities(view);
+        status
+    }
+
+    /// Like [`seen`](Self::seen), but only with the nodes and groups, which is all that the history needs.
+    pub(super) fn undiagnosed(view: &ClusterView, since: &mut StatusHistory, now_ms: u64) -> ClusterStatus {
         let mut status = ClusterStatus {
             cluster: view.cluster.to_string(),
             health: Health::Ok,
@@ -256,7 +267,7 @@ impl ClusterStatus {
             todo: Vec::new(),
             nodes: facts::nodes(view),
             disks: Vec::new(),
-            groups: view.layout.map.groups.iter().map(|place| facts::group(view, place)).collect(),
+            groups: facts::groups(view),
             rebuilds: Vec::new(),
             storage: None,
             unreadable: Vec::new(),
@@ -265,11 +276,6 @@ impl ClusterStatus {
             replication: Vec::new(),
         };
         since.update(&mut status, now_ms);
-        status.add_disks(&since.machines);
-        status.diagnose();
-        status.diagnose_placement(&since.replacements, since.growth);
-        status.add_rebuilds(&since.rebuilds, now_ms);
-        status.diagnose_identities(view);
         status
     }
 
@@ -336,5 +342,7 @@ impl ClusterStatus {
     }
 }
 
+#[cfg(test)]
+mod size_tests;
 #[cfg(test)]
 pub mod tests;

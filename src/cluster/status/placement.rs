@@ -129,7 +129,7 @@ mod tests {
         view.layout.map.groups.iter_mut().for_each(|place| place.epoch = Epoch(2));
         assert_eq!(ClusterStatus::of(&view).health, Health::Degraded, "there is no fourth node");
         let mut fourth = view.heartbeats[0].0.clone();
-        (fourth.node.id, fourth.node.name, fourth.groups) = (NodeId(4), "n4".to_owned(), Vec::new());
+        (fourth.node.id, fourth.node.name, fourth.groups) = (NodeId(4), "n4".to_owned(), Default::default());
         view.layout.nodes.push(fourth.node.clone());
         view.heartbeats.push((fourth, 100));
         history.growth = Some(Growth { waiting: 1, group: GroupId::ROOT, step: GrowthStep::Adding });

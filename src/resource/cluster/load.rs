@@ -52,6 +52,14 @@ pub async fn clusters(admin: &Admin) -> Result<Vec<ClusterLoad>, AdminError> {
     Ok([here].into_iter().chain(join_all(others).await).collect())
 }
 
+/// Like [`clusters`], but empty if there is no remote store to compare with. That spares a list of all buckets.
+pub async fn comparison(admin: &Admin) -> Result<Vec<ClusterLoad>, AdminError> {
+    match remote::all(admin).await?.stores.values().any(Remote::is_store) {
+        true => clusters(admin).await,
+        false => Ok(Vec::new()),
+    }
+}
+
 /// The utilization of this cluster, or `None` before the first heartbeat.
 pub async fn utilization(cluster: &Cluster) -> Option<Utilization> {
     let status = cluster.status()?;

@@ -149,7 +149,7 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
     // The details need a working cluster, and must not delay the diagnosis of a broken one.
     let deadline = Instant::now() + DETAILS_TIMEOUT;
     let clusters =
-        async { if with_clusters { timeout_at(deadline, load::clusters(&admin)).await.ok()?.ok() } else { None } };
+        async { if with_clusters { timeout_at(deadline, load::comparison(&admin)).await.ok()?.ok() } else { None } };
     let reminder = async {
         let buckets = timeout_at(deadline, admin.buckets()).await.ok()?.ok()?;
         let sites = buckets.iter().filter(|bucket| bucket.document(Document::Website).is_some());
@@ -162,6 +162,6 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
     };
     let (clusters, reminder) = tokio::join!(clusters, reminder);
     status.todo.extend(reminder);
-    status.clusters = clusters.filter(|all| all.len() > 1).unwrap_or_default();
+    status.clusters = clusters.unwrap_or_default();
     Ok(status)
 }

@@ -7,8 +7,14 @@
 //! All but the length is postcard. Older releases end a record after the heartbeat or after `layout unchanged`, and
 //! ignore what follows.
 //!
-//! A layout grows with the cluster and rarely changes. A listener can request to receive each layout only once; the
-//! heartbeats in between then carry an empty one.
+//! The layout and the lists of groups grow with the cluster, and mostly repeat themselves. So the head of a request
+//! selects one of three forms:
+//!
+//! | head | records |
+//! |---|---|
+//! | empty | Every heartbeat is whole. |
+//! | [`LAYOUT_ONCE`] | A layout that was sent before is left empty. |
+//! | [`CHANGES`] | The layout and the lists are left empty, and their changes come between the length and the heartbeat. |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +25,18 @@ use futures::{Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use super::encode;
+use super::heartbeat_changes::Baseline;
 use crate::heartbeat::{AppliedHash, DurableMark, Heartbeat, Layout, Load};
 use crate::service::Body;
+use crate::shared_list::SharedList;
 
 /// The path of heartbeats.
 pub const HEARTBEATS: &str = "/heartbeats";
 /// The request head with which a listener asks to receive each layout only once.
-pub(super) const LAYOUT_ONCE: &[u8] = &[1];
+pub const LAYOUT_ONCE: &[u8] = &[1];
+/// The request head with which a listener asks for changes only. The response repeats it. An older release responds
+/// with an empty head and whole heartbeats.
+pub const CHANGES: &[u8] = &[2];
 /// A heartbeat stream is considered dead after this much silence.
 const SILENCE: Duration = Duration::from_millis(1500);
 /// Maximum size of a heartbeat, in bytes.
@@ -42,16 +53,18 @@ struct HeartbeatTrailer {
 #[derive(Default, Serialize, Deserialize)]
 struct CustodyTrailer {
     custody: bool,
-    hashes: Vec<AppliedHash>,
-    durable: Vec<DurableMark>,
+    hashes: SharedList<AppliedHash>,
+    durable: SharedList<DurableMark>,
     may_bootstrap: bool,
 }
 
 /// Serves a request to [`HEARTBEATS`] that has this head.
 pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) -> (Bytes, Body) {
     let remembers = head == LAYOUT_ONCE;
-    let mut sent = None;
+    let (mut sent, mut baseline) = (None, (head == CHANGES).then(Baseline::default));
+    let response = Bytes::from_static(if baseline.is_some() { CHANGES } else { &[] });
     let records = heartbeats.map(move |mut heartbeat| {
+        let changes = baseline.as_mut().map(|baseline| encode(&baseline.advance(&mut heartbeat))).unwrap_or_default();
         let version = heartbeat.layout.version;
         let layout_unchanged = remembers && sent.replace(version) == Some(version);
         if layout_unchanged {
@@ -73,14 +86,38 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             &heartbeat.build,
             heartbeat.load.index_disk,
         ));
-        Ok([&(record.len() as u32).to_le_bytes()[..], &record].concat().into())
+        Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
-    (Bytes::new(), Body::streamed(records))
+    (response, Body::streamed(records))
 }
 
-/// Decodes heartbeats, each with its layout, until a timeout, a malformed record or the end of the stream.
-pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + Send {
-    futures::stream::unfold((payload.stream, BytesMut::new(), None), |(mut stream, mut buffer, layout)| async move {
+/// What the listener of a stream remembers of its earlier records.
+enum Received {
+    Layout(Option<Arc<Layout>>),
+    Changes(Baseline),
+}
+
+impl Received {
+    fn read(&mut self, record: &[u8]) -> Option<Heartbeat> {
+        match self {
+            Self::Layout(layout) => {
+                let heartbeat = read_heartbeat(record, layout.take())?;
+                *layout = Some(heartbeat.layout.clone());
+                Some(heartbeat)
+            }
+            Self::Changes(baseline) => {
+                let (changes, rest) = postcard::take_from_bytes(record).ok()?;
+                baseline.complete(read_heartbeat(rest, None)?, changes)
+            }
+        }
+    }
+}
+
+/// Decodes a response with this head into whole heartbeats, until a timeout, a malformed record or its end.
+pub fn read_heartbeats(head: &[u8], payload: Body) -> impl Stream<Item = Heartbeat> + Send + use<> {
+    let received = if head == CHANGES { Received::Changes(Baseline::default()) } else { Received::Layout(None) };
+    let state = (payload.stream, BytesMut::new(), received);
+    futures::stream::unfold(state, |(mut stream, mut buffer, mut received)| async move {
         loop {
             if let Some(len) = buffer.first_chunk().map(|len| u32::from_le_bytes(*len) as usize) {
                 if len > HEARTBEAT_MAX {
@@ -88,9 +125,8 @@ pub(super) fn read_heartbeats(payload: Body) -> impl Stream<Item = Heartbeat> + 
                 }
                 if buffer.len() >= 4 + len {
                     buffer.advance(4);
-                    let heartbeat = read_heartbeat(&buffer.split_to(len), layout)?;
-                    let layout = Some(heartbeat.layout.clone());
-                    return Some((heartbeat, (stream, buffer, layout)));
+                    let heartbeat = received.read(&buffer.split_to(len))?;
+                    return Some((heartbeat, (stream, buffer, received)));
                 }
             }
             match tokio::time::timeout(SILENCE, stream.next()).await {
@@ -149,14 +185,14 @@ mod tests {
             clock_ms: 1,
             not_ready: None,
             load: Load::default(),
-            groups: Vec::new(),
+            groups: Default::default(),
             layout: Arc::new(Layout { version, map, ..Layout::default() }),
             full: false,
             custody: false,
-            hashes: Vec::new(),
-            durable: Vec::new(),
+            hashes: Default::default(),
+            durable: Default::default(),
             may_bootstrap: false,
-            quiescent: Vec::new(),
+            quiescent: Default::default(),
             takes_fragments: false,
             unreadable: Vec::new(),
             build: None,
@@ -175,21 +211,47 @@ mod tests {
             [heartbeat(1, 4), heartbeat(1, 4), heartbeat(2, 4000), Heartbeat { full: true, ..heartbeat(2, 4000) }];
         let sent = records(LAYOUT_ONCE, &said).await;
         assert!(sent[2].len() > 100_000 && sent[3].len() == sent[1].len() && sent[3].len() < 100);
-        let heard: Vec<_> = read_heartbeats(Bytes::from(sent.concat()).into()).collect().await;
+        let heard: Vec<_> = read_heartbeats(&[], Bytes::from(sent.concat()).into()).collect().await;
         assert!(heard == said && Arc::ptr_eq(&heard[2].layout, &heard[3].layout));
+    }
+
+    #[tokio::test]
+    async fn changes_add_up_to_the_heartbeats_that_were_sent() {
+        let with_groups = |version, shards, groups: &[u32], index| {
+            let groups = || groups.iter().copied().map(GroupId);
+            Heartbeat {
+                hashes: groups().map(|group| AppliedHash { group, index, hash: 7 }).collect(),
+                durable: groups().map(|group| DurableMark { group, term: 1, index }).collect(),
+                quiescent: groups().skip(1).collect(),
+                full: index == 6,
+                ..heartbeat(version, shards)
+            }
+        };
+        let said = [
+            with_groups(1, 4, &[1, 2, 3], 5),
+            with_groups(1, 4, &[1, 2, 3], 5),
+            with_groups(1, 4, &[1, 2, 3], 6),
+            with_groups(2, 5, &[1, 3], 6),
+            with_groups(2, 5, &[], 0),
+            with_groups(0, 1, &[0, 1, 4], 2),
+        ];
+        let sent = records(CHANGES, &said).await;
+        let heard: Vec<_> = read_heartbeats(CHANGES, Bytes::from(sent.concat()).into()).collect().await;
+        assert_eq!(heard, said);
+        assert!(heard[0].hashes.is_same(&heard[1].hashes) && Arc::ptr_eq(&heard[0].layout, &heard[2].layout));
     }
 
     #[tokio::test]
     async fn the_custody_trailer_is_optional_for_senders_and_readers() {
         let old = Heartbeat { full: true, ..heartbeat(1, 4) };
-        let hashes = vec![AppliedHash { group: GroupId(1), index: 7, hash: u64::MAX }];
-        let durable = vec![DurableMark { group: GroupId(1), term: 2, index: 6 }];
+        let hashes = vec![AppliedHash { group: GroupId(1), index: 7, hash: u64::MAX }].into();
+        let durable = vec![DurableMark { group: GroupId(1), term: 2, index: 6 }].into();
         let new = Heartbeat {
             custody: true,
             hashes,
             durable,
             may_bootstrap: true,
-            quiescent: vec![GroupId(1)],
+            quiescent: vec![GroupId(1)].into(),
             takes_fragments: true,
             ..old.clone()
         };

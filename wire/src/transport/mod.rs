@@ -7,6 +7,7 @@
 mod address_book;
 mod client;
 mod dial;
+mod heartbeat_changes;
 mod heartbeats;
 mod log_throttle;
 mod remote;
@@ -24,7 +25,7 @@ use crate::service::Body;
 
 pub use address_book::{ANNOUNCE, AddressBook, AddressHint, Announcement, ReachReport};
 pub use client::{Client, PeerTarget};
-pub use heartbeats::{HEARTBEATS, serve_heartbeats};
+pub use heartbeats::{CHANGES, HEARTBEATS, LAYOUT_ONCE, read_heartbeats, serve_heartbeats};
 pub use log_throttle::LogThrottle;
 pub use remote::{CALL, RemoteReplica, read_call, serve_call};
 pub use server::{IdentityProvider, PeerHandler, serve};

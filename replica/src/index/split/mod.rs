@@ -428,6 +428,7 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         put(&key::table(Table::Kept), record::encode(&half.kept));
     }
     let mut resident = state.resident;
+    resident.total_usage = usage.values().fold(Usage::default(), |sum, usage| sum.plus(*usage));
     for (bucket, feed) in &mut resident.feeds {
         *feed = half.share_of(*bucket, feed.clone());
         feed.rows(*bucket).into_iter().for_each(|(suffix, value)| put(&suffix, value));

@@ -118,6 +118,7 @@ impl GroupStarter {
             Some(index) => index,
             None => Index::open(hosted.engine.clone(), id).map_err(|error| error.to_string())?,
         };
+        index.share_buckets(&hosted.bucket_pool);
         let initial = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());
         if !initial && !hosted.log.groups().contains(&id) {
             index.claim().map_err(|error| format!("group {id}: {error}"))?;

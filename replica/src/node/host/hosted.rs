@@ -12,7 +12,7 @@ use tokio_util::task::TaskTracker;
 use crate::custody::Custody;
 use crate::erasure::Erasure;
 use crate::index::engine::Engine;
-use crate::index::{Effects, Index};
+use crate::index::{BucketPool, Effects, Index};
 use crate::log::Log;
 use crate::member::{Member, NodeHealth};
 use crate::node::stamp::IdentityStamp;
@@ -25,6 +25,7 @@ pub struct HostedGroups {
     pub log: Log,
     pub engine: Arc<dyn Engine>,
     pub stamp: Arc<IdentityStamp>,
+    pub bucket_pool: BucketPool,
     /// Held while a group is started or left.
     pub changing: tokio::sync::Mutex<LeavingGroups>,
     /// The shards that were split off on this node and are about to start.
@@ -64,6 +65,7 @@ impl HostedGroups {
             log,
             engine,
             stamp,
+            bucket_pool: BucketPool::default(),
             changing: tokio::sync::Mutex::default(),
             split_off: Mutex::default(),
             split_applied: Notify::new(),
@@ -85,6 +87,7 @@ impl HostedGroups {
     /// by replaying a split.
     pub fn open_indexes(&self) -> BTreeMap<GroupId, Index> {
         let opened = self.log.groups().into_iter().filter_map(|group| Index::open(self.engine.clone(), group).ok());
+        let opened = opened.inspect(|index| index.share_buckets(&self.bucket_pool));
         opened.filter(|index| index.applied().position.is_some()).map(|index| (index.group(), index)).collect()
     }
 

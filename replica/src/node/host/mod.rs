@@ -105,7 +105,7 @@ impl Host {
             member: member.clone(),
             health: health.clone(),
             divergence: Arc::default(),
-            periodic: Default::default(),
+            latest: Default::default(),
             repair: custody.repair.clone(),
             unreduced: custody.unreduced.clone(),
             coding: erasure.coding.clone(),

@@ -27,6 +27,7 @@ mod replacing;
 mod restore;
 mod returning;
 mod rollback;
+mod routine;
 mod salvaged_entries;
 mod salvaged_fragments;
 mod salvaging;

@@ -8,14 +8,14 @@ use crate::index::command::Command;
 const SHARD: GroupId = GroupId(1);
 
 async fn quiescent_cluster(nodes: usize) -> (Cluster, usize) {
-    let cluster = Cluster::start(nodes, NodeConfig::default()).await;
+    let cluster = Cluster::start(nodes, NodeConfig { replicas: nodes as u8, ..NodeConfig::default() }).await;
     until_quiescent(&cluster).await;
     let leader = cluster.leading(SHARD).await;
     (cluster, leader)
 }
 
 async fn until_quiescent(cluster: &Cluster) {
-    let groups = || (0..cluster.nodes.len()).flat_map(|at| cluster.host(at).groups());
+    let groups = || cluster.running().flat_map(|node| node.inner.host().unwrap().groups());
     cluster.until("all Raft timers have stopped", || groups().all(|group| !group.timers().are_running())).await;
     // Long enough for every lease to run out.
     sleep(Duration::from_secs(3)).await;
@@ -97,4 +97,33 @@ async fn a_restarted_follower_finds_its_quiescent_leader_and_can_take_over() {
     assert_eq!(group.transfer(to, Instant::now() + Duration::from_millis(200)).await, Ok(to));
     sleep(Duration::from_secs(1)).await;
     commit(&cluster, follower).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_quiesce_while_a_voter_is_down_and_catch_it_up_when_it_returns() {
+    let (mut cluster, leader) = quiescent_cluster(3).await;
+    let (follower, before) = ((leader + 1) % 3, term(&cluster, leader));
+    cluster.kill(follower);
+    let missed = commit(&cluster, leader).await.unwrap();
+    until_quiescent(&cluster).await;
+    cluster.start_node(follower).await;
+    cluster.until("it has caught up", || cluster.group(follower).is_some_and(|group| group.applied() >= missed)).await;
+    until_quiescent(&cluster).await;
+    assert_eq!(term(&cluster, follower), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quiescent_group_with_a_voter_down_still_replaces_its_leader() {
+    let (mut cluster, leader) = quiescent_cluster(5).await;
+    let voters = cluster.host(leader).group(SHARD).unwrap().status().voters;
+    assert_eq!(voters.len(), 5);
+    cluster.kill((leader + 1) % 5);
+    sleep(Duration::from_secs(2)).await;
+    until_quiescent(&cluster).await;
+    cluster.kill(leader);
+    let began = Instant::now();
+    cluster.until("another node leads", || (0..5).any(|at| cluster.group(at).is_some_and(|group| group.leads()))).await;
+    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    sleep(Duration::from_secs(1)).await;
+    commit(&cluster, cluster.leading(SHARD).await).await.unwrap();
 }

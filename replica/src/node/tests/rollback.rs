@@ -176,7 +176,7 @@ async fn replicas_at_different_indexes_report_a_hash_that_can_be_compared() {
         }
         sleep(Duration::from_secs(1)).await;
         reports.push(Vec::from_iter(
-            cluster.host(at).reporter().heartbeat().hashes.into_iter().filter(|it| it.group == shard),
+            cluster.host(at).reporter().heartbeat().hashes.iter().copied().filter(|it| it.group == shard),
         ));
     }
     assert_ne!(reports[0].last(), reports[1].last());

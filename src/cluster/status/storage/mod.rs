@@ -129,7 +129,7 @@ impl StorageStatus {
     }
 
     pub fn shard(&self, id: u32) -> Option<&CodedShardView> {
-        self.shards.iter().find(|shard| shard.shard == id)
+        self.shards.binary_search_by_key(&id, |shard| shard.shard).ok().map(|at| &self.shards[at])
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_wire::balance::{NodeFigures, SharedBytes};
 use holdfast_wire::erasure::{CodeWidth, ErasureSetting, ShardStorage};
+use holdfast_wire::id::GroupId;
 
 use crate::cluster::status::RaftGroupView;
 
@@ -38,22 +39,27 @@ impl StorageSample {
     pub(super) fn shard(&self, group: &RaftGroupView) -> ShardReport<'_> {
         let reports = group.voters.iter().chain(&group.arriving).filter_map(|id| {
             let figures = self.nodes.get(id)?;
-            Some((*id, figures.groups.iter().find(|size| size.group.0 == group.id)?.bytes, figures))
+            Some((*id, entry_of(group, Some(&figures.groups), |size| size.group)?.bytes, figures))
         });
         let own_shared = |figures: &NodeFigures| {
-            figures.shared.0.iter().flatten().find(|(shard, _)| shard.0 == group.id).map(|(_, shared)| *shared)
+            entry_of(group, figures.shared.0.as_ref(), |(shard, _)| *shard).map(|(_, shared)| *shared)
         };
         let counted = reports.clone().filter_map(|(_, bytes, figures)| Some((bytes, own_shared(figures)?)));
         let shared = counted.max_by_key(|(bytes, _)| *bytes).map(|(_, shared)| shared);
         let is_counting = shared.is_none() && reports.clone().any(|(_, _, figures)| figures.shared.0.is_some());
         let shared = shared.unwrap_or_default();
         let members = reports.map(|(id, bytes, figures)| {
-            let storage = figures.storage.0.iter().flatten().find(|storage| storage.group.0 == group.id);
+            let storage = entry_of(group, figures.storage.0.as_ref(), |storage| storage.group);
             let SharedBytes { coded, copied } = own_shared(figures).unwrap_or(shared);
             (id, (bytes.saturating_sub(coded + copied), storage))
         });
         ShardReport { members: members.collect(), shared, is_counting }
     }
+}
+
+/// Finds a group in one of a node's lists, which are in ascending order.
+fn entry_of<'a, T>(group: &RaftGroupView, list: Option<&'a Vec<T>>, id: fn(&T) -> GroupId) -> Option<&'a T> {
+    list?.get(list?.binary_search_by_key(&GroupId(group.id), id).ok()?)
 }
 
 impl<'a> ShardReport<'a> {

@@ -1,0 +1,145 @@
+//! Finds out what the shards lack after the root group has changed its leader, who cannot know which operations its
+//! predecessor has left unfinished.
+//!
+//! Each shard is asked once, and one that has its range and all buckets gets no log entry. Any replica's response
+//! will do: an outdated one only causes a command that has no effect.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::StreamExt;
+use holdfast_cluster::membership::NodeLink;
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BucketId, Epoch, GroupId};
+use holdfast_wire::placement::GroupPlacement;
+use holdfast_wire::transport::encode;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{ATTEMPT_TIMEOUT, Coordinator, push};
+use crate::index::Index;
+use crate::index::command::Command;
+use crate::member::Member;
+
+/// The path that takes an [`InventoryQuery`] and returns a [`ShardInventory`].
+pub const INVENTORY: &str = "/shard/inventory";
+/// The number of shards that are asked at once.
+const PARALLEL: usize = 32;
+/// The revision that a bucket gets when it is activated. Shards keep their equal copy from before the activation.
+const ACTIVATED: u64 = 2;
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct InventoryQuery {
+    group: GroupId,
+    /// The [`digest`] of the buckets that the shard should have.
+    expected: u64,
+}
+
+/// What a shard has received from the root group.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ShardInventory {
+    /// The epoch of its range, if it has one.
+    epoch: Option<Epoch>,
+    /// The [`fingerprint`] of each bucket; `None` if it has exactly the expected ones.
+    buckets: Option<BTreeSet<u64>>,
+}
+
+/// Handles [`INVENTORY`].
+pub fn inventory(member: &Member, query: InventoryQuery) -> Result<ShardInventory, CallError> {
+    let group = member.group(query.group)?;
+    let buckets: Vec<u64> = group.index().buckets().iter().map(|bucket| fingerprint(bucket)).collect();
+    let differs = digest(buckets.iter().copied()) != query.expected;
+    Ok(ShardInventory { epoch: group.index().range_epoch(), buckets: differs.then(|| buckets.into_iter().collect()) })
+}
+
+/// One survey of all shards. It keeps its progress if a shard does not respond.
+pub struct ShardSurvey {
+    /// The root group's active buckets when the survey began, with their fingerprints.
+    buckets: Vec<(Arc<Bucket>, u64)>,
+    surveyed: BTreeSet<GroupId>,
+    /// The buckets that at least one shard lacks, or has in another revision.
+    lacking: BTreeSet<BucketId>,
+}
+
+impl ShardSurvey {
+    /// `root` must have applied the entries of all earlier leaders.
+    pub fn new(root: &Index) -> Self {
+        let active = root.buckets().into_iter().filter(|bucket| bucket.state == BucketState::Active);
+        let buckets = active.map(|bucket| (bucket.clone(), fingerprint(&bucket))).collect();
+        Self { buckets, surveyed: BTreeSet::new(), lacking: BTreeSet::new() }
+    }
+
+    /// Asks the remaining shards, and gives them their ranges. Returns the buckets that need no installation.
+    pub async fn finish(
+        &mut self,
+        coordinator: &Coordinator,
+        deadline: Instant,
+    ) -> Result<BTreeSet<BucketId>, CallError> {
+        let (member, expected) = (&*coordinator.member, digest(self.buckets.iter().map(|(_, print)| *print)));
+        loop {
+            // A shard that is split off later inherits what its parent has reported.
+            let all = coordinator.all_shards_mapped(deadline).await?;
+            let mut places = member.group(GroupId::ROOT)?.index().layout().map.groups;
+            drop(all);
+            places.retain(|place| place.range.is_some() && !self.surveyed.contains(&place.group));
+            if places.is_empty() {
+                break;
+            }
+            let visits: Vec<_> = places.into_iter().map(|place| visit(member, place, expected, deadline)).collect();
+            let mut visits = futures::stream::iter(visits).buffer_unordered(PARALLEL);
+            while let Some((group, held)) = visits.next().await.transpose()? {
+                if let Some(held) = held {
+                    let lacking = self.buckets.iter().filter(|(_, print)| !held.contains(print));
+                    self.lacking.extend(lacking.map(|(bucket, _)| bucket.id));
+                }
+                self.surveyed.insert(group);
+            }
+        }
+        // Only a quota round can tell whether the shares have followed a lowered quota.
+        let is_complete =
+            |bucket: &&Arc<Bucket>| !self.lacking.contains(&bucket.id) && bucket.configuration.quota.is_none();
+        let complete = self.buckets.iter().map(|(bucket, _)| bucket).filter(is_complete);
+        complete.clone().for_each(|bucket| coordinator.note_installed(bucket));
+        Ok(complete.map(|bucket| bucket.id).collect())
+    }
+}
+
+/// Gives one shard its range if it lacks it. Returns its buckets, unless they are the expected ones.
+async fn visit(
+    member: &Member,
+    place: GroupPlacement,
+    expected: u64,
+    deadline: Instant,
+) -> Result<(GroupId, Option<BTreeSet<u64>>), CallError> {
+    let GroupPlacement { group, range, epoch, .. } = place;
+    let query = InventoryQuery { group, expected };
+    let ask = |leader: Arc<NodeLink>, within| async move {
+        if leader.local {
+            return inventory(member, query);
+        }
+        match member.ask_peer(leader.node, INVENTORY, &query, within).await {
+            // An older release does not know the path, and gets everything again.
+            Err(CallError::Malformed { .. }) => Ok(ShardInventory { epoch: None, buckets: Some(BTreeSet::new()) }),
+            response => response,
+        }
+    };
+    let found = member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, ask).await;
+    let found = found.map_err(|error| CallError::unavailable(format!("group {group}: {error}")))?;
+    if let Some(range) = range.filter(|_| found.epoch < Some(epoch)) {
+        push(member, group, &Command::SetRange { range, epoch }, deadline).await?;
+    }
+    Ok((group, found.buckets))
+}
+
+/// Includes the revision, because only a copy with the latest one rejects older copies that are still on their way.
+fn fingerprint(bucket: &Bucket) -> u64 {
+    let Bucket { id, name, owner, created_ms, revision, state, placement, tags, configuration } = bucket;
+    let revision = ACTIVATED.max(*revision);
+    xxh3_64(&encode(&(id, name, owner, created_ms, revision, state, placement, tags, configuration)))
+}
+
+fn digest(fingerprints: impl Iterator<Item = u64>) -> u64 {
+    fingerprints.fold(0, u64::wrapping_add)
+}
