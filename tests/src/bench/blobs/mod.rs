@@ -38,6 +38,7 @@ pub struct Plan {
 #[derive(Clone, Copy)]
 enum Routine {
     Startup,
+    Recovery,
     Heartbeat,
     Status,
     Scrape,
@@ -46,7 +47,14 @@ enum Routine {
 impl Routine {
     async fn measure(self, node: &mut TracedNode) -> Measured<Cost> {
         match self {
-            Self::Startup => node.restart().await,
+            Self::Startup => {
+                node.stop().await?;
+                node.start_traced().await
+            }
+            Self::Recovery => {
+                node.kill();
+                node.start_traced().await
+            }
             Self::Heartbeat => node.repeat(1000, TracedNode::heartbeat).await,
             Self::Status => node.repeat(20, TracedNode::status).await,
             Self::Scrape => node.repeat(100, TracedNode::scrape).await,
@@ -68,6 +76,7 @@ pub async fn table(plan: &Plan, options: &Options) -> Measured<()> {
     let mut excessive = Vec::new();
     for (name, routine) in [
         ("startup", Routine::Startup),
+        ("startup after a kill", Routine::Recovery),
         ("a heartbeat", Routine::Heartbeat),
         ("`cluster status`", Routine::Status),
         ("a metrics scrape", Routine::Scrape),

@@ -14,11 +14,14 @@ use crate::bench::Measured;
 use crate::bench::meter::{self, Usage};
 use crate::cluster::{Cluster, Options, READY_WITHIN, SECRET};
 
-/// The system calls that take a path, and those on open files. Sockets use others.
+/// The system calls that take a path, and those on open files. `write` and `writev` mostly serve sockets and wake-ups;
+/// a file that is written with them counts by its opening and its sync.
 const FILE_CALLS: &str = "trace=%file,%fstat,%fstatfs,getdents64,read,pread64,preadv,pwrite64,pwritev,fsync,\
     fdatasync,syncfs,ftruncate,fallocate,fadvise64";
 /// A node is at rest in a second in which it uses no more CPU time than this.
 const REST_CPU_MS: f64 = 80.0;
+/// A node that has not come to rest by then fails the benchmark.
+const REST_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// What a piece of work has used.
 #[derive(Clone, Copy)]
@@ -73,9 +76,12 @@ impl TracedNode {
         if status.success() { Ok(()) } else { Err(format!("the node has ended with {status}").into()) }
     }
 
-    /// Starts the node again, traced. The cost includes what it does after it is ready, until it comes to rest.
-    pub async fn restart(&mut self) -> Measured<Cost> {
-        self.stop().await?;
+    pub fn kill(&mut self) {
+        self.cluster.node(0).kill();
+    }
+
+    /// Starts the node, traced. The cost includes what it does after it is ready, until it comes to rest.
+    pub async fn start_traced(&mut self) -> Measured<Cost> {
         // With `-D` the node keeps the process ID, and with the filter no other system call stops it.
         let strace =
             ["strace", "-D", "-f", "--seccomp-bpf", "-qq", "-s", "0", "-e", "signal=none", "-e", FILE_CALLS, "-o"];
@@ -87,7 +93,7 @@ impl TracedNode {
     /// Waits until the node has been at rest for `seconds`, and reports that it has all its blobs.
     pub async fn settle(&self, seconds: u32) -> Measured<()> {
         let mut resting = 0;
-        loop {
+        for _ in 0..REST_TIMEOUT.as_secs() {
             let before = meter::read(self.pid()?)?;
             tokio::time::sleep(Duration::from_secs(1)).await;
             resting = if cpu_ms(before, meter::read(self.pid()?)?) > REST_CPU_MS { 0 } else { resting + 1 };
@@ -99,6 +105,7 @@ impl TracedNode {
                 }
             }
         }
+        Err(format!("the node is still busy or lacks blobs after {REST_TIMEOUT:?}").into())
     }
 
     /// The cost of one of `times` runs of `work`.
