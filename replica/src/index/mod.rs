@@ -253,7 +253,7 @@ impl Index {
             CommittedEntry::Membership(members) => Some(members),
             CommittedEntry::Blank | CommittedEntry::Command(_) => None,
         };
-        let EntryChanges { records, bodies, resident, effects, blobs, .. } = changes;
+        let EntryChanges { records, bodies, mut resident, effects, blobs, .. } = changes;
         if let Some(touched) = &mut writer.touched {
             touched.extend(records.keys().cloned());
         }
@@ -288,7 +288,6 @@ impl Index {
         }
         inner.engine.write(batch, Durability::Buffered)?;
 
-        let mut resident = resident;
         if let Some(pool) = inner.bucket_pool.get() {
             resident.buckets.values_mut().flatten().for_each(|bucket| pool.share(bucket));
         }
