@@ -1,0 +1,91 @@
+"""Holdfast on the machines of the lab, with one service and one configuration file for each."""
+
+import json
+import os
+import subprocess
+import urllib.request
+
+from lab import until
+
+ROOT = ("machines-root", "machines-root-secret-key")
+TOKEN = "machines-admin-token-0123456789"
+ENV = {
+    "PATH": os.environ["PATH"],
+    "HOLDFAST_ROOT_ACCESS_KEY": ROOT[0],
+    "HOLDFAST_ROOT_SECRET_KEY": ROOT[1],
+    "HOLDFAST_CLUSTER_SECRET": "machines-cluster-secret-0123456789abcdef",
+    "HOLDFAST_ADMIN_TOKEN": TOKEN,
+}
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class Cluster:
+    def __init__(self, binary, machines, **settings):
+        self.binary, self.machines, self.settings = binary, machines, settings
+        for machine in machines:
+            self.start(machine)
+
+    def start(self, machine):
+        settings = {
+            "name": machine.name,
+            "peers": [f"{peer.name}={peer.address}:9003" for peer in self.machines],
+            "disks": [str(disk.path) for disk in machine.disks],
+            "replicas": 6,
+            "s3_listen": f"{machine.address}:9000",
+            "admin_listen": f"{machine.address}:9001",
+            "ops_listen": f"{machine.address}:9002",
+            **self.settings,
+        }
+        file = machine.folder / "holdfast.toml"
+        file.write_text("".join(f"{key} = {json.dumps(value)}\n" for key, value in settings.items()))
+        machine.start([self.binary, "server", "--config", file], ENV)
+
+    def running(self):
+        machines = [machine for machine in self.machines if machine.process is not None]
+        for machine in machines:
+            assert machine.process.poll() is None, f"the service on {machine.name} has exited"
+        return machines
+
+    def command(self, *words):
+        env = {"HOLDFAST_ADMIN": f"http://{self.running()[0].address}:9001", "HOLDFAST_ADMIN_TOKEN": TOKEN}
+        done = subprocess.run([self.binary, *map(str, words)], env=env, capture_output=True, text=True, timeout=600)
+        assert done.returncode == 0, f"holdfast {words}: {done.stdout}{done.stderr}"
+        return done.stdout
+
+    def status(self):
+        url = f"http://{self.running()[0].address}:9001/v1/cluster"
+        with DIRECT.open(urllib.request.Request(url, headers={"Authorization": f"Bearer {TOKEN}"}), timeout=20) as reply:
+            return json.load(reply)
+
+    def until(self, what, seconds, condition):
+        """Waits until the status satisfies `condition`, and returns the seconds that this took."""
+
+        def probe():
+            try:
+                status = self.status()
+            except OSError as error:
+                return str(error)
+            return None if condition(status) else f"problems: {status['problems'][:6]}, doing: {status['doing'][:6]}"
+
+        return until(what, seconds, probe)
+
+
+def is_whole(status):
+    """Whether every group has six live voters that lack nothing, of which at most two share a machine."""
+    machines = {node["id"]: node["name"].split("-")[0] for node in status["nodes"] if node["alive"]}
+
+    def group_is_whole(group):
+        whole = {member["node"] for member in group["members"] if member["missing_blobs"] == 0}
+        homes = [machines[voter] for voter in group["voters"] if voter in machines and voter in whole]
+        return group["leader"] is not None and len(homes) == len(group["voters"]) == 6 and max(map(homes.count, homes)) <= 2
+
+    return bool(status["groups"]) and all(map(group_is_whole, status["groups"]))
+
+
+def is_ok(status):
+    return status["health"] == "ok" and is_whole(status)
+
+
+def is_coded(status):
+    storage = status.get("storage") or {}
+    return storage.get("code") == "4+2" and storage["settled"]

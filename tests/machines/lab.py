@@ -1,0 +1,133 @@
+"""Machines and disks that can fail: network namespaces on one bridge, and ext4 file systems on loop devices."""
+
+import contextlib
+import fcntl
+import os
+import shutil
+import signal
+import struct
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+MIB = 1 << 20
+# `FS_IOC_SHUTDOWN` of ext4.h, and its flag that drops everything which was not synced.
+SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
+INSIDE = "MACHINES_LAB_INSIDE"
+
+
+def run(*command):
+    subprocess.run([str(word) for word in command], check=True, stdout=subprocess.DEVNULL)
+
+
+def isolate():
+    """Restarts this program in namespaces of its own. Its processes, mounts and addresses end with it, and it cannot
+    reach any other network."""
+    if os.environ.get(INSIDE) is None:
+        if os.geteuid() != 0:
+            sys.exit("This test needs root, for network namespaces and loop devices.")
+        unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+        os.execvpe("unshare", [*unshare, sys.executable, "-B", *sys.argv], {**os.environ, INSIDE: "1"})
+    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+    run("ip", "link", "set", "lo", "up")
+    run("ip", "link", "add", "name", "switch", "type", "bridge")
+    run("ip", "address", "add", "10.0.0.254/24", "dev", "switch")
+    run("ip", "link", "set", "switch", "up")
+
+
+@contextlib.contextmanager
+def workspace(keep: Path | None):
+    """A temporary folder for disks and logs. The logs are copied to `keep` at the end."""
+    folder = Path(tempfile.mkdtemp(prefix="holdfast-machines-"))
+    try:
+        yield folder
+    finally:
+        if keep is not None:
+            keep.mkdir(parents=True, exist_ok=True)
+            for log in folder.glob("*.log"):
+                shutil.copy(log, keep)
+        for line in Path("/proc/mounts").read_text().splitlines():
+            if Path(line.split()[1]).is_relative_to(folder):
+                run("umount", "--lazy", line.split()[1])
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def until(what, seconds, probe):
+    """Calls `probe` until it returns no reason to wait, and returns the seconds that this took."""
+    began = time.monotonic()
+    while reason := probe():
+        if time.monotonic() - began > seconds:
+            raise TimeoutError(f"waited {seconds} s for {what}: {reason}")
+        time.sleep(0.5)
+    return time.monotonic() - began
+
+
+class Disk:
+    """A drive bay with a mount point."""
+
+    def __init__(self, path: Path, size: int):
+        self.path, self.size, self.image = path, size, path.with_suffix(".img")
+        path.mkdir(parents=True)
+        self.insert()
+
+    def insert(self):
+        """Mounts a new, empty disk."""
+        with open(self.image, "wb") as image:
+            image.truncate(self.size)
+        run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", self.image)
+        run("mount", "-o", "loop", self.image, self.path)
+
+    def fail(self):
+        """Makes every further operation on the disk fail."""
+        root = os.open(self.path, os.O_RDONLY)
+        fcntl.ioctl(root, SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
+        os.close(root)
+
+    def remove(self):
+        """Unmounts the disk and destroys its data."""
+        run("umount", "--lazy", self.path)
+        self.image.unlink()
+
+    def used(self):
+        space = os.statvfs(self.path)
+        return (space.f_blocks - space.f_bfree) * space.f_frsize
+
+
+class Machine:
+    """A network namespace with disks, which runs one service."""
+
+    def __init__(self, number: int, folder: Path):
+        self.name, self.address = f"host{number}", f"10.0.0.{number}"
+        self.folder, self.log = folder / self.name, folder / f"{self.name}.log"
+        self.disks, self.process = [], None
+        run("ip", "netns", "add", self.name)
+        run("ip", "link", "add", self.name, "type", "veth", "peer", "name", "eth0", "netns", self.name)
+        run("ip", "link", "set", self.name, "master", "switch", "up")
+        for words in ["link set lo up", f"address add {self.address}/24 dev eth0", "link set eth0 up"]:
+            run(*self.inside(), "ip", *words.split())
+
+    def inside(self):
+        # `ip netns exec` would copy the mounts, and so hide a disk that is replaced later.
+        return ["nsenter", f"--net=/run/netns/{self.name}"]
+
+    def equip(self, prefix: str, count: int, size: int):
+        """Replaces the machine's disks by `count` empty ones."""
+        for disk in self.disks:
+            disk.remove()
+        self.disks = [Disk(self.folder / f"{prefix}{number}", size) for number in range(1, count + 1)]
+
+    def start(self, command, env):
+        run("ip", "link", "set", self.name, "up")
+        with open(self.log, "a") as log:
+            words = [*self.inside(), *map(str, command)]
+            self.process = subprocess.Popen(words, env=env, stdout=log, stderr=log, start_new_session=True)
+
+    def cut_power(self):
+        """Silences the machine at once: its peers get no reset of their connections."""
+        run("ip", "link", "set", self.name, "down")
+        if self.process is not None:
+            os.killpg(self.process.pid, signal.SIGKILL)
+            self.process.wait()
+            self.process = None
