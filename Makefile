@@ -32,6 +32,8 @@
 #                        peers and kms use the MinIO, SeaweedFS, Garage and Vault that `make interop` installs;
 #                        PLOT=FILE draws peers or erasure
 # make console-pictures  take the screenshots for docs/console.md
+# make machines          lose a disk and a machine of 4 x 6 disks under load, and restore onto 12 small disks (requires root)
+# make disk-swap         time the swap of a disk beside MinIO, which `make interop` installs (requires root)
 # make growth            scale from three nodes to six under load; draws docs/growth.svg
 
 SHELL := /bin/bash
@@ -140,6 +142,13 @@ bench: toolchain
 
 growth: toolchain tools build-slow-tests
 	PLOT="$(CURDIR)/docs/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
+
+.PHONY: machines disk-swap
+machines: toolchain tools build-slow-tests
+	"$(TOOLS)/clients/bin/python" -B tests/machines/proof.py "$$CARGO_TARGET_DIR/debug/holdfast" $(ARGS)
+
+disk-swap: toolchain tools build-slow-tests
+	"$(TOOLS)/clients/bin/python" -B tests/machines/swap.py "$$CARGO_TARGET_DIR/debug/holdfast" "$(TOOLS)/interop/bin/minio" $(ARGS)
 
 .PHONY: console-pictures
 console-pictures: toolchain tools build-slow-tests

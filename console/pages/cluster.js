@@ -15,13 +15,13 @@ const LAG_INTERVAL = 10_000;
 /** Samples in a plot: five minutes. */
 const KEPT = 150;
 
-/** @typedef {{in_flight: number, cpu_millis: number, sync_us: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number, index_disk_free_bytes: number | null}} Load */
+/** @typedef {{cpu_millis: number, memory_bytes: number, disk_free_bytes: number, disk_total_bytes: number, index_disk_free_bytes: number | null}} Load */
 /** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number, members: {lost_blobs?: number}[]}} Group */
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
-/** @typedef {{machine: string, path: string, node: string, state: "ok" | "starting" | "failed" | "unknown", detail: string | null}} Disk */
-/** @typedef {{name: string, bytes: number, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
-/** @typedef {{health: "ok" | "degraded" | "unavailable", problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
+/** @typedef {{machine: string, path: string, node: string, state: string, detail: string | null}} Disk */
+/** @typedef {{name: string, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
+/** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
 
 const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
 const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
@@ -79,30 +79,31 @@ function shown({ health, problems, doing, todo, nodes, groups, storage, disks = 
   ];
 }
 
-/** Failed disks, and the progress of rebuilding the data of lost nodes.
- * @param {Disk[]} disks @param {Rebuild[]} rebuilds */
+const named = (/** @type {Disk} */ { path, machine }) => `${path} on ${machine}`;
+
+/** @param {Disk[]} disks @param {Rebuild[]} rebuilds */
 function repairs(disks, rebuilds) {
   const failed = disks.filter(({ state }) => state === "failed");
   if (!failed.length && !rebuilds.length) return null;
-  const named = (/** @type {Disk} */ { path, machine }) => `${path} on ${machine}`;
-  const rebuild = (/** @type {Rebuild} */ { name, bytes_left, percent, expected_end_ms }) => {
+  const progress = rebuilds.map(({ name, bytes_left, percent, expected_end_ms }) => {
     const disk = disks.find(({ node }) => node === name);
-    const end = expected_end_ms ? `expected to end by ${exact(expected_end_ms)}` : "the end is not known yet";
-    return el("label", {}, `Rebuild of ${disk ? named(disk) : name}: ${percent}% complete, ${size(bytes_left)} left; ${end}.`, el("progress", { max: 100, value: percent }));
-  };
-  return el("section", { class: "card" }, el("h2", {}, "Failed disks and rebuilds"),
-    failed.map((disk) => el("p", {}, el("strong", {}, named(disk)), ` has failed: ${disk.detail}`)), rebuilds.map(rebuild));
+    const end = expected_end_ms ? `expected end: ${exact(expected_end_ms)}` : "end not known yet";
+    return el("label", {}, `Rebuild of ${disk ? named(disk) : name}: ${percent}%, ${size(bytes_left)} left; ${end}.`, el("progress", { max: 100, value: percent }));
+  });
+  return el("section", { class: "card" }, el("h2", {}, "Disks and rebuilds"),
+    failed.map((disk) => el("p", {}, el("strong", {}, named(disk)), ` has failed: ${disk.detail}`)), progress);
 }
 
 /** @param {Node} node @param {number} leads @param {Disk | undefined} disk */
 function row({ name, alive, draining, not_ready, version, load }, leads, disk) {
   const state = disk?.state === "failed" ? "failed" : !alive ? "silent" : not_ready ? "starting" : draining ? "leaving" : "well";
-  const used = load ? load.disk_total_bytes - load.disk_free_bytes : 0;
+  const { disk_total_bytes: total = 0, disk_free_bytes: free = 0, index_disk_free_bytes: index } = load ?? {};
+  const used = total - free;
   return el("tr", { class: state }, el("th", { scope: "row" }, el("span", { class: "entry" }, el("i", { class: `dot ${state}` }), el("span", {}, name)), el("small", {}, `${STATES[state]} · ${version}`),
-    disk ? el("small", {}, `${disk.machine}:${disk.path}`) : null),
+    disk ? el("small", {}, named(disk)) : null),
     el("td", {}, load && alive ? [plot(seen.get(name) ?? []), `${(load.cpu_millis / 1000).toFixed(1)} cores`] : "–"),
     el("td", { class: "minor number" }, load && alive ? size(load.memory_bytes) : "–"),
-    el("td", {}, load && load.disk_total_bytes ? [el("meter", { min: 0, max: load.disk_total_bytes, high: 0.85 * load.disk_total_bytes, optimum: 0, value: used, "aria-label": `${size(used)} of ${size(load.disk_total_bytes)} used` }), `${size(load.disk_free_bytes)} free`, load.index_disk_free_bytes == null ? "" : `, index disk ${size(load.index_disk_free_bytes)} free`] : "–"),
+    el("td", {}, total ? [el("meter", { min: 0, max: total, high: 0.85 * total, optimum: 0, value: used, "aria-label": `${size(used)} of ${size(total)} used` }), `${size(free)} free`, index == null ? "" : `, index disk ${size(index)} free`] : "–"),
     el("td", { class: "minor number" }, leads));
 }
 

@@ -31,6 +31,11 @@ class Cluster:
             "peers": [f"{peer.name}={peer.address}:9003" for peer in self.machines],
             "disks": [str(disk.path) for disk in machine.disks],
             "replicas": 6,
+            # All 28 processes share the cores of one computer.
+            "threads": 1,
+            "heartbeat_ms": 500,
+            "election_min_ms": 2000,
+            "election_max_ms": 3000,
             "s3_listen": f"{machine.address}:9000",
             "admin_listen": f"{machine.address}:9001",
             "ops_listen": f"{machine.address}:9002",

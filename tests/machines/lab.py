@@ -8,7 +8,6 @@ import signal
 import struct
 import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
 
@@ -30,7 +29,7 @@ def isolate():
             sys.exit("This test needs root, for network namespaces and loop devices.")
         unshare = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
         os.execvpe("unshare", [*unshare, sys.executable, "-B", *sys.argv], {**os.environ, INSIDE: "1"})
-    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+    run("mount", "-t", "tmpfs", "-o", "size=12g", "tmpfs", "/run")
     run("ip", "link", "set", "lo", "up")
     run("ip", "link", "add", "name", "switch", "type", "bridge")
     run("ip", "address", "add", "10.0.0.254/24", "dev", "switch")
@@ -39,8 +38,9 @@ def isolate():
 
 @contextlib.contextmanager
 def workspace(keep: Path | None):
-    """A temporary folder for disks and logs. The logs are copied to `keep` at the end."""
-    folder = Path(tempfile.mkdtemp(prefix="holdfast-machines-"))
+    """A folder for disks and logs, in memory: one real disk cannot serve the syncs of 24. The logs are copied to `keep`."""
+    folder = Path("/run/machines")
+    folder.mkdir()
     try:
         yield folder
     finally:
@@ -48,10 +48,6 @@ def workspace(keep: Path | None):
             keep.mkdir(parents=True, exist_ok=True)
             for log in folder.glob("*.log"):
                 shutil.copy(log, keep)
-        for line in Path("/proc/mounts").read_text().splitlines():
-            if Path(line.split()[1]).is_relative_to(folder):
-                run("umount", "--lazy", line.split()[1])
-        shutil.rmtree(folder, ignore_errors=True)
 
 
 def until(what, seconds, probe):
@@ -77,7 +73,7 @@ class Disk:
         with open(self.image, "wb") as image:
             image.truncate(self.size)
         run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", self.image)
-        run("mount", "-o", "loop", self.image, self.path)
+        run("mount", "-o", "loop,noinit_itable", self.image, self.path)
 
     def fail(self):
         """Makes every further operation on the disk fail."""

@@ -5,6 +5,7 @@ Usage: proof.py BINARY [--mebibytes N] [--keep FOLDER]
 """
 
 import argparse
+import os
 import time
 from pathlib import Path
 
@@ -35,12 +36,16 @@ def lose_a_disk(cluster, objects, machine, disk):
         failed = [(entry["machine"], entry["path"]) for entry in status["disks"] if entry["state"] == "failed"]
         return failed == [(machine.name, str(disk.path))]
 
+    def is_rebuilt(status):
+        dead = next(node["id"] for node in status["nodes"] if node["name"] == f"{machine.name}-{disk.path.name}")
+        return is_whole(status) and all(dead not in group["voters"] for group in status["groups"])
+
     with Load(objects):
         time.sleep(5)
         report("no fault", 5, objects)
         disk.fail()
         report("a disk fails, until the status names it", cluster.until("the failed disk", 60, is_named), objects)
-        report("the survivors rebuild it", cluster.until("the rebuild", WITHIN, is_whole), objects)
+        report("the survivors wait 20 s, and rebuild it", cluster.until("the rebuild", WITHIN, is_rebuilt), objects)
 
 
 def lose_a_machine(cluster, objects, machine):
@@ -88,12 +93,12 @@ def restore(binary, machines, objects, backup):
         machine.equip("small", 3, SMALL_DISK)
     disks = [disk for machine in machines for disk in machine.disks]
     empty, began = sum(disk.used() for disk in disks), time.monotonic()
-    cluster = Cluster(binary, machines, restore_from=str(backup))
+    cluster = Cluster(binary, machines, restore_from=str(backup), erasure_delay=5)
 
-    def blob_bytes():
-        return sum(file.stat().st_size for file in machines[0].disks[0].path.glob("blobs/**/*") if file.is_file() and "tmp" not in file.parts)
+    def blob_files():
+        return sum(len(files) for _, _, files in os.walk(machines[0].disks[0].path / "blobs"))
 
-    lab.until("the restore to begin", WITHIN, lambda: None if blob_bytes() > 4 * MIB else "no blobs yet")
+    lab.until("the restore to begin", WITHIN, lambda: None if blob_files() > 20 else "no blobs yet")
     machines[0].cut_power()
     cluster.start(machines[0])
     cluster.until("the restored cluster", WITHIN, lambda status: is_ok(status) and is_coded(status))
@@ -110,7 +115,7 @@ def prove(binary, folder, mebibytes):
         machine.equip("disk", 6, DISK)
     objects = Objects(machines, ROOT)
     print("| step | seconds | requests | failed |\n|---|---|---|---|")
-    cluster = Cluster(binary, machines, shards=SHARDS, replace_after="20s", erasure_delay="5s")
+    cluster = Cluster(binary, machines, shards=SHARDS, replace_after="20s", erasure_delay=5)
     report("start 24 nodes", cluster.until("a new cluster", WITHIN, is_ok), objects)
     cluster.command("cluster", "erasure", "on", "--yes")
     cluster.until("erasure coding", WITHIN, is_coded)

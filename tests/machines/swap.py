@@ -36,7 +36,7 @@ def swap(disk):
 
 
 def holdfast(binary, machines, count):
-    cluster = Cluster(binary, machines, shards=24, erasure_delay="5s")
+    cluster = Cluster(binary, machines, shards=24, erasure_delay=5)
     cluster.until("a new cluster", WITHIN, is_ok)
     cluster.command("cluster", "erasure", "on", "--yes")
     cluster.until("erasure coding", WITHIN, is_coded)

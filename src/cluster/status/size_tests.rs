@@ -57,7 +57,6 @@ fn cost_us(view: &ClusterView) -> u64 {
 #[test]
 fn a_status_takes_time_in_proportion_to_the_copies_of_shards() {
     let (small, large) = (cost_us(&cluster(6, 160)), cost_us(&cluster(48, 1280)));
-    println!("{small} µs with 6 nodes and 160 shards, {large} µs with 48 and 1,280");
     // Eight times as many copies, with a margin for sorting. Searching every heartbeat for every shard costs 64 times.
     assert!(large < 30 * small, "{small} µs and {large} µs");
 }
