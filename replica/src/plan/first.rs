@@ -8,7 +8,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::JoinReport;
 
 use super::NodeReport;
-use super::change::NoHome;
+use super::change::{self, NoHome};
 use super::pairs::SharedGroups;
 use super::targets::{CopyTargets, PlanInput, SpreadLimit};
 
@@ -22,9 +22,7 @@ pub fn place(
     nodes: &BTreeMap<String, JoinReport>,
     sizes: &BTreeMap<GroupId, u64>,
 ) -> Result<(), NoHome> {
-    let (empty, unknown) = (layout.clone(), JoinReport::default());
-    let report = |name: &String| nodes.get(name).unwrap_or(&unknown);
-    let mut nodes: Vec<_> = empty.nodes.iter().map(|node| NodeReport::joining(node.id, report(&node.name))).collect();
+    let (empty, mut nodes) = (layout.clone(), reports(layout, nodes));
     if sizes.is_empty() {
         // Even a full disk must not keep a cluster from starting.
         nodes.iter_mut().for_each(|node| node.has.disk = 0.0);
@@ -69,4 +67,14 @@ pub fn place(
         place.voters.sort_unstable();
     }
     Ok(())
+}
+
+/// [`change::check_coding`] for a cluster that does not run yet.
+pub fn check_coding(layout: &Layout, nodes: &BTreeMap<String, JoinReport>) -> Result<(), NoHome> {
+    change::check_coding(PlanInput::new(layout, &reports(layout, nodes), &[]))
+}
+
+fn reports(layout: &Layout, nodes: &BTreeMap<String, JoinReport>) -> Vec<NodeReport> {
+    let unknown = JoinReport::default();
+    layout.nodes.iter().map(|node| NodeReport::joining(node.id, nodes.get(&node.name).unwrap_or(&unknown))).collect()
 }

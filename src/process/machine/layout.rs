@@ -41,6 +41,11 @@ pub enum LayoutError {
         .0.display()
     )]
     HidesNode(PathBuf),
+    #[error(
+        "disks: as many disks belong to one cluster as to another ({0}), so this machine does not know which to serve; \
+         unmount those of the wrong cluster"
+    )]
+    TwoClusters(String),
 }
 
 pub struct DiskLayout {
@@ -90,8 +95,8 @@ pub async fn check(config: &Config, disks: &DisksConfig) -> Result<(DiskLayout, 
     check_apart(&slots.iter().map(|slot| slot.path.as_path()).chain(metadata.as_deref()).collect::<Vec<_>>())?;
 
     let mut found = inspect_all(&slots).await;
-    let clusters = || found.iter().filter_map(|(_, disk)| disk.cluster);
-    let cluster = clusters().max_by_key(|cluster| clusters().filter(|other| other == cluster).count());
+    let members: Vec<_> = found.iter().filter_map(|(at, disk)| Some((&*slots[*at].path, disk.cluster?))).collect();
+    let cluster = cluster_of_most(&members)?;
     let layout =
         DiskLayout { check: disks.check, mounts: watch::Sender::new(table), claims: Mutex::default(), cluster };
     // Of two paths on one file system, the one with data keeps it.
@@ -122,6 +127,19 @@ pub async fn check(config: &Config, disks: &DisksConfig) -> Result<(DiskLayout, 
         slot.fail(problem);
     }
     Ok((layout, slots))
+}
+
+/// The cluster to which most of these disks belong.
+fn cluster_of_most(disks: &[(&Path, ClusterId)]) -> Result<Option<ClusterId>, LayoutError> {
+    let count = |cluster: ClusterId| disks.iter().filter(|(_, other)| *other == cluster).count();
+    let Some(most) = disks.iter().map(|(_, cluster)| *cluster).max_by_key(|cluster| count(*cluster)) else {
+        return Ok(None);
+    };
+    if disks.iter().any(|(_, other)| *other != most && count(*other) == count(most)) {
+        let named = disks.iter().map(|(path, cluster)| format!("{}: {cluster}", path.display()));
+        return Err(LayoutError::TwoClusters(named.collect::<Vec<_>>().join(", ")));
+    }
+    Ok(Some(most))
 }
 
 /// The findings for each slot, by its index. Child processes make them, because a read of a hung disk cannot be
@@ -167,5 +185,19 @@ impl Worker for MountWatcher {
             mounts.send_replace(table);
         }
         Next::Interval
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_does_not_guess_its_cluster() {
+        let of =
+            |ids: &[u128]| cluster_of_most(&Vec::from_iter(ids.iter().map(|id| (Path::new("/d"), ClusterId(*id)))));
+        assert!(matches!(of(&[]), Ok(None)));
+        assert!(matches!(of(&[1, 1, 2]), Ok(Some(ClusterId(1)))));
+        assert!(matches!(of(&[1, 2]), Err(LayoutError::TwoClusters(_))));
     }
 }

@@ -107,9 +107,8 @@ impl Client {
     ) -> Result<(Bytes, Body), CallError> {
         let deadline = Instant::now() + within;
         while head.len() + payload.len() <= SHARED_MAX {
-            let connection = timeout_at(deadline, self.in_common(target)).await.map_err(|_| {
-                CallError::Unreachable { reason: format!("{}: no connection within {within:?}", target.address) }
-            })??;
+            let connection = timeout_at(deadline, self.in_common(target, within)).await;
+            let connection = connection.map_err(|_| no_connection(target, within))??;
             match connection.ask(path, head.clone(), payload.clone(), deadline).await {
                 Some(Ok(SharedResponse::Here(head, payload))) => return Ok((head, payload.into())),
                 Some(Ok(SharedResponse::TooLong)) => break,
@@ -217,9 +216,12 @@ impl Client {
     }
 
     /// The connection that small requests to `target` share.
-    async fn in_common(&self, target: &PeerTarget) -> Result<Arc<SharedConnection>, CallError> {
+    ///
+    /// A dial gets the whole of `within`, and outlives its caller. Callers queue for their turn to dial, so with many
+    /// of them each would otherwise have only a remainder of its time, and none would ever complete a handshake.
+    async fn in_common(&self, target: &PeerTarget, within: Duration) -> Result<Arc<SharedConnection>, CallError> {
         let in_common = self.shared.in_common.lock().entry(target.clone()).or_default().clone();
-        let mut connection = in_common.lock().await;
+        let mut connection = in_common.lock_owned().await;
         if let Some((connection, opened)) = connection.as_ref().filter(|(connection, _)| connection.is_open()) {
             if !self.has_restarted(target, *opened) {
                 return Ok(connection.clone());
@@ -227,11 +229,16 @@ impl Client {
             connection.retire();
         }
         *connection = None;
-        let (stream, _) = self.open(target, SHARED).await?;
-        let (new, driving) = SharedConnection::new(stream);
-        self.shared.tasks.spawn(driving);
-        *connection = Some((new.clone(), Instant::now()));
-        Ok(new)
+        let (client, peer) = (self.clone(), target.clone());
+        let dialing = self.shared.tasks.spawn(async move {
+            let opened = timeout(within, client.open(&peer, SHARED)).await;
+            let (stream, _) = opened.map_err(|_| no_connection(&peer, within))??;
+            let (new, driving) = SharedConnection::new(stream);
+            client.shared.tasks.spawn(driving);
+            *connection = Some((new.clone(), Instant::now()));
+            Ok(new)
+        });
+        dialing.await.map_err(|error| CallError::Unreachable { reason: format!("{}: {error}", target.address) })?
     }
 
     /// Opens an HTTP/1.1 connection, which carries one request at a time.
@@ -262,11 +269,13 @@ impl Client {
         match timeout(CONNECT_TIMEOUT, connecting).await {
             Ok(Ok(opened)) => Ok(opened),
             Ok(Err(reason)) => Err(CallError::Unreachable { reason: format!("{}: {reason}", target.address) }),
-            Err(_) => Err(CallError::Unreachable {
-                reason: format!("{}: no connection within {CONNECT_TIMEOUT:?}", target.address),
-            }),
+            Err(_) => Err(no_connection(target, CONNECT_TIMEOUT)),
         }
     }
+}
+
+fn no_connection(target: &PeerTarget, within: Duration) -> CallError {
+    CallError::Unreachable { reason: format!("{}: no connection within {within:?}", target.address) }
 }
 
 fn unknown(error: &(dyn std::error::Error + 'static)) -> CallError {

@@ -154,11 +154,12 @@ impl Restoring<'_> {
         let mut greetings = Vec::new();
         for (name, address) in members.iter().filter(|(name, _)| *name != self.target.config.name).cloned() {
             greetings.push(async move {
-                // An outdated DNS record may lead to another node.
-                let hello = ask_hello(self.client, &address).await.and_then(|hello| match hello.name == name {
-                    true => Ok(hello),
-                    false => Err(CallError::unavailable(format!("the node at this address is {}", hello.name))),
-                });
+                // An outdated DNS record may lead to another node, which can only show that a cluster runs.
+                let hello =
+                    ask_hello(self.client, &address).await.and_then(|hello| match hello.name == name || hello.begun {
+                        true => Ok(hello),
+                        false => Err(CallError::unavailable(format!("the node at this address is {}", hello.name))),
+                    });
                 Peer { hello, name, address }
             });
         }

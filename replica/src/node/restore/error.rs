@@ -31,6 +31,11 @@ pub enum RestoreError {
     OtherPlan(String),
     #[error("`restore-erasure = on` needs `replicas` from 3 to 7, but it is {0}")]
     Uncodable(u8),
+    #[error(
+        "the backup's cluster used erasure coding, but on these nodes the loss of one zone or machine would destroy the \
+         objects of shard {0}. Add machines, or set `restore-erasure` to `off`, or to `on` to accept that"
+    )]
+    Exposed(GroupId),
     #[error("not enough disk space: {0}")]
     Room(#[from] Shortage),
     #[error(transparent)]
@@ -76,6 +81,7 @@ impl RestoreError {
             Self::Taken(_)
             | Self::OtherPlan(_)
             | Self::Uncodable(_)
+            | Self::Exposed(_)
             | Self::Room(_)
             | Self::Source(_)
             | Self::NoGroup(_)

@@ -84,6 +84,12 @@ impl Disks {
         fits.then_some(layout)
     }
 
+    /// A shard of `layout` whose fragments the loss of one zone or machine would destroy.
+    pub fn exposed_shard(&self, layout: &Layout) -> Option<GroupId> {
+        let reports = self.0.iter().map(|(name, (report, _))| (name.clone(), report.clone())).collect();
+        first::check_coding(layout, &reports).err().map(|refusal| refusal.group)
+    }
+
     /// The bytes that every file system needs in addition for the groups to fit, to the next MiB.
     pub fn lack_each(&self, layout: &Layout, sizes: &BTreeMap<GroupId, Size>) -> u64 {
         let all: Size = sizes.values().copied().sum();
@@ -143,6 +149,33 @@ impl fmt::Display for Shortage {
                 mib(bytes)
             ),
             Self::Node { lacking } => write!(f, "this node lacks {} MiB for its share of the restore", mib(lacking)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::id::ClusterId;
+    use holdfast_wire::request::TrailingField;
+
+    use super::*;
+    use crate::node::{NodeConfig, bootstrap};
+
+    #[test]
+    fn six_fragments_are_exposed_on_two_machines_but_not_on_three() {
+        for (machines, is_exposed) in [(2, true), (3, false)] {
+            let node = |number: usize| {
+                let machine = TrailingField(Some(format!("m{}", number % machines)));
+                (
+                    format!("n{number}"),
+                    (JoinReport { machine, ..JoinReport::default() }, Room { blobs: MIB, index: None }),
+                )
+            };
+            let disks = Disks::new((0..6).map(node).collect());
+            let peers = disks.0.keys().map(|name| (name.clone(), name.clone())).collect();
+            let config = NodeConfig { peers, replicas: 6, ..NodeConfig::default() };
+            let layout = bootstrap::draw(&config, ClusterId(1), &BTreeMap::new()).founding.unwrap().layout;
+            assert_eq!(disks.exposed_shard(&layout).is_some(), is_exposed);
         }
     }
 }

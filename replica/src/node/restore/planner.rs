@@ -92,6 +92,12 @@ impl<'a> Planner<'a> {
     /// Plans the restore onto `disks`, with a new cluster ID and the current time. It lists no directories yet.
     pub async fn plan(&mut self, disks: &Disks) -> Result<RestorePlan, RestoreError> {
         let Division { layout, groups } = self.arrange(disks).await?;
+        if self.k.is_coded()
+            && self.restore.erasure.is_none()
+            && let Some(shard) = disks.exposed_shard(&layout)
+        {
+            return Err(RestoreError::Exposed(shard));
+        }
         let seams = self.target.seams;
         let highest = self.backup.groups.iter().map(|group| group.index).max().unwrap_or(0);
         Ok(RestorePlan {

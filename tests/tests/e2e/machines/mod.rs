@@ -196,12 +196,12 @@ async fn replace_a_disk(cluster: &mut Cluster, mounts: &mut Vec<Mount>) -> Resul
     assert_ne!(cluster.id_of("host1-disk1", 2).await?, old);
 
     // Without another machine, every read needs the rebuilt fragments.
-    let nodes = children(cluster, 1);
+    let (nodes, earlier) = (children(cluster, 1), cluster.node(1).log_tail(usize::MAX).lines().count());
     assert!(cluster.node(1).terminate(READY_WITHIN).await?.success());
     until_ended(&nodes).await?;
     let log = cluster.node(1).log_tail(usize::MAX);
     let has_stopped = |line: &&str| line.starts_with("{\"process\"") && line.contains("\"message\":\"stopped\"");
-    assert_eq!(log.lines().filter(has_stopped).count(), 2, "both nodes stop gracefully: {log}");
+    assert_eq!(log.lines().skip(earlier).filter(has_stopped).count(), 2, "both nodes stop gracefully: {log}");
     read_objects(&mut Raw::new(&cluster.gateways()[0], keys, Duration::from_secs(30))).await
 }
 

@@ -15,7 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::SHARED_MAX;
 use crate::error::CallError;
 use crate::handshake::{ClusterSecret, PeerIdentity};
-use crate::seam::{MemoryNet, Seams};
+use crate::seam::{Connection, Listener, MemoryNet, Net, Seams};
 use crate::service::Body;
 use crate::transport::{Client, IdentityProvider, PeerHandler, PeerTarget, serve};
 
@@ -196,4 +196,32 @@ async fn a_slow_answer_is_waited_for_on_a_connection_that_is_silent_otherwise() 
     let bench = bench().await;
     let slow = bench.ask("/echo", 2900, b"slow");
     assert_eq!(slow.await.as_deref(), Ok(&b"slow"[..]));
+}
+
+/// A network on which connecting takes 200 ms.
+struct SlowNet(Arc<dyn Net>);
+
+impl Net for SlowNet {
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, std::io::Result<Box<dyn Connection>>> {
+        sleep(Duration::from_millis(200)).then(|()| self.0.connect(address)).boxed()
+    }
+
+    fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, std::io::Result<Box<dyn Listener>>> {
+        self.0.listen(address)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_steady_stream_of_short_requests_does_not_keep_cancelling_the_dial() {
+    let bench = bench().await;
+    let slow = Seams { net: Arc::new(SlowNet(bench.net.host("near"))), ..Seams::real() };
+    let client = Client::new(slow, ClusterSecret::new("secret"));
+    let ask = async |number: u64| {
+        sleep(Duration::from_millis(20 * number)).await;
+        // The first dial fails, and leaves a queue of requests that have used up most of their time.
+        let within = Duration::from_millis(if number == 0 { 190 } else { 205 });
+        client.ask(&bench.target, "/echo", Bytes::from_static(&[0; 8]), Bytes::new(), within).await.is_ok()
+    };
+    let succeeded = futures::future::join_all((0..50).map(ask)).await;
+    assert!(!succeeded[0] && succeeded[25..].iter().all(|ok| *ok), "{succeeded:?}");
 }

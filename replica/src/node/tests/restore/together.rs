@@ -394,3 +394,16 @@ async fn one_node_does_not_count_as_two() {
     new.start_node(1).await;
     new.until_reported([0, 1], "the node at this address is n2").await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_joins_a_running_cluster_that_its_peers_name_differently() {
+    let backed = Backed::of(1, 70_000, 1).await;
+    let mut running = Cluster::start(3, NodeConfig::default()).await;
+    running.kill(2);
+    running.mount(2, Volume::empty());
+    running.restore_from(&backed.location(), false);
+    // The address of a machine responds with the name of one of its nodes.
+    running.config.peers[..2].iter_mut().for_each(|(name, _)| name.insert_str(0, "machine-of-"));
+    running.start_node(2).await;
+    running.whole_again(3).await;
+}
