@@ -160,15 +160,24 @@ fn drain_request(node: &str, drain: bool) -> DrainNode {
 
 /// The node with this name or id, or all nodes of the machine with this name.
 async fn select(client: &AdminClient, text: &str) -> Result<Vec<NodeView>, CommandError> {
-    Ok(machine::select_all(&client.status().await?, text).map_err(failed)?.into_iter().cloned().collect())
+    select_by(machine::select_all, client, text).await
 }
 
-/// As [`select`], for a stop hook. It waits until the machine of a node that has just joined is known.
+/// As [`select`], for a stop hook.
 async fn select_stopping(client: &AdminClient, text: &str) -> Result<Vec<NodeView>, CommandError> {
+    select_by(machine::select, client, text).await
+}
+
+/// Applies `selection` to the status, once the machine of a node that has just joined is known.
+async fn select_by(
+    selection: machine::Selection,
+    client: &AdminClient,
+    text: &str,
+) -> Result<Vec<NodeView>, CommandError> {
     let since = Instant::now();
     loop {
         let status = client.status().await?;
-        match machine::select(&status, text) {
+        match selection(&status, text) {
             Err(SelectionError::Unreported { .. }) if since.elapsed() < REPORT_TIMEOUT => sleep(POLL_INTERVAL).await,
             selected => return Ok(selected.map_err(failed)?.into_iter().cloned().collect()),
         }

@@ -17,6 +17,9 @@ pub enum SelectionError {
     Ambiguous(String),
 }
 
+/// [`select`] or [`select_all`].
+pub type Selection = for<'a> fn(&'a ClusterStatus, &str) -> Result<Vec<&'a NodeView>, SelectionError>;
+
 /// The node with this name or id, or else all nodes of the machine with this name.
 pub fn select<'a>(status: &'a ClusterStatus, text: &str) -> Result<Vec<&'a NodeView>, SelectionError> {
     if let Some(node) = status.node(text) {

@@ -34,6 +34,8 @@ use crate::service::Body;
 
 /// The timeout for connecting and completing the handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The least time for a shared connection's dial. More would delay the next attempt after a lost first packet.
+const DIAL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Idle connections kept per target.
 const IDLE_MAX: usize = 64;
 /// An idle connection older than this is not used again.
@@ -217,8 +219,7 @@ impl Client {
 
     /// The connection that small requests to `target` share.
     ///
-    /// A dial gets the whole of `within`, and outlives its caller. Callers queue for their turn to dial, so with many
-    /// of them each would otherwise have only a remainder of its time, and none would ever complete a handshake.
+    /// A dial outlives its caller. The handshake may take longer than a vote waits, and would then never be completed.
     async fn in_common(&self, target: &PeerTarget, within: Duration) -> Result<Arc<SharedConnection>, CallError> {
         let in_common = self.shared.in_common.lock().entry(target.clone()).or_default().clone();
         let mut connection = in_common.lock_owned().await;
@@ -231,6 +232,7 @@ impl Client {
         *connection = None;
         let (client, peer) = (self.clone(), target.clone());
         let dialing = self.shared.tasks.spawn(async move {
+            let within = within.max(DIAL_TIMEOUT_MIN);
             let opened = timeout(within, client.open(&peer, SHARED)).await;
             let (stream, _) = opened.map_err(|_| no_connection(&peer, within))??;
             let (new, driving) = SharedConnection::new(stream);

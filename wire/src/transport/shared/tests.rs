@@ -212,14 +212,13 @@ impl Net for SlowNet {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_steady_stream_of_short_requests_does_not_keep_cancelling_the_dial() {
+async fn requests_that_wait_less_long_than_a_dial_takes_do_not_cancel_it() {
     let bench = bench().await;
     let slow = Seams { net: Arc::new(SlowNet(bench.net.host("near"))), ..Seams::real() };
     let client = Client::new(slow, ClusterSecret::new("secret"));
     let ask = async |number: u64| {
         sleep(Duration::from_millis(20 * number)).await;
-        // The first dial fails, and leaves a queue of requests that have used up most of their time.
-        let within = Duration::from_millis(if number == 0 { 190 } else { 205 });
+        let within = Duration::from_millis(100);
         client.ask(&bench.target, "/echo", Bytes::from_static(&[0; 8]), Bytes::new(), within).await.is_ok()
     };
     let succeeded = futures::future::join_all((0..50).map(ask)).await;
