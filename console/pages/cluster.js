@@ -19,7 +19,7 @@ const KEPT = 150;
 /** @typedef {{id: number, name: string, alive: boolean, draining: boolean, not_ready: string | null, version: string, load: Load | null}} Node */
 /** @typedef {{id: number, kind: string, leader: number | null, voters: number[], copies: number, copies_wanted: number, members: {lost_blobs?: number}[]}} Group */
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
-/** @typedef {{machine: string, path: string, node: string, state: string, detail: string | null}} Disk */
+/** @typedef {{machine: string, path: string, node: string, state: "ok" | "starting" | "failed" | "unknown", detail: string | null}} Disk */
 /** @typedef {{name: string, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
 /** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
 
@@ -81,7 +81,8 @@ function shown({ health, problems, doing, todo, nodes, groups, storage, disks = 
 
 const named = (/** @type {Disk} */ { path, machine }) => `${path} on ${machine}`;
 
-/** @param {Disk[]} disks @param {Rebuild[]} rebuilds */
+/** Failed disks, and the progress of rebuilding the data of lost nodes.
+ * @param {Disk[]} disks @param {Rebuild[]} rebuilds */
 function repairs(disks, rebuilds) {
   const failed = disks.filter(({ state }) => state === "failed");
   if (!failed.length && !rebuilds.length) return null;

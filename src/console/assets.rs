@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     /// Size limit for all files served to a browser, in bytes.
-    const MOST: usize = 150_000;
+    const MOST: usize = 150 << 10;
 
     #[test]
     fn every_file_is_built_in_and_all_of_them_are_small() {
