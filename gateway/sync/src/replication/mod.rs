@@ -7,6 +7,7 @@
 //! gate     ─▶ demands a proof for whatever either way would destroy
 //! job      ─▶ announces this site, records up to when the other is complete, and runs the pass
 //! control  ─▶ start, stop, verify, demote and promote
+//! trial    ─▶ reads objects and uses master keys at a standby, without changing anything
 //! ```
 
 mod compare;
@@ -21,6 +22,7 @@ pub mod server;
 mod standby;
 mod store;
 mod stored;
+pub(crate) mod trial;
 
 use std::sync::Arc;
 

@@ -63,7 +63,7 @@ impl Replicator {
     }
 
     /// Without a range, it reads only the record.
-    async fn fetch_version(
+    pub(super) async fn fetch_version(
         &self,
         bucket: &Bucket,
         key: &ObjectKey,

@@ -151,6 +151,30 @@ impl Replicator {
         self.partner_report(bucket, link).await.is_ok_and(replaces)
     }
 
+    /// Runs the checks with which a planned switch of a primary begins, and changes nothing at either site.
+    pub(crate) async fn check_failover(&self, bucket: &Bucket) -> Result<(), ControlError> {
+        let link = link_of(bucket)?;
+        if link.role != SiteRole::Primary {
+            return Err(ReplicationRefusal::Role(link.role).into());
+        }
+        let report = self.partner_report(bucket, &link).await?;
+        self.check_switch(bucket, &link, &report).await
+    }
+
+    /// Checks that the standby follows, could take over, and lacks little.
+    pub(crate) async fn check_switch(
+        &self,
+        bucket: &Bucket,
+        link: &ReplicationLink,
+        report: &SiteReport,
+    ) -> Result<(), ControlError> {
+        check_partner(self.site_id(bucket)?, Era::of(bucket), link, report)?;
+        self.request_rehearsal(bucket, link).await?;
+        let (progress, asked_ms) = (self.progress_now(bucket).await?, self.now_ms());
+        let backlog = self.router().replication_backlog(bucket).await;
+        Ok(check_backlog(link, backlog.as_ref(), progress.lag_ms(link, backlog.as_ref(), asked_ms))?)
+    }
+
     async fn switch(
         &self,
         mut bucket: Arc<Bucket>,
@@ -162,13 +186,7 @@ impl Replicator {
             link = link_of(&bucket)?;
         }
         match link.role {
-            SiteRole::Primary => {
-                check_partner(self.site_id(&bucket)?, Era::of(&bucket), &link, report)?;
-                self.request_rehearsal(&bucket, &link).await?;
-                let (progress, asked_ms) = (self.progress_now(&bucket).await?, self.now_ms());
-                let backlog = self.router().replication_backlog(&bucket).await;
-                check_backlog(&link, backlog.as_ref(), progress.lag_ms(&link, backlog.as_ref(), asked_ms))?;
-            }
+            SiteRole::Primary => self.check_switch(&bucket, &link, report).await?,
             // An earlier attempt is still under way, or its gateway is gone.
             SiteRole::Demoting => {}
             SiteRole::Standby => {

@@ -96,11 +96,11 @@ impl Replicator {
     }
 }
 
-fn link_of(bucket: &Bucket) -> Result<ReplicationLink, ControlError> {
+pub(super) fn link_of(bucket: &Bucket) -> Result<ReplicationLink, ControlError> {
     Ok(ReplicationLink::of(bucket).ok_or(ReplicationRefusal::NotReplicated)?)
 }
 
 /// Limits the duration of a call to the other side.
-async fn contact<T>(call: impl Future<Output = Result<T, ReplicationError>>) -> Result<T, ControlError> {
+pub(super) async fn contact<T>(call: impl Future<Output = Result<T, ReplicationError>>) -> Result<T, ControlError> {
     Ok(timeout(CONTACT_TIMEOUT, Box::pin(call)).await.unwrap_or_else(|_| Err(RemoteError::Timeout.into()))?)
 }

@@ -5,6 +5,7 @@
 
 pub mod frame;
 mod staged;
+mod trial;
 pub mod validate;
 
 use std::fmt;
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroize;
 
 pub use self::staged::{ATTACHED_MAX, STORED_MAX, StagedVersion};
+pub use self::trial::{KeyTrials, SAMPLE_BYTES, SampleFingerprint, SampleRange, UnusableKey};
 
 /// The S3 error code for a bucket that is not paired.
 pub const NOT_PAIRED: &str = "BucketNotPaired";
@@ -77,6 +79,13 @@ pub enum PartnerCall {
     Recall,
     /// Fences a standby that is in this era, because it is ahead of the caller.
     Halt(Era),
+    /// Reads a part of a version as a client's request would, and returns only its fingerprint.
+    ReadSample(SampleRange),
+    /// Tries the master keys that one page of records needs, in the shard that holds `point`.
+    TryKeys {
+        point: u64,
+        after: Vec<u8>,
+    },
 }
 
 impl PartnerCall {
@@ -85,7 +94,9 @@ impl PartnerCall {
         match self {
             Self::Probe | Self::Announce(_) | Self::Grant(_) | Self::Records { .. } | Self::DatedRecords { .. } => None,
             Self::Profile | Self::Rehearse | Self::CheckAccess | Self::Recall | Self::Halt(_) => None,
+            Self::TryKeys { .. } => None,
             Self::Checksum(range) => Some(&range.key),
+            Self::ReadSample(range) => Some(&range.key),
             Self::Apply(step) | Self::ApplyIfProven(step, _) => Some(&step.key),
             Self::BeginStaging(staged) | Self::StagePart(staged, _) | Self::AbortStaging(staged) => Some(&staged.key),
         }
@@ -202,6 +213,9 @@ pub enum PartnerResponse {
         /// The highest `revision` that was announced in that era, or 0. `None` if the bucket has just changed.
         heard_revision: Option<u64>,
     },
+    /// `None` if there is no such version.
+    Sample(Option<SampleFingerprint>),
+    Keys(KeyTrials),
 }
 
 /// What applications depend on at a site, although it is not replicated.

@@ -53,7 +53,9 @@ impl PairedSite {
                     return Err(ReplicaRefusal::EraOver.into());
                 }
             }
-            PartnerCall::Rehearse => self.follows(request)?,
+            PartnerCall::Rehearse | PartnerCall::ReadSample(_) | PartnerCall::TryKeys { .. } => {
+                self.follows(request)?
+            }
             // The shard rejects an earlier era itself, in the same entry that would apply the step.
             PartnerCall::Apply(_) | PartnerCall::ApplyIfProven(..) => self.follows(request)?,
             PartnerCall::Records { .. }

@@ -181,6 +181,15 @@ impl PartnerServer<'_> {
                 rehearsed.map_err(|error| PartnerRefusal::Other(error.to_string()))?;
                 Ok(PartnerResponse::Done)
             }
+            // A refusal names the cause. A 503 would open the primary's circuit breaker, and so delay replication.
+            PartnerCall::ReadSample(range) => match Box::pin(replicator.read_sample(bucket, &range, true)).await {
+                Ok(fingerprint) => Ok(PartnerResponse::Sample(fingerprint)),
+                Err(error) => Err(PartnerRefusal::Other(error.to_string()).into()),
+            },
+            PartnerCall::TryKeys { point, after } => match Box::pin(replicator.try_keys(bucket, point, after)).await {
+                Ok(trials) => Ok(PartnerResponse::Keys(trials)),
+                Err(error) => Err(PartnerRefusal::Other(error.to_string()).into()),
+            },
             PartnerCall::CheckAccess => Box::pin(self.check_access(bucket)).await,
             PartnerCall::Recall => {
                 let (heard_ms, heard_revision) = replicator.last_heard(bucket).await?;
