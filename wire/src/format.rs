@@ -30,3 +30,6 @@ pub const OWNER_FORMAT: u8 = 4;
 pub const SEPARATE_BLOBS_FORMAT: u8 = 4;
 /// One log entry changes the voters of several groups. It is used only once something else has needed this version.
 pub const VOTER_BATCH_FORMAT: u8 = 4;
+/// A feed's changes have a [`ChangeExtension`](crate::feed::ChangeExtension), and the root group remembers the eras of
+/// deleted buckets.
+pub const EXTENDED_FEED_FORMAT: u8 = 4;

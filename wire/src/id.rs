@@ -102,6 +102,10 @@ impl GroupId {
     pub const ROOT: GroupId = GroupId(0);
 }
 
+/// More log entries than a shard commits in a millisecond, on average. A time multiplied by this is above every position
+/// that was counted from an earlier time.
+pub const POSITIONS_PER_MS: u64 = 64;
+
 /// The version number of a write: shard and log index. Never repeats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Seq {

@@ -65,5 +65,6 @@ pub fn written(key: &str) -> Change {
         size: 0,
         etag: String::new(),
         actor: None,
+        extension: None,
     }
 }

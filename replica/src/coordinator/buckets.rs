@@ -8,7 +8,7 @@ use holdfast_wire::id::{BucketName, GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Coordinator, propose, push, quota, respond, uploads};
+use super::{Coordinator, feed, propose, push, quota, respond, uploads};
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 
 /// Replaces a bucket's document if it is still what the caller has read, or already has the new value, which means that
@@ -107,6 +107,7 @@ pub async fn finish_delete(
         }
         return Ok(Response::RootRefused(refusal));
     }
+    feed::prepare_removal(coordinator, &bucket, deadline).await?;
     uploads::abort_most(coordinator, bucket.id, deadline).await?;
     // A shard only removes a copy that is frozen.
     if obstacle(&everywhere(coordinator, &Command::RemoveBucket { bucket: bucket.id }, deadline).await?).is_some() {

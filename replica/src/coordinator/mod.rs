@@ -3,6 +3,7 @@
 
 pub mod buckets;
 mod erasure;
+pub mod feed;
 pub mod format;
 pub mod inventory;
 pub mod join;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::buckets::{activate, bucket_changes_wait, confirm, delete_bucket, install_everywhere, replace_document};
 use super::format::FormatUpgradeBlocked;
-use super::{Coordinator, erasure, format, join, propose, quota, respond};
+use super::{Coordinator, erasure, feed, format, join, propose, quota, respond};
 use crate::custody::living_nodes_upgraded;
 use crate::index::command::{CommandOutcome, RootCommand};
 
@@ -92,12 +92,19 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             {
                 return Ok(refused);
             }
+            let changes_feed = matches!(change, BucketChange::Feed(_));
             let command = RootCommand::ChangeBucket { name, change };
-            let outcome = {
+            let mut outcome = {
                 let _shared =
                     timeout_at(deadline, coordinator.bucket_changes.read()).await.map_err(|_| bucket_changes_wait())?;
                 propose(&coordinator.member, Some(request), command, deadline).await?
             };
+            if changes_feed
+                && let CommandOutcome::Bucket(bucket) = &mut outcome
+                && let Some(extended) = Box::pin(feed::extend(coordinator, bucket, deadline)).await?
+            {
+                *bucket = extended;
+            }
             if let CommandOutcome::Bucket(bucket) = &outcome {
                 install_everywhere(coordinator, bucket, deadline).await?;
             }

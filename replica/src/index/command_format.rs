@@ -7,8 +7,9 @@
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
+use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, VOTER_BATCH_FORMAT,
+    EXTENDED_FEED_FORMAT, HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
@@ -113,7 +114,10 @@ fn of_bucket_change(change: &BucketChange) -> u8 {
         | BucketChange::Lock(_)
         | BucketChange::Lifecycle(_)
         | BucketChange::Quota(_) => 1,
-        BucketChange::Feed(_) => 3,
+        BucketChange::Feed(
+            FeedChange::Keep(_) | FeedChange::Listen | FeedChange::EndListening | FeedChange::Notify { .. },
+        ) => 3,
+        BucketChange::Feed(FeedChange::Extend) => EXTENDED_FEED_FORMAT,
         BucketChange::Owner { .. } => OWNER_FORMAT,
     }
 }
@@ -142,7 +146,11 @@ fn of_bucket(bucket: &Bucket) -> u8 {
     let documents = bucket.configuration.documents.iter().map(|(kind, text)| of_document(*kind, Some(text)).installed);
     let relations =
         bucket.configuration.relations.documents().map(|(kind, text)| of_document(kind, Some(&text)).installed);
-    documents.chain(relations).fold(of_placement(&bucket.placement), u8::max)
+    let is_extended = bucket.configuration.relations.feed.as_ref().is_some_and(FeedSettings::is_extended);
+    documents
+        .chain(relations)
+        .chain(is_extended.then_some(EXTENDED_FEED_FORMAT))
+        .fold(of_placement(&bucket.placement), u8::max)
 }
 
 /// The format versions of the commands that can carry a document.

@@ -4,10 +4,9 @@
 //! may have been restored before, so the stored state does not show which indexes were used. The clock does: a group
 //! continues at an index that grows with time faster than any log.
 
+use holdfast_wire::id::POSITIONS_PER_MS;
 use holdfast_wire::seam::Seams;
 
-/// More than a shard commits in a millisecond, on average over its life.
-const PER_MILLISECOND: u64 = 64;
 /// The years 2026 to 2069, in Unix milliseconds. Later ones would leave too little room below 2⁴⁸, from where on the
 /// numbers of inline bodies would collide.
 const PLAUSIBLE_MS: std::ops::Range<u64> = 1_767_225_600_000..3_155_760_000_000;
@@ -21,8 +20,8 @@ pub(super) fn after(applied: u64, seams: &Seams) -> u64 {
 }
 
 fn choose(applied: u64, now_ms: u64, random: u64) -> u64 {
-    match PLAUSIBLE_MS.contains(&now_ms) && now_ms * PER_MILLISECOND > applied {
-        true => now_ms * PER_MILLISECOND,
+    match PLAUSIBLE_MS.contains(&now_ms) && now_ms * POSITIONS_PER_MS > applied {
+        true => now_ms * POSITIONS_PER_MS,
         false => applied + GAP + random % SPREAD,
     }
 }

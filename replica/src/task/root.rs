@@ -1,5 +1,6 @@
 //! The root leader's housekeeping: it commits the first layout, sets the shards' ranges, records changed node
-//! addresses, completes bucket operations that were interrupted, and ends the feeds of listeners that have left.
+//! addresses, completes bucket operations that were interrupted, ends the feeds of listeners that have left, and
+//! extends feeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use crate::coordinator::inventory::ShardSurvey;
-use crate::coordinator::{Coordinator, buckets, propose};
+use crate::coordinator::{Coordinator, buckets, feed, propose};
 use crate::group::RaftGroup;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::member::Member;
@@ -97,8 +98,20 @@ impl RootWorker {
         }
         self.finish_buckets(root, deadline).await?;
         self.end_listening(root, deadline).await?;
-        self.state.settled_at = self.state.unfinished.is_empty().then_some(applied);
+        let are_extended = self.extend_feeds(root, deadline).await?;
+        self.state.settled_at = (are_extended && self.state.unfinished.is_empty()).then_some(applied);
         Ok(())
+    }
+
+    /// Extends the feeds whose needs have changed, or could not be met when they were set up. Returns whether none is left.
+    async fn extend_feeds(&self, root: &RaftGroup, deadline: Instant) -> Result<bool, CallError> {
+        for bucket in root.index().buckets() {
+            if bucket.state == BucketState::Active && feed::is_due(&self.coordinator, &bucket) {
+                let Some(bucket) = feed::extend(&self.coordinator, &bucket, deadline).await? else { return Ok(false) };
+                buckets::install_everywhere(&self.coordinator, &bucket, deadline).await?;
+            }
+        }
+        Ok(true)
     }
 
     /// Completes interrupted bucket operations. After a change of leader, also installs the buckets that a shard lacks.

@@ -258,6 +258,7 @@ mod tests {
             size: Default::default(),
             etag: Default::default(),
             actor: None,
+            extension: None,
         };
         let listed = |error: &str| {
             let event = event("@replication", ParkedChange { change: change.clone(), error: error.to_owned() });

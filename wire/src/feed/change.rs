@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Actor;
+use super::{Actor, ChangeExtension, ChangeMetadata, Sequence};
 use crate::id::{ObjectKey, VersionId};
 use crate::replication::Era;
 
@@ -56,6 +56,7 @@ impl ChangeKind {
 
 /// A change. It holds no object data and keeps none alive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "EncodedChange", into = "EncodedChange")]
 pub struct Change {
     pub id: ChangeId,
     pub kind: ChangeKind,
@@ -73,11 +74,77 @@ pub struct Change {
     pub etag: String,
     /// `None` for lifecycle rules, operator commands, and the first writes after a feed was enabled.
     pub actor: Option<Arc<Actor>>,
+    /// It must not be sent to another cluster, which may run a release that cannot read it.
+    pub extension: Option<Arc<ChangeExtension>>,
 }
 
 impl Change {
-    /// The `sequencer` of an S3 event: 20 hexadecimal digits that sort by era and then by ID.
+    /// The `sequencer` of an S3 event: 20 hexadecimal digits that sort by era and then by position.
     pub fn sequencer(&self) -> String {
-        format!("{:03X}{:013X}{:04X}", self.era.0, self.id.index, self.id.number)
+        let sequence = self.extension.as_ref().and_then(|extension| extension.sequence);
+        let Sequence { era, position } = sequence.unwrap_or(Sequence { era: self.era, position: self.id.index });
+        format!("{:03X}{position:013X}{:04X}", era.0, self.id.number)
+    }
+
+    /// The metadata that the version had at the time, if the feed records it.
+    pub fn metadata(&self) -> Option<&ChangeMetadata> {
+        self.extension.as_ref()?.metadata.as_ref()
+    }
+}
+
+/// A change as it is stored and sent. Without an extension, it has the bytes of format version 3.
+#[derive(Serialize, Deserialize)]
+struct EncodedChange(ChangeId, ChangeKind, Era, u64, ObjectKey, Option<VersionId>, u64, String, EncodedEnd);
+
+/// The first two variants are encoded like an `Option` of the actor.
+#[derive(Serialize, Deserialize)]
+enum EncodedEnd {
+    Nothing,
+    Actor(Arc<Actor>),
+    Extended(Option<Arc<Actor>>, Arc<ChangeExtension>),
+}
+
+impl From<Change> for EncodedChange {
+    fn from(Change { id, kind, era, time_ms, key, version, size, etag, actor, extension }: Change) -> Self {
+        let end = match (actor, extension) {
+            (None, None) => EncodedEnd::Nothing,
+            (Some(actor), None) => EncodedEnd::Actor(actor),
+            (actor, Some(extension)) => EncodedEnd::Extended(actor, extension),
+        };
+        Self(id, kind, era, time_ms, key, version, size, etag, end)
+    }
+}
+
+impl From<EncodedChange> for Change {
+    fn from(EncodedChange(id, kind, era, time_ms, key, version, size, etag, end): EncodedChange) -> Self {
+        let (actor, extension) = match end {
+            EncodedEnd::Nothing => (None, None),
+            EncodedEnd::Actor(actor) => (Some(actor), None),
+            EncodedEnd::Extended(actor, extension) => (actor, Some(extension)),
+        };
+        Self { id, kind, era, time_ms, key, version, size, etag, actor, extension }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_extension_changes_the_released_encoding() {
+        for actor in [None, Some(Arc::new(Actor { principal: "ann".to_owned(), ..Actor::default() }))] {
+            let (id, key) = (ChangeId { index: 31, number: 2 }, "k".parse::<ObjectKey>().unwrap());
+            let released = (id, ChangeKind::Put, Era(1), 5u64, key, Some(VersionId::Null), 3u64, "e", actor.clone());
+            let bytes = postcard::to_stdvec(&released).unwrap();
+            let change: Change = postcard::from_bytes(&bytes).unwrap();
+            assert_eq!((&change.actor, change.sequencer().as_str()), (&actor, "001000000000001F0002"));
+            assert_eq!(postcard::to_stdvec(&change).unwrap(), bytes);
+
+            let sequence = Some(Sequence { era: Era(2), position: 0xABC });
+            let extension = Some(Arc::new(ChangeExtension { sequence, metadata: Some(ChangeMetadata::default()) }));
+            let page = vec![Change { extension, ..change.clone() }, change];
+            assert_eq!(postcard::from_bytes::<Vec<Change>>(&postcard::to_stdvec(&page).unwrap()).unwrap(), page);
+            assert_eq!(page[0].sequencer(), "0020000000000ABC0002");
+        }
     }
 }

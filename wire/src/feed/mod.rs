@@ -6,6 +6,7 @@
 
 mod actor;
 mod change;
+mod extension;
 mod request;
 mod settings;
 mod status;
@@ -13,6 +14,7 @@ pub mod target;
 
 pub use actor::{Actor, ClientAction};
 pub use change::{Change, ChangeId, ChangeKind};
+pub use extension::{ChangeExtension, ChangeMetadata, LastPosition, Sequence, SequenceStart};
 pub use request::*;
 pub use settings::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, READERS_MAX, ReaderSettings};
 pub use status::{FeedStatus, Gap, GapCause, ReaderStatus, ShardFeeds};

@@ -1,7 +1,7 @@
 //! A bucket's feed settings, which are among its [`Relations`](crate::relations::Relations).
 //!
 //! ```text
-//! keep=604800000 listen=1798311000000 reader=thumbs strict=ledger
+//! keep=604800000 listen=1798311000000 reader=thumbs strict=ledger start=0/1798310000000 metadata=on
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,6 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::SequenceStart;
 use crate::bucket::Bucket;
 
 /// Every feed keeps its changes at least this long, in milliseconds. A listener also enables a feed for this long.
@@ -26,6 +27,10 @@ pub struct FeedSettings {
     /// The targets of the bucket's notifications, by the name of their remote, and the
     /// [reader of replication](crate::replication::READER).
     pub readers: BTreeMap<String, ReaderSettings>,
+    /// Set if the bucket may have had a predecessor. Like `metadata`, it is no reason to have a feed.
+    pub start: Option<SequenceStart>,
+    /// Whether changes record their [metadata](super::ChangeMetadata).
+    pub metadata: bool,
 }
 
 /// What a shard must know about a target.
@@ -47,6 +52,8 @@ impl FeedSettings {
             match word.split_once('=')? {
                 ("keep", ms) => settings.keep_ms = Some(ms.parse().ok()?),
                 ("listen", ms) => settings.listen_until_ms = Some(ms.parse().ok()?),
+                ("start", start) => settings.start = Some(SequenceStart::decode(start)?),
+                ("metadata", "on") => settings.metadata = true,
                 (kind @ ("reader" | "strict"), name) => {
                     settings.readers.insert(name.to_owned(), ReaderSettings { strict: kind == "strict" });
                 }
@@ -61,9 +68,15 @@ impl FeedSettings {
         self.keep_ms.unwrap_or(0).max(KEEP_MIN_MS)
     }
 
+    /// Whether changes get a [`ChangeExtension`](super::ChangeExtension).
+    pub fn is_extended(&self) -> bool {
+        self.start.is_some() || self.metadata
+    }
+
     /// Stores the settings in the bucket, or removes its feed if nobody needs it.
     pub fn store_in(&self, bucket: &mut Bucket) {
-        bucket.configuration.relations.feed = (*self != Self::default()).then(|| self.clone());
+        let is_needed = self.keep_ms.is_some() || self.listen_until_ms.is_some() || !self.readers.is_empty();
+        bucket.configuration.relations.feed = is_needed.then(|| self.clone());
     }
 }
 
@@ -76,7 +89,9 @@ impl fmt::Display for FeedSettings {
             true => format!("strict={name}"),
             false => format!("reader={name}"),
         });
-        f.write_str(&times.chain(readers).collect::<Vec<_>>().join(" "))
+        let start = self.start.map(|start| format!("start={start}"));
+        let metadata = self.metadata.then(|| "metadata=on".to_owned());
+        f.write_str(&times.chain(readers).chain(start).chain(metadata).collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -95,6 +110,9 @@ pub enum FeedChange {
         /// The names of the remotes that the document refers to.
         targets: BTreeSet<String>,
     },
+    /// Sets [`FeedSettings::start`] and [`FeedSettings::metadata`] as the feed's users need them. Only the root leader
+    /// proposes it.
+    Extend,
 }
 
 /// The reason why the root group rejects a change that concerns feeds.
@@ -136,11 +154,14 @@ mod tests {
         };
         let readers =
             [("ledger", true), ("thumbs", false)].map(|(name, strict)| (name.into(), ReaderSettings { strict }));
-        let settings = FeedSettings { keep_ms: Some(7), listen_until_ms: Some(9), readers: readers.into() };
+        let (keep_ms, listen_until_ms) = (Some(7), Some(9));
+        let settings = FeedSettings { keep_ms, listen_until_ms, readers: readers.into(), start: None, metadata: false };
         settings.store_in(&mut bucket);
         assert_eq!(settings.to_string(), "keep=7 listen=9 strict=ledger reader=thumbs");
         assert_eq!(FeedSettings::of(&bucket), Some(settings));
-        FeedSettings::default().store_in(&mut bucket);
+        let extended = FeedSettings::decode("keep=7 start=2/5 metadata=on").unwrap();
+        assert_eq!(extended.to_string(), "keep=7 start=2/5 metadata=on");
+        FeedSettings { keep_ms: None, ..extended }.store_in(&mut bucket);
         assert_eq!(FeedSettings::of(&bucket), None);
     }
 }

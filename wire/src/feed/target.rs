@@ -54,6 +54,11 @@ impl Remote {
         self.settings.contains_key(&RemoteSetting::Strict)
     }
 
+    /// Whether the target gets events in MinIO's format.
+    pub fn has_minio_format(&self) -> bool {
+        self.settings.get(&RemoteSetting::Format).is_some_and(|format| format == "minio")
+    }
+
     /// Whether this is a target to which the bucket may send events.
     pub fn accepts_events_of(&self, bucket: &str) -> bool {
         let patterns = self.settings.get(&RemoteSetting::Buckets).map_or("", String::as_str);

@@ -45,7 +45,7 @@ pub fn object(draft: &mut Draft<'_>, bucket: &Bucket, copy: CopyObject) -> Resul
         },
     };
     let object = version::put(draft, bucket, &copy.key, object, current)?;
-    feed::record(draft, bucket, ChangeKind::Copied, &copy.key, &object.summary);
+    feed::record(draft, bucket, ChangeKind::Copied, &copy.key, &object);
     Ok(stored(bucket, object))
 }
 
@@ -89,10 +89,10 @@ pub fn rename(draft: &mut Draft<'_>, bucket: &Bucket, rename: RenameObject) -> R
     };
     let object = version::put(draft, bucket, &rename.key, object, current)?;
     super::replication::history::allow_time(draft, bucket.id, object.summary.modified_ms)?;
-    feed::record(draft, bucket, ChangeKind::Copied, &rename.key, &object.summary);
+    feed::record(draft, bucket, ChangeKind::Copied, &rename.key, &object);
     match bucket.versioning() {
         Versioning::Off => {
-            feed::record(draft, bucket, ChangeKind::Removed, &rename.from_key, &source.summary);
+            feed::record(draft, bucket, ChangeKind::Removed, &rename.from_key, &source);
             version::remove(draft, bucket.id, &rename.from_key, &LocatedVersion { object: source, current: true })?;
         }
         // The version stays under its old key, with its Object Lock settings, behind a delete marker.

@@ -197,7 +197,7 @@ fn expire_version(
                 done.objects += 1;
                 if home.versioning() == Versioning::Off {
                     version::delete_and_retain(draft, home.id, &key, object, DeletionCause::Expired);
-                    feed::record(draft, home, ChangeKind::Expired, &key, &object.summary);
+                    feed::record(draft, home, ChangeKind::Expired, &key, object);
                 } else {
                     version::cover(draft, home, &key, current, DeletionCause::Expired)?;
                 }
@@ -212,7 +212,7 @@ fn expire_version(
         match due(lifecycle, &key, &object) {
             Some(due_ms) if due_ms > now_ms => schedule(draft, home.id, &key, &object),
             Some(_) if alone => {
-                feed::record(draft, home, ChangeKind::Expired, &key, &object.summary);
+                feed::record(draft, home, ChangeKind::Expired, &key, &object);
                 version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
                 done.markers += 1;
             }
@@ -245,7 +245,7 @@ fn expire_version(
         let until_ms = object.detail.lock.retention.map_or(0, |retention| retention.until_ms);
         next_ms = Some(until_ms.max(now_ms + if object.detail.lock.is_held() { DAY_MS } else { 1 }));
     } else if goes {
-        feed::record(draft, home, ChangeKind::Expired, &key, &object.summary);
+        feed::record(draft, home, ChangeKind::Expired, &key, &object);
         version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
         done.versions += 1;
         return Ok(());

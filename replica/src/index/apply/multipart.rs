@@ -150,7 +150,7 @@ pub fn complete(draft: &mut Draft<'_>, bucket: &Bucket, complete: CompleteUpload
         },
     };
     let object = version::put(draft, bucket, &complete.key, object, current)?;
-    feed::record(draft, bucket, ChangeKind::Completed, &complete.key, &object.summary);
+    feed::record(draft, bucket, ChangeKind::Completed, &complete.key, &object);
     let finished = FinishedUpload {
         bucket: bucket.id,
         key: complete.key,

@@ -45,7 +45,7 @@ pub fn put(draft: &mut Draft<'_>, bucket: &Bucket, put: PutObject) -> Result<Wri
         },
     };
     let object = version::put(draft, bucket, &put.key, object, current)?;
-    feed::record(draft, bucket, ChangeKind::Put, &put.key, &object.summary);
+    feed::record(draft, bucket, ChangeKind::Put, &put.key, &object);
     Ok(stored(bucket, object))
 }
 
@@ -77,7 +77,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
         if let Some(found) = found {
             lock::check_deletable(&found.object, draft.place.now_ms, bypass)?;
             version::remove(draft, bucket.id, key, &found)?;
-            feed::record(draft, bucket, ChangeKind::Removed, key, &found.object.summary);
+            feed::record(draft, bucket, ChangeKind::Removed, key, &found.object);
         }
         return Ok(Deleted { version: Some(id), marker });
     }
@@ -86,9 +86,9 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
     if bucket.versioning() == Versioning::Off {
         if let Some(object) = current {
             version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted);
-            feed::record(draft, bucket, ChangeKind::Removed, key, &object.summary);
+            feed::record(draft, bucket, ChangeKind::Removed, key, &object);
         } else if migration::may_be_in_source(draft, bucket, key)? {
-            feed::record(draft, bucket, ChangeKind::Removed, key, &Summary::default());
+            feed::record(draft, bucket, ChangeKind::Removed, key, &Object::default());
         }
         return Ok(Deleted::default());
     }
@@ -130,7 +130,7 @@ pub fn amend(draft: &mut Draft<'_>, bucket: &Bucket, amend: Amend) -> Result<Wri
         Amendment::LegalHold(hold) => object.detail.lock = lock::with_hold(bucket, protection, hold)?,
     }
     version::replace(draft, bucket.id, &amend.key, &before, &object, current);
-    feed::record(draft, bucket, kind, &amend.key, &object.summary);
+    feed::record(draft, bucket, kind, &amend.key, &object);
     let mut outcome = stored(bucket, object);
     // Clients read at the reported position, and the version's own may be in the log of the other site.
     if let WriteOutcome::Stored { seq, .. } = &mut outcome

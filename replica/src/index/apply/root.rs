@@ -35,6 +35,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
             BucketState::Creating | BucketState::Active => Ok(BucketState::Active),
             BucketState::Deleting => Err(RootRefusal::BucketBusy),
         }),
+        RootCommand::ChangeBucket { name, change: BucketChange::Feed(FeedChange::Extend) } => {
+            return feed::extension::extend(draft, &name);
+        }
         RootCommand::ChangeBucket { name, change } => change_bucket(draft, &name, change),
         RootCommand::BeginDeleteBucket { name } => match draft.bucket_named(&name) {
             None => Err(RootRefusal::NoSuchBucket),
@@ -53,7 +56,10 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
             BucketState::Deleting | BucketState::Active => Ok(BucketState::Active),
             BucketState::Creating => Err(RootRefusal::BucketBusy),
         }),
-        RootCommand::RemoveBucket { bucket } => remove_bucket(draft, bucket),
+        RootCommand::RemoveBucket { bucket } => {
+            feed::extension::retire_era(draft, bucket)?;
+            remove_bucket(draft, bucket)
+        }
         RootCommand::Join { node } => Ok(join(draft, node)),
         RootCommand::RemoveNode { node } => erasure::keeping_voters(draft, |draft| remove_node(draft, node)),
         RootCommand::SetVoters { group, voters } => {

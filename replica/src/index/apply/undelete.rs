@@ -62,7 +62,7 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
         detail: Detail { lock, noncurrent_ms: None, ..object.detail },
     };
     let object = version::put(draft, bucket, &key, object, current)?;
-    feed::record(draft, bucket, ChangeKind::Put, &key, &object.summary);
+    feed::record(draft, bucket, ChangeKind::Put, &key, &object);
     Ok(stored(bucket, object))
 }
 

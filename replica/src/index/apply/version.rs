@@ -128,7 +128,8 @@ pub fn cover(
     let marker = Object { summary, ..Object::default() };
     insert(draft, bucket.id, key, &marker, false);
     let kind = if why == DeletionCause::Expired { ChangeKind::ExpiredCovered } else { ChangeKind::Covered };
-    feed::record(draft, bucket, kind, key, &Summary { etag, ..marker.summary.clone() });
+    let summary = Summary { etag, ..marker.summary.clone() };
+    feed::record(draft, bucket, kind, key, &Object { summary, ..Object::default() });
     Ok(marker.summary)
 }
 

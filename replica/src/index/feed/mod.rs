@@ -1,6 +1,7 @@
 //! A shard's change feeds: their [records](record), the [reads](read) of senders and clients, and the [status] for
 //! operators. `apply/feed` writes them.
 
+mod needs;
 mod read;
 mod record;
 mod status;
@@ -12,6 +13,7 @@ use holdfast_wire::id::BucketId;
 
 use super::Index;
 
+pub use needs::FeedNeeds;
 pub use record::{Amount, Cursor, Feed, FeedExtent, ReaderId, Readers, StoredChange};
 
 impl Index {

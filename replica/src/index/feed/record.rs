@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_wire::feed::{Change, Gap, GapCause};
+use holdfast_wire::feed::{Change, Gap, GapCause, LastPosition};
 use holdfast_wire::id::BucketId;
 use holdfast_wire::planted::PlantedBug;
 use serde::{Deserialize, Serialize};
@@ -43,6 +43,8 @@ pub struct FeedExtent {
     pub last_difference: u64,
     /// The time of the oldest such finding since replication's cursor last passed all of them, in Unix milliseconds.
     pub difference_ms: u64,
+    /// The [position](holdfast_wire::feed::Sequence) in the sequencers of the changes at `last`.
+    pub position: LastPosition,
 }
 
 impl FeedExtent {

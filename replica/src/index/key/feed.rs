@@ -1,7 +1,7 @@
-//! The keys of [`Table::Changes`] and [`Table::Parked`].
+//! The keys of [`Table::Changes`], [`Table::Parked`] and [`Table::RetiredEras`].
 
 use holdfast_wire::feed::ChangeId;
-use holdfast_wire::id::{BucketId, ObjectKey};
+use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
 
 use super::{BEFORE_KEY, Suffix, Table, escape, suffix};
 use crate::index::feed::ReaderId;
@@ -29,4 +29,9 @@ pub fn parked(bucket: BucketId, reader: ReaderId, key: &ObjectKey, id: ChangeId)
 /// The reader in a key that [`parked`] made.
 pub fn read_reader(suffix: &[u8]) -> Option<ReaderId> {
     Some(ReaderId(u64::from_be_bytes(*suffix.get(BEFORE_KEY..)?.first_chunk()?)))
+}
+
+/// A key of [`Table::RetiredEras`].
+pub fn retired_era(name: &BucketName) -> Suffix {
+    suffix(Table::RetiredEras, &[name.as_str().as_bytes()])
 }

@@ -73,6 +73,8 @@ pub enum Table {
     KeyStates = 0x52,
     /// The switch of erasure coding.
     Erasure = 0x53,
+    /// The highest era of the deleted buckets of each name.
+    RetiredEras = 0x5f,
     /// The changes of buckets that have a feed.
     Changes = 0x60,
     /// The extent and size of each feed.
@@ -92,7 +94,7 @@ pub enum Table {
 }
 
 impl Table {
-    const ALL: [Self; 43] = [
+    const ALL: &[Self] = &[
         Self::Applied,
         Self::Membership,
         Self::Shard,
@@ -128,6 +130,7 @@ impl Table {
         Self::Migrations,
         Self::KeyStates,
         Self::Erasure,
+        Self::RetiredEras,
         Self::Changes,
         Self::Feeds,
         Self::Cursors,
@@ -141,6 +144,6 @@ impl Table {
     /// The table of a key without group and generation.
     pub fn of(suffix: &[u8]) -> Option<Self> {
         let id = suffix.first()?;
-        Self::ALL.into_iter().find(|table| *table as u8 == *id)
+        Self::ALL.iter().copied().find(|table| *table as u8 == *id)
     }
 }

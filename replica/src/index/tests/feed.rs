@@ -1,6 +1,7 @@
 //! Change feeds: what [writes] record, how [readers] progress and lose changes, what a [split] does to both, and
 //! the [root] group's checks.
 
+mod extension;
 mod readers;
 mod root;
 mod split;
@@ -62,7 +63,7 @@ impl Shard {
     /// The feed is enabled even if `names` is empty.
     fn set_readers(&mut self, names: &[&str]) {
         let readers = names.iter().map(|&name| (name.to_owned(), ReaderSettings { strict: name == LEDGER })).collect();
-        self.install(|home| FeedSettings { keep_ms: Some(1), listen_until_ms: None, readers }.store_in(home));
+        self.install(|home| FeedSettings { keep_ms: Some(1), readers, ..FeedSettings::default() }.store_in(home));
     }
 
     fn disable(&mut self) {

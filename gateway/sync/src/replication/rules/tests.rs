@@ -19,7 +19,18 @@ pub fn parsed(rules: &str) -> ReplicationRules {
 
 pub fn change(kind: ChangeKind, key: &str, index: u64, version: Option<VersionId>) -> Change {
     let (id, key) = (ChangeId { index, number: 0 }, key.parse().unwrap());
-    Change { id, kind, era: Era(0), time_ms: 0, key, version, size: 0, etag: String::new(), actor: None }
+    Change {
+        id,
+        kind,
+        era: Era(0),
+        time_ms: 0,
+        key,
+        version,
+        size: 0,
+        etag: String::new(),
+        actor: None,
+        extension: None,
+    }
 }
 
 #[test]

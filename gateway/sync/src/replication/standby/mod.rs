@@ -179,9 +179,10 @@ impl KeySender<'_> {
 
     fn call_for(&self, request: StepRequest) -> PartnerCall {
         match self.is_gate_there {
-            true => {
-                PartnerCall::ApplyIfProven(Box::new(request), Box::new(Change { actor: None, ..self.change.clone() }))
-            }
+            true => PartnerCall::ApplyIfProven(
+                Box::new(request),
+                Box::new(Change { actor: None, extension: None, ..self.change.clone() }),
+            ),
             false => PartnerCall::Apply(Box::new(request)),
         }
     }

@@ -1,16 +1,21 @@
 //! Change feeds. This file records changes and follows a bucket's settings, [`cursor`] applies the progress of senders,
-//! and [`trim`] removes changes. [`settings`] is the root group's part.
+//! and [`trim`] removes changes. [`settings`] and [`extension`] are the root group's part.
 
 mod cursor;
+pub mod extension;
 pub mod settings;
 mod trim;
 
+use std::sync::Arc;
+
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::feed::{Change, ChangeId, ChangeKind, FeedSettings, GapCause, READERS_MAX};
+use holdfast_wire::feed::{
+    Change, ChangeExtension, ChangeId, ChangeKind, ChangeMetadata, FeedSettings, GapCause, READERS_MAX,
+};
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::migration::{ShardBucketState, VersionRank};
-use holdfast_wire::object::Summary;
+use holdfast_wire::object::Object;
 use holdfast_wire::replication::{Difference, Era, READER, ReplicationLink};
 use holdfast_wire::request::Write;
 
@@ -39,17 +44,37 @@ pub fn apply(draft: &mut Draft<'_>, bucket: BucketId, command: FeedCommand) -> R
     Ok(outcome)
 }
 
-/// Adds a change to the bucket's feed, if it has one. `summary` is the version that was created, changed or removed.
-pub fn record(draft: &mut Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &ObjectKey, summary: &Summary) {
-    let Some(feed) = draft.feed(bucket.id).filter(|feed| feed.extent.enabled) else { return };
+/// Adds a change to the bucket's feed, if it has one. `object` is the version that was created, changed or removed.
+pub fn record(draft: &mut Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &ObjectKey, object: &Object) {
+    let Some(mut feed) = draft.feed(bucket.id).filter(|feed| feed.extent.enabled) else { return };
     let change = Change {
-        version: (bucket.versioning() != Versioning::Off).then(|| summary.version()),
-        size: summary.size,
-        etag: summary.etag.clone(),
+        version: (bucket.versioning() != Versioning::Off).then(|| object.summary.version()),
+        size: object.summary.size,
+        etag: object.summary.etag.clone(),
         actor: draft.actor.clone(),
+        extension: extend(&mut feed, bucket, draft.place.position.index, kind, object),
         ..next_change(draft, bucket, kind, key)
     };
     append(draft, bucket.id, feed, change);
+}
+
+/// Returns what the bucket's settings add to a change at the log index `index`, and advances the feed's position.
+fn extend(
+    feed: &mut Feed,
+    bucket: &Bucket,
+    index: u64,
+    kind: ChangeKind,
+    object: &Object,
+) -> Option<Arc<ChangeExtension>> {
+    let settings = bucket.configuration.relations.feed.as_ref().filter(|settings| settings.is_extended())?;
+    let extent = &mut feed.extent;
+    // The changes of one entry share a position, and differ in their numbers.
+    let next = extent.position.0.map_or(0, |position| position + u64::from(extent.last != index));
+    let sequence = settings.start.map(|start| start.sequence(Era::of(bucket), index, next));
+    extent.position.0 = sequence.map(|sequence| sequence.position);
+    let is_described = settings.metadata && !matches!(kind, ChangeKind::Removed | ChangeKind::Expired);
+    let metadata = is_described.then(|| ChangeMetadata::of(object)).flatten();
+    Some(Arc::new(ChangeExtension { sequence, metadata }))
 }
 
 /// Adds a difference to the bucket's feed. `etag` is empty for the finding of a pass; see [`Change::etag`].
@@ -73,7 +98,7 @@ pub fn record_difference(
 fn next_change(draft: &Draft<'_>, bucket: &Bucket, kind: ChangeKind, key: &ObjectKey) -> Change {
     let (id, time_ms) = (ChangeId { index: draft.place.position.index, number: draft.recorded }, draft.place.now_ms);
     let (era, key) = (Era::of(bucket), key.clone());
-    Change { id, kind, era, time_ms, key, version: None, size: 0, etag: String::new(), actor: None }
+    Change { id, kind, era, time_ms, key, version: None, size: 0, etag: String::new(), actor: None, extension: None }
 }
 
 fn append(draft: &mut Draft<'_>, bucket: BucketId, mut feed: Feed, change: Change) {

@@ -15,6 +15,8 @@ pub fn change(draft: &Draft<'_>, bucket: &mut Bucket, change: FeedChange) -> Res
         FeedChange::Keep(keep_ms) => settings.keep_ms = keep_ms,
         FeedChange::Listen => settings.listen_until_ms = settings.listen_until_ms.max(Some(now_ms + KEEP_MIN_MS)),
         FeedChange::EndListening => settings.listen_until_ms = settings.listen_until_ms.filter(|ms| *ms > now_ms),
+        // The root group applies it in `extension`, where it can read the rows that this needs.
+        FeedChange::Extend => {}
         FeedChange::Notify { targets, .. } if targets.len() > READERS_MAX => return Err(FeedRefusal::TooManyTargets),
         FeedChange::Notify { document, targets } => {
             settings.readers.retain(|name, _| name == replication::READER);

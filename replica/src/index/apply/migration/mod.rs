@@ -83,7 +83,7 @@ pub fn store_version(
             (state.changed, state.writes) = (true, writes + 1);
             let object = version::put(draft, bucket, &key, object, current)?;
             // Unlike the versions that are stored behind, this one is a client's upload, completed in the source.
-            feed::record(draft, bucket, ChangeKind::Completed, &key, &object.summary);
+            feed::record(draft, bucket, ChangeKind::Completed, &key, &object);
             object
         }
     };

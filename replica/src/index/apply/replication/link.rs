@@ -14,7 +14,7 @@ use holdfast_wire::replication::{
 use holdfast_wire::request::RootRefusal;
 
 use crate::index::IndexError;
-use crate::index::apply::Draft;
+use crate::index::apply::{Draft, feed};
 use crate::index::command::CommandOutcome;
 use crate::index::key::{self, Table};
 
@@ -37,7 +37,14 @@ pub fn change(draft: &mut Draft<'_>, id: BucketId, change: ReplicationChange) ->
     let changed = match draft.bucket(id) {
         None => Err(RootRefusal::NoSuchBucket),
         Some(bucket) if bucket.state != BucketState::Active => Err(RootRefusal::BucketBusy),
-        Some(bucket) => decide(draft, (*bucket).clone(), stored, change),
+        Some(bucket) => {
+            let mut bucket = (*bucket).clone();
+            // The first pairing continues the eras of a deleted predecessor, so that sequencers rise at both sites.
+            if matches!(change, ReplicationChange::Start { standby: Some(_), .. }) && !Era::is_used_by(&bucket) {
+                bucket.configuration.relations.era = feed::extension::retired_era(draft, &bucket.name)?;
+            }
+            decide(draft, bucket, stored, change)
+        }
     };
     Ok(changed.map_or_else(CommandOutcome::RootRefused, CommandOutcome::Bucket))
 }

@@ -24,7 +24,7 @@ pub(super) fn remove(
             return Err(Refusal::Locked.into());
         }
         version::remove(draft, bucket.id, key, &found)?;
-        feed::record(draft, bucket, ChangeKind::Removed, key, &found.object.summary);
+        feed::record(draft, bucket, ChangeKind::Removed, key, &found.object);
     }
     Ok(super::done(draft))
 }

@@ -122,7 +122,7 @@ impl StandbyKey<'_, '_> {
             (false, false) => ChangeKind::Completed,
         };
         if known.is_none() {
-            feed::record(self.draft, self.bucket, kind, key, &object.summary);
+            feed::record(self.draft, self.bucket, kind, key, &object);
         }
         Ok(object)
     }
@@ -161,7 +161,7 @@ impl StandbyKey<'_, '_> {
             version::replace(self.draft, self.bucket.id, self.key, &known.object, &object, known.current);
         }
         for (_, kind) in changes.into_iter().filter(|(changed, _)| *changed) {
-            feed::record(self.draft, self.bucket, kind, self.key, &object.summary);
+            feed::record(self.draft, self.bucket, kind, self.key, &object);
         }
         Ok(object)
     }
@@ -203,7 +203,7 @@ impl StandbyKey<'_, '_> {
 
     fn remove(&mut self, found: &LocatedVersion) -> Result<(), ApplyError> {
         self.discard(found, DeletionCause::Deleted)?;
-        feed::record(self.draft, self.bucket, ChangeKind::Removed, self.key, &found.object.summary);
+        feed::record(self.draft, self.bucket, ChangeKind::Removed, self.key, &found.object);
         Ok(())
     }
 

@@ -8,6 +8,7 @@ use holdfast_wire::feed::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, RE
 use holdfast_wire::id::GroupId;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::{Remote, RemoteRefusal, RemoteSetting};
+use holdfast_wire::replication::Era;
 use holdfast_wire::request::RootRefusal;
 
 use super::{LEDGER, THUMBS};
@@ -158,4 +159,40 @@ fn a_feed_lasts_while_anybody_needs_it() {
     assert_eq!(change(100, FeedChange::Keep(None)), Some((None, Some(until_ms))));
     assert_eq!(change(until_ms - 1, FeedChange::EndListening), Some((None, Some(until_ms))));
     assert_eq!(change(until_ms, FeedChange::EndListening), None);
+}
+
+#[test]
+fn a_feed_is_extended_only_as_far_as_its_users_need() {
+    let mut root = Root::new();
+    let extended = |root: &mut Root| {
+        let was_due = root.index.unmet_feed_needs(&root.bucket()).is_some();
+        root.change(BucketChange::Feed(FeedChange::Extend)).unwrap();
+        assert_eq!(root.index.unmet_feed_needs(&root.bucket()), None);
+        (was_due, root.settings().unwrap())
+    };
+    root.set_remote(THUMBS, target("*", false)).unwrap();
+    root.notify(&[THUMBS]).unwrap();
+    assert_eq!(extended(&mut root), (false, "reader=thumbs".to_owned()));
+
+    let mut minio = target("*", false).unwrap();
+    minio.settings.insert(RemoteSetting::Format, "minio".to_owned());
+    root.set_remote(THUMBS, Some(minio)).unwrap();
+    assert_eq!(extended(&mut root), (true, "reader=thumbs metadata=on".to_owned()));
+    root.set_remote(THUMBS, target("*", false)).unwrap();
+    assert_eq!(extended(&mut root), (true, "reader=thumbs".to_owned()));
+
+    let mut promoted = Bucket::clone(&root.bucket());
+    Era(3).store_in(&mut promoted);
+    let (name, bucket) = (promoted.name.clone(), promoted.id);
+    promoted.revision += 1;
+    root.log.apply(&root.index, root.now_ms, Command::InstallBucket(promoted));
+    root.apply(RootCommand::BeginDeleteBucket { name }).unwrap();
+    root.apply(RootCommand::RemoveBucket { bucket }).unwrap();
+    root.now_ms = 25;
+    root.create("photos", Vec::new()).unwrap();
+    root.apply(RootCommand::ActivateBucket { bucket: root.bucket().id }).unwrap();
+    root.notify(&[THUMBS]).unwrap();
+    assert_eq!(extended(&mut root), (true, "reader=thumbs start=3/25".to_owned()));
+    root.now_ms = 30;
+    assert_eq!(extended(&mut root), (false, "reader=thumbs start=3/25".to_owned()));
 }

@@ -116,6 +116,7 @@ fn a_change_describes_its_object_and_its_client() {
         size: 4,
         etag: "etag-4".to_owned(),
         actor: Some(actor),
+        extension: None,
     };
     assert_eq!(changes, [expected]);
     assert_eq!(shard.put("a").actor, None);
