@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_gateway::access_log::AccessLog;
+use holdfast_gateway::guard::host::Domains;
+use holdfast_gateway::http::{REGION_RULE, is_valid_region};
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::policy::TextPosition;
 use holdfast_gateway_iam::policy::value::IpNetwork;
@@ -86,6 +88,22 @@ impl ConfigReader<'_> {
 
     pub(super) fn list(&self, key: &str) -> Vec<String> {
         self.text(key).split(',').map(str::trim).filter(|text| !text.is_empty()).map(str::to_owned).collect()
+    }
+
+    pub(super) fn region(&self, role: CommandRole) -> Result<String, ConfigError> {
+        let (name, found) = self.set("region").unwrap_or_else(|| ("region".to_owned(), ""));
+        match !role.has_gateway() || is_valid_region(found) {
+            true => Ok(found.to_owned()),
+            false => Err(ConfigError::Choice { name, expected: REGION_RULE, found: found.to_owned() }),
+        }
+    }
+
+    pub(super) fn s3_domains(&self, role: CommandRole) -> Result<Vec<String>, ConfigError> {
+        let domains = self.list("s3-domains");
+        if let Some((name, _)) = self.set("s3-domains").filter(|_| role.has_gateway()) {
+            Domains::new(&domains).map_err(|error| ConfigError::Domains { name, error })?;
+        }
+        Ok(domains)
     }
 
     pub(super) fn networks(&self, key: &str) -> Result<Vec<IpNetwork>, ConfigError> {

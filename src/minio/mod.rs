@@ -11,6 +11,7 @@ mod buckets;
 pub mod credentials;
 pub mod directory;
 mod error;
+mod features;
 #[cfg(test)]
 mod tests;
 mod translation;

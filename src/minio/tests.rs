@@ -113,11 +113,18 @@ fn a_refusal_names_the_argument_or_variable() {
     for (variable, value) in [
         ("MINIO_NOTIFY_WEBHOOK_ENABLE_A", "on"),
         ("MINIO_NOTIFY_WEBHOOK_ENABLE", "perhaps"),
-        ("MINIO_NOTIFY_WEBHOOK_CLIENT_KEY_A", "hunter2"),
-        ("MINIO_NOTIFY_WEBHOOK_ENDPOINTS", "hunter2"),
+        ("MINIO_NOTIFY_AMQP_ENABLE_A", "on"),
+        ("MINIO_IDENTITY_LDAP_SERVER_ADDR", "a"),
+        ("MINIO_POLICY_OPA_URL", "a"),
+        ("MINIO_KMS_SECRET_KEY_FILE", "a"),
+        ("MINIO_KMS_AUTO_ENCRYPTION", "on"),
+        ("MINIO_SITE_REGION", "home_lab"),
+        ("MINIO_REGION_NAME", "US"),
+        ("HOLDFAST_REGION", "US"),
+        ("HOLDFAST_S3_DOMAINS", "not a domain"),
         ("MINIO_IDENTITY_OPENID_CLIENT_SECRET", "hunter2"),
         ("MINIO_KMS_SECRET_KEY", "hunter2"),
-        ("MINIO_AUDIT_WEBHOOK_ENDPOINT", "a"),
+        ("MINIO_AUDIT_WEBHOOK_ENABLE", "on"),
         ("MINIO_CONFIG_ENV_FILE", "/a"),
         ("MINIO_DISTRIBUTED_MODE_ENABLED", "yes"),
         ("MINIO_API_ROOT_ACCESS", "off"),
@@ -139,6 +146,31 @@ fn a_refusal_names_the_argument_or_variable() {
         ["ENABLE", "ENDPOINT", "AUTH_TOKEN"].map(|key| format!("MINIO_NOTIFY_WEBHOOK_{key}_A"));
     refused("server /d", &[(&enable, "on"), (&endpoint, "app/hunter2"), (&token, "a")], &endpoint);
     refused("server /d", &[(&enable, "on"), (&endpoint, "http://app"), (&token, "hunter2\n")], &token);
+    let key = "MINIO_NOTIFY_WEBHOOK_CLIENT_KEY_A";
+    refused("server /d", &[(&enable, "on"), (&endpoint, "http://app"), (key, "hunter2")], key);
+    let another = "MINIO_IDENTITY_OPENID_CONFIG_URL_B";
+    refused("server /d", &[("MINIO_IDENTITY_OPENID_ENABLE_A", "off"), (another, "a")], another);
+}
+
+#[test]
+fn the_variables_of_a_feature_that_is_off_are_only_reported() {
+    for (switch, other) in [
+        ("MINIO_NOTIFY_KAFKA_ENABLE_BUS", "MINIO_NOTIFY_KAFKA_TOPIC_BUS"),
+        ("MINIO_NOTIFY_WEBHOOK_ENABLE", "MINIO_NOTIFY_WEBHOOK_CLIENT_CERT"),
+        ("MINIO_AUDIT_WEBHOOK_ENABLE_A", "MINIO_AUDIT_WEBHOOK_ENDPOINT_A"),
+        ("MINIO_IDENTITY_OPENID_ENABLE_A", "MINIO_IDENTITY_OPENID_CONFIG_URL_A"),
+        ("MINIO_IDENTITY_LDAP_ENABLE", "MINIO_IDENTITY_LDAP_SERVER_ADDR"),
+        ("MINIO_IDENTITY_TLS_ENABLE", "MINIO_IDENTITY_TLS_SKIP_VERIFY"),
+        ("MINIO_KMS_AUTO_ENCRYPTION", "MINIO_KMS_KES_KEY_NAME"),
+        ("MINIO_BROWSER", "MINIO_CONSOLE_ADDRESS"),
+        // These are off unless they are switched on.
+        ("MINIO_UPDATE", "MINIO_NOTIFY_REDIS_ADDRESS"),
+        ("MINIO_UPDATE", "MINIO_AUDIT_KAFKA_BROKERS"),
+        ("MINIO_UPDATE", "MINIO_IDENTITY_OPENID_SCOPES"),
+    ] {
+        let warnings = minio(&[(switch, "off"), (other, "on")]).warnings;
+        assert!(warnings.concat().contains(other), "{other}: {warnings:?}");
+    }
 }
 
 #[test]

@@ -5,15 +5,18 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_gateway::guard::host::Domains;
+use holdfast_gateway::http::{REGION_RULE, is_valid_region};
 
 use super::arguments::{self, Arguments, Invocation};
 use super::error::MinioError;
 use super::variables::Variables;
-use super::{ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, buckets, credentials, directory, webhooks};
+use super::{ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, buckets, credentials, directory, features, webhooks};
 use crate::config::console::is_local;
 use crate::config::key::CommandRole;
 use crate::config::layer::{self, is_default};
-use crate::config::{self, Config, ConsoleConfig, DefaultBucket, LogConfig, MinioConfig, WebAddress, peers};
+use crate::config::{
+    self, Config, ConfigError, ConsoleConfig, DefaultBucket, LogConfig, MinioConfig, WebAddress, peers,
+};
 use crate::text::ReadFile;
 
 /// The settings whose default differs in this mode.
@@ -51,7 +54,7 @@ pub fn translate(
     variables: &Variables,
     machine: &Machine<'_>,
 ) -> Result<(Config, LogConfig), MinioError> {
-    variables.check()?;
+    features::check(variables)?;
     let arguments = with_options(arguments, variables)?;
     let mut from = Translation { arguments, variables, machine, warnings: Vec::new() };
     let (directory, certs) = (from.directory()?, from.certs());
@@ -145,12 +148,15 @@ impl<'a> Translation<'a> {
         let address = self.arguments.address.as_deref();
         let s3 = self.listener(("--address", address), "MINIO_ADDRESS", "MINIO_API_PORT_NUMBER")?;
         let region = self.variables.first(&["MINIO_REGION", "MINIO_SITE_REGION", "MINIO_REGION_NAME"]);
+        if let Some((name, found)) = region.filter(|(_, region)| !is_valid_region(region)) {
+            return Err(MinioError::Value { name: name.to_owned(), expected: REGION_RULE, found: found.to_owned() });
+        }
         let tls = certs.and_then(|certs| self.certificate(certs));
         let flags = [
             ("data", Some(shown(&directory.join(directory::DATA)))),
             ("s3-listen", s3),
             ("region", region.map(|(_, region)| region.to_owned())),
-            ("s3-domains", self.domains()),
+            ("s3-domains", self.domains()?),
             ("tls-cert", tls.as_ref().map(|[cert, _]| shown(cert))),
             ("tls-key", tls.as_ref().map(|[_, key]| shown(key))),
             ("log", self.arguments.quiet.then(|| "warn".to_owned())),
@@ -193,23 +199,28 @@ impl<'a> Translation<'a> {
     }
 
     /// `MINIO_DOMAIN` without ports. Applications use the same variable for their endpoint, which is skipped.
-    fn domains(&mut self) -> Option<String> {
+    fn domains(&mut self) -> Result<Option<String>, MinioError> {
+        let Some(given) = self.variables.get("MINIO_DOMAIN") else { return Ok(None) };
         let mut domains = Vec::new();
-        for domain in list(self.variables.get("MINIO_DOMAIN")?) {
+        for domain in list(given) {
             let name = domain.rsplit_once(':').filter(|_| peers::is_address(domain)).map_or(domain, |(name, _)| name);
             match Domains::new(&[name.to_owned()]) {
-                Ok(_) => domains.push(name),
+                Ok(_) => domains.push(name.to_owned()),
                 Err(error) => self.warnings.push(format!("ignoring an entry of MINIO_DOMAIN: {error}")),
             }
         }
-        Some(domains.join(","))
+        Domains::new(&domains).map_err(|error| ConfigError::Domains { name: "MINIO_DOMAIN".to_owned(), error })?;
+        Ok(Some(domains.join(",")))
     }
 
     /// Without a URL, the console accepts only `localhost`, on whichever port that is published.
     fn console(&mut self, console: &mut ConsoleConfig) -> Result<(), MinioError> {
+        if self.variables.is_off("MINIO_BROWSER") {
+            console.listen.clear();
+            return Ok(());
+        }
         let address = ("--console-address", self.arguments.console_address.as_deref());
         match self.listener(address, "MINIO_CONSOLE_ADDRESS", "MINIO_CONSOLE_PORT_NUMBER")? {
-            _ if self.variables.is_off("MINIO_BROWSER") => console.listen.clear(),
             Some(listen) => (console.listen, console.chosen) = (listen, true),
             None if console.chosen => {}
             None if self.arguments.has_command => console.listen = FREE_PORT.to_owned(),

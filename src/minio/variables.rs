@@ -1,29 +1,10 @@
-//! The environment, and the `MINIO_*` variables that are refused or ignored.
+//! The environment, and the `MINIO_*` variables that are ignored.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use super::error::MinioError;
-use super::webhooks;
-
-/// Prefixes of variables whose feature is missing, and what to do instead. Ignoring them would silently drop events,
-/// encryption or access rules.
-const REFUSED: [(&str, &str); 10] = [
-    ("MINIO_NOTIFY_WEBHOOK_CLIENT_", "it sends no client certificate, so use MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN"),
-    ("MINIO_NOTIFY_", "use MINIO_NOTIFY_WEBHOOK_*, or add a Redis, NATS or Kafka target with `holdfast remote add`"),
-    ("MINIO_IDENTITY_LDAP_", "it has no LDAP client; use OIDC with HOLDFAST_OIDC_ISSUER"),
-    ("MINIO_IDENTITY_", "for OIDC, set HOLDFAST_OIDC_ISSUER"),
-    ("MINIO_KMS_SECRET_KEY", "for SSE-S3 and SSE-KMS, set HOLDFAST_ENCRYPTION_KEYS, which also takes NAME:KEY"),
-    ("MINIO_KMS_", "it has no KES client; for Vault or OpenBao, set HOLDFAST_KMS_URL (docs/encryption.md)"),
-    ("MINIO_AUDIT_", "for an audit log, set HOLDFAST_AUDIT_LOG"),
-    ("MINIO_POLICY_PLUGIN_", "use its own users and policies"),
-    ("MINIO_CONFIG_ENV_FILE", "pass the variables in that file as environment variables"),
-    ("MINIO_DISTRIBUTED_MODE_ENABLED", "remove it to run one node, or install a Holdfast cluster"),
-];
-
-/// MinIO rejects the root key if this is off. Ignoring it would leave a key valid that the operator believes disabled.
-const ROOT_ACCESS: &str = "MINIO_API_ROOT_ACCESS";
 
 /// The variables that are set and not empty. It remembers which were read, so that the others can be reported.
 pub struct Variables {
@@ -60,6 +41,11 @@ impl Variables {
         self.get(name).is_some_and(is_off)
     }
 
+    /// Like [`is_off`](Self::is_off), but the variable stays unread.
+    pub fn says_off(&self, name: &str) -> bool {
+        self.values.get(name).is_some_and(|value| is_off(value))
+    }
+
     /// Whether a variable switches its feature on. Fails if the value means neither on nor off.
     pub fn switch(&self, name: &str) -> Result<bool, MinioError> {
         match self.get(name) {
@@ -73,20 +59,6 @@ impl Variables {
 
     pub fn all(&self) -> impl Iterator<Item = (String, String)> {
         self.values.clone().into_iter()
-    }
-
-    /// Fails if a variable asks for a feature that Holdfast does not have.
-    pub fn check(&self) -> Result<(), MinioError> {
-        for (name, _) in self.values.iter().filter(|(name, value)| !is_off(value) && !webhooks::is_supported(name)) {
-            if let Some((_, advice)) = REFUSED.iter().find(|(prefix, _)| name.starts_with(prefix)) {
-                return Err(MinioError::Variable { variable: name.clone(), advice });
-            }
-        }
-        if self.is_off(ROOT_ACCESS) {
-            let advice = "it cannot disable the root key, so remove the variable and set a long random password";
-            return Err(MinioError::Variable { variable: ROOT_ACCESS.to_owned(), advice });
-        }
-        Ok(())
     }
 
     /// The `MINIO_*` variables that were not read. An environment file that is shared with an application has its own.

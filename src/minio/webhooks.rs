@@ -16,11 +16,6 @@ const AUTH_TOKEN: &str = "AUTH_TOKEN";
 const WITHOUT_EFFECT: [&str; 3] = ["QUEUE_DIR", "QUEUE_LIMIT", "COMMENT"];
 const DEFAULT_ID: &str = "_";
 
-/// Whether this is one of the variables that [`read`] understands.
-pub fn is_supported(variable: &str) -> bool {
-    [ENABLE, ENDPOINT, AUTH_TOKEN].into_iter().chain(WITHOUT_EFFECT).any(|key| suffix(variable, key).is_some())
-}
-
 /// The end of a variable for `key`: nothing, or an underscore and the ID.
 fn suffix<'a>(variable: &'a str, key: &str) -> Option<&'a str> {
     variable.strip_prefix(PREFIX)?.strip_prefix(key).filter(|rest| rest.is_empty() || rest.starts_with('_'))
@@ -40,7 +35,11 @@ pub fn read(variables: &Variables) -> Result<Vec<Webhook>, MinioError> {
 }
 
 fn read_one(variables: &Variables, suffix: &str) -> Result<Webhook, MinioError> {
-    let name = |key| format!("{PREFIX}{key}{suffix}");
+    let name = |key: &str| format!("{PREFIX}{key}{suffix}");
+    if let Some(variable) = ["CLIENT_CERT", "CLIENT_KEY"].map(name).into_iter().find(|it| variables.get(it).is_some()) {
+        let advice = "it sends no client certificate, so use MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN";
+        return Err(MinioError::Variable { variable, advice });
+    }
     let id = suffix.strip_prefix('_').unwrap_or(DEFAULT_ID);
     let missing = || MinioError::NoEndpoint { enable: name(ENABLE), endpoint: name(ENDPOINT) };
     let endpoint = variables.get(&name(ENDPOINT)).ok_or_else(missing)?;

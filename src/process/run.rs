@@ -160,6 +160,9 @@ async fn live(config: Config, nodes: usize, seams: Seams, supervisor: Option<&Su
         Err(error) => return print_error(USAGE_ERROR, &error),
     };
     let starting = async {
+        if config.minio.is_some() {
+            minio::check_files(&config, &seams)?;
+        }
         let lock = || DataLock::for_node(&RealFiles, &config.data, config.blobs.as_deref());
         let lock = (config.role.has_replica() && config.disks.is_none()).then(lock).transpose()?;
         let plan = plan(config, nodes, supervisor).await?;

@@ -3,23 +3,30 @@
 pub mod buckets;
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use holdfast_replica::file::Files;
+use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::group::Guards;
 use holdfast_replica::node::NodeConfig;
-use holdfast_wire::seam::Random;
+use holdfast_wire::seam::{Random, Seams};
 
+use crate::audit::log::AuditLog;
 use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::{AnyError, USAGE_ERROR, print_error};
 use crate::config::{Config, ConfiguredPeer, ProbeAddress, node_config, peers};
+use crate::host::{self, clock};
+use crate::master_keys::MasterKeys;
 use crate::minio::{self, ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, credentials, directory};
 use crate::process::compose::ProcessPlan;
-use crate::process::run;
+use crate::process::error::StartError;
 use crate::process::sockets::{BindError, Sockets};
+use crate::process::{gateway, run};
 use crate::release::Release;
-use crate::tls::{Port, Tls};
+use crate::resource::provision::Provision;
+use crate::tls::{Port, Sources, Tls};
 
 /// Runs MinIO's command line, without the program's name.
 pub fn main(release: Release, arguments: &[OsString]) -> ExitCode {
@@ -28,6 +35,26 @@ pub fn main(release: Release, arguments: &[OsString]) -> ExitCode {
         Ok(None) => ExitCode::SUCCESS,
         Err(error) => print_error(USAGE_ERROR, &error),
     }
+}
+
+/// Reads the files that the settings name, so that a mistake in one is reported before the data directory is created.
+pub fn check_files(config: &Config, seams: &Seams) -> Result<(), AnyError> {
+    clock::check(&*seams.clock)?;
+    let sources = Sources { files: Arc::new(RealFiles), clock: seams.clock.clone() };
+    let proxy = ProxySettings::of(&host::variable);
+    Tls::load(&config.tls, sources.clone())?;
+    gateway::provider_nets(config, seams.net.clone(), &proxy, sources.clone()).map_err(StartError::from)?;
+    MasterKeys::new(config, seams, &proxy, sources)?;
+    // A pipe can be read only once.
+    if let Some(path) = config.provision.as_ref().filter(|path| path.is_file() || !path.exists()) {
+        Provision::load(path, &host::read).map_err(StartError::from)?;
+    }
+    // The folder of a log inside the directory may not exist yet.
+    let is_inside = |path: &&PathBuf| config.minio.as_ref().is_some_and(|minio| path.starts_with(&minio.directory));
+    if let Some(path) = config.audit_log.as_ref().filter(|path| !is_inside(path)) {
+        AuditLog::open(&RealFiles, path).map_err(|error| StartError::Audit { path: path.clone(), error })?;
+    }
+    Ok(())
 }
 
 /// Binds the internal listeners and configures the node. The S3 and console listeners are bound already, and the data
