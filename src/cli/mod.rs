@@ -1,5 +1,7 @@
 //! The list of commands. Each command's arguments and implementation are in the folder of its resource.
 
+#[cfg(test)]
+mod advice_tests;
 mod help;
 mod manual;
 #[cfg(test)]

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::call;
 use super::encryption::CipherError;
+use super::replication::TargetError;
 use crate::admin::AdminError;
 
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +41,8 @@ pub enum McError {
     #[error("The policy change is already in effect")]
     AlreadyApplied,
     #[error(transparent)]
+    Target(#[from] TargetError),
+    #[error(transparent)]
     Admin(#[from] AdminError),
 }
 
@@ -70,7 +73,7 @@ impl McError {
             Self::BodyHash => (bad, "XAmzContentSHA256Mismatch"),
             Self::Cipher(CipherError::Internal) => (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),
             Self::Cipher(CipherError::Undecryptable) | Self::Document => (bad, "XMinioAdminConfigBadJSON"),
-            Self::Argument(_) => (bad, "XMinioAdminInvalidArgument"),
+            Self::Argument(_) | Self::Target(_) => (bad, "XMinioAdminInvalidArgument"),
             Self::Policy(_) => (bad, "XMinioMalformedIAMPolicy"),
             Self::AlreadyApplied => (bad, "XMinioAdminPolicyChangeAlreadyApplied"),
             Self::Admin(error) => (error.status(), admin_code(error)),
@@ -84,6 +87,7 @@ fn admin_code(error: &AdminError) -> &'static str {
         AdminError::NoSuch { kind: EntityKind::Group, .. } => "XMinioAdminNoSuchGroup",
         AdminError::NoSuch { kind: EntityKind::Policy, .. } => "XMinioAdminNoSuchPolicy",
         AdminError::NoSuch { kind: EntityKind::Key, .. } => "XMinioInvalidIAMCredentials",
+        AdminError::NoSuchBucket(_) => "NoSuchBucket",
         error if error.status().is_server_error() => "ServiceUnavailable",
         error if error.status() == StatusCode::CONFLICT => "XMinioIAMActionNotAllowed",
         _ => "XMinioAdminInvalidArgument",

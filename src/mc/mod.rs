@@ -1,4 +1,5 @@
-//! The part of MinIO's admin API that init scripts use through `mc admin`: users, policies and service accounts.
+//! The part of MinIO's admin API that init scripts use through `mc admin`: users, policies, service accounts,
+//! usage and the targets of `mc replicate`.
 //!
 //! ```text
 //! S3 port ─▶ route: offered? ─▶ root signature ─▶ body: size, hash ─▶ users, policies, accounts ─▶ crate::resource
@@ -7,6 +8,7 @@
 //! The root key gains no permission by this, because it already manages all identities in the console.
 
 mod accounts;
+mod advice;
 mod call;
 mod document;
 mod encryption;
@@ -15,7 +17,9 @@ mod error;
 pub mod fuzzing;
 mod managed;
 mod policies;
+mod replication;
 mod route;
+mod usage;
 mod users;
 
 use std::sync::Arc;
@@ -26,8 +30,9 @@ use holdfast_gateway::auth::keyring::CONFIRM_INTERVAL;
 use holdfast_gateway::auth::{Keyring, root_signature};
 use holdfast_gateway::call::CallerIdentity;
 use holdfast_gateway::front::{BodyError, Client, Sender};
-use holdfast_gateway::http::MinioAdmin;
+use holdfast_gateway::http::{MetricsVersion, MinioAdmin};
 use holdfast_gateway_protocol::document_limits::MC_ADMIN_BYTES;
+use holdfast_gateway_protocol::refusal::GuardRefusal;
 use http::{Method, Request, Response};
 use hyper::body::Incoming;
 use sha2::{Digest, Sha256};
@@ -90,7 +95,7 @@ impl McAdmin {
                 source: Some(client.origin.address),
                 request_id,
             });
-            if outcome.is_ok() {
+            if outcome.is_ok() && !matches!(operation, Operation::SetTarget | Operation::RemoveTarget) {
                 self.take_effect().await;
             }
         }
@@ -113,6 +118,14 @@ impl McAdmin {
 impl MinioAdmin for McAdmin {
     async fn answer(&self, client: &Client, request: Request<Option<Incoming>>, request_id: &str) -> Response<Bytes> {
         self.serve(client, request, request_id).await.unwrap_or_else(|error| error.response())
+    }
+
+    async fn replication_metrics(
+        &self,
+        bucket: &str,
+        version: MetricsVersion,
+    ) -> Result<Response<Bytes>, GuardRefusal> {
+        replication::metrics(&self.admin, bucket, version).await
     }
 }
 

@@ -1,41 +1,19 @@
-//! The calls that are offered, and the advice for those that are not.
+//! The calls that are offered.
 
-use holdfast_gateway::guard::head;
-use http::{Method, StatusCode};
-use serde_json::json;
+use http::Method;
 
-use super::call::{self, Call, Reply};
+use super::call::{Call, Reply};
 use super::error::McError;
 use super::policies::{self, Attachment};
-use super::{accounts, users};
-
-/// Advice for a call that is not offered, by words in its path. The first match applies.
-const ADVICE: [(&[&str], &str); 17] = [
-    (&["quota"], "Use `holdfast bucket quota`."),
-    (
-        &["site-replication", "remote-target", "replication"],
-        "Holdfast does not replicate to other sites. Use `holdfast backup` or `holdfast migrate`.",
-    ),
-    (&["tier"], "Holdfast has no tiering. Use `holdfast remote` for buckets in other stores."),
-    (&["ldap", "openid", "idp-config"], "Set oidc-issuer, and use `holdfast role`."),
-    (&["group"], "Use `holdfast group`."),
-    (&["policy-entities"], "Use `holdfast user list` and `holdfast group list`."),
-    (&["access-key", "service-account", "revoke-tokens"], "Use `holdfast key`."),
-    (&["accountinfo", "temporary-account"], "Use `holdfast user list` and `holdfast explain`."),
-    (&["-iam"], "Use `holdfast provision`."),
-    (&["bucket-metadata"], "Use `holdfast backup`."),
-    (&["config", "kms"], "Use `holdfast config`."),
-    (&["trace", "/log"], "Use `holdfast trace`."),
-    (&["healthinfo", "obdinfo", "inspect", "profil", "speedtest"], "Use `holdfast doctor`."),
-    (&["heal", "scanner"], "Use `holdfast scrub`."),
-    (&["rebalance", "pools"], "Use `holdfast cluster rebalance` and `holdfast cluster drain`."),
-    (&["metrics"], "Scrape /metrics on the ops listener (ops-listen), or use `holdfast cluster status`."),
-    (&["info", "top/", "service", "update"], "Use `holdfast cluster status`."),
-];
+use super::{accounts, advice, replication, usage, users};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     ServerInfo,
+    DataUsage,
+    SetTarget,
+    ListTargets,
+    RemoveTarget,
     AddUser,
     UserInfo,
     ListUsers,
@@ -62,6 +40,10 @@ impl Operation {
         }
         Ok(match (method.as_str(), path.strip_prefix("/minio/admin/v3/").unwrap_or_default()) {
             ("GET", "info") => (Self::ServerInfo, "info"),
+            ("GET", "datausageinfo") => (Self::DataUsage, "info"),
+            ("PUT", "set-remote-target") => (Self::SetTarget, "bucket remote add"),
+            ("GET", "list-remote-targets") => (Self::ListTargets, "bucket remote ls"),
+            ("DELETE", "remove-remote-target") => (Self::RemoveTarget, "bucket remote rm"),
             ("PUT", "add-user") => (Self::AddUser, "user add"),
             ("GET", "user-info") => (Self::UserInfo, "user info"),
             ("GET", "list-users") => (Self::ListUsers, "user list"),
@@ -79,16 +61,17 @@ impl Operation {
             ("GET", "list-service-accounts") => (Self::ListAccounts, "user svcacct list"),
             ("POST", "update-service-account") => (Self::UpdateAccount, "user svcacct edit"),
             ("DELETE", "delete-service-account") => (Self::RemoveAccount, "user svcacct remove"),
-            _ => {
-                let advice = ADVICE.iter().find(|(words, _)| words.iter().any(|word| path.contains(word)));
-                return Err(McError::NotOffered(advice.map_or("See `holdfast --help`.", |(_, advice)| advice)));
-            }
+            _ => return Err(McError::NotOffered(advice::of(path))),
         })
     }
 
     pub async fn run(self, call: &mut Call<'_>) -> Reply {
         match self {
-            Self::ServerInfo => server_info(call).await,
+            Self::ServerInfo => usage::server_info(call).await,
+            Self::DataUsage => usage::data_usage(call).await,
+            Self::SetTarget => replication::set_target(call).await,
+            Self::ListTargets => replication::list_targets(call).await,
+            Self::RemoveTarget => replication::remove_target(call).await,
             Self::AddUser => users::add(call).await,
             Self::UserInfo => users::info(call).await,
             Self::ListUsers => users::list(call).await,
@@ -107,17 +90,4 @@ impl Operation {
             Self::RemoveAccount => accounts::remove(call).await,
         }
     }
-}
-
-/// Describes this process alone. Scripts wait for this call to succeed, so it fails until the root group answers.
-async fn server_info(call: &Call<'_>) -> Reply {
-    call.admin().identities().await?;
-    let server = json!({
-        "state": "online",
-        "endpoint": head::host(call.parts),
-        "uptime": call.server.started.elapsed().as_secs(),
-        "version": format!("Holdfast {}", call.server.version),
-    });
-    let info = json!({ "mode": "online", "region": &*call.admin().region, "servers": [server] });
-    Ok(call::json(StatusCode::OK, &info))
 }

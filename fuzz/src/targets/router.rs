@@ -201,7 +201,7 @@ pub fn run(data: &[u8]) {
             return;
         };
         // The gateway's route takes these requests before s3s selects an operation.
-        if operation.watches() {
+        if operation.is_extension() {
             return;
         }
         let bucket = guard::bucket(&parts, domains);

@@ -57,6 +57,10 @@ pub async fn dispatch(
         let responded = Box::pin(watch::respond(shared, call, document.zip(report), completion)).await;
         return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
     }
+    if call.operation == Operation::GetBucketReplicationMetrics && call.permit().is_ok() {
+        let responded = Box::pin(minio::replication::respond(shared, call)).await;
+        return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
+    }
     if call.operation == Operation::Replicate
         && call.is_admitted()
         && let Ok(Outcome::Local(response)) = &mut outcome

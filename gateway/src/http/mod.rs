@@ -42,7 +42,7 @@ use tokio_util::sync::CancellationToken;
 pub use self::completion::ErrorCode;
 use self::frontend::FrontendHandler;
 pub use self::frontend::{Frontend, S3Channel};
-pub use self::minio::admin::MinioAdmin;
+pub use self::minio::admin::{MetricsVersion, MinioAdmin};
 use crate::access_log::AccessLog;
 use crate::audit::Auditor;
 use crate::auth::{AccessChecker, BucketSource, Keyring, RootKey};
@@ -124,6 +124,14 @@ impl GatewayConfig {
             workers: Workers::default(),
         }
     }
+}
+
+/// What [`is_valid_region`] accepts, for messages.
+pub const REGION_RULE: &str = "a region name of lowercase letters, digits and hyphens";
+
+/// Whether a gateway can serve this region.
+pub fn is_valid_region(name: &str) -> bool {
+    s3s::region::Region::new(name.into()).is_ok()
 }
 
 /// The reason why a gateway fails to start.

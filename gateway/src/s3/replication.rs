@@ -9,7 +9,7 @@ use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::error::{custom, not_implemented, of_replication, of_route};
 use holdfast_gateway_protocol::xml::stored;
 use holdfast_gateway_sync::replication::Replicator;
-use holdfast_gateway_sync::replication::rules::ReplicationRules;
+use holdfast_gateway_sync::replication::rules::{ReplicationRules, minio};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketId;
@@ -71,12 +71,13 @@ pub async fn get(
     req: S3Request<GetBucketReplicationInput>,
 ) -> S3Result<S3Response<GetBucketReplicationOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let configuration = match (bucket.document(Document::Replication), ReplicationLink::of(&bucket)) {
+    let mut configuration = match (bucket.document(Document::Replication), ReplicationLink::of(&bucket)) {
         (Some(document), _) => stored::read(document)?,
         // A promoted standby sends everything without having been configured.
         (None, Some(link)) if link.role.sends() => stored::read(&ReplicationRules::everything(&link.other.bucket))?,
         (None, _) => return Err(MissingConfiguration::Replication.error()),
     };
+    minio::restore(&mut configuration);
     Ok(S3Response::new(GetBucketReplicationOutput { replication_configuration: Some(configuration) }))
 }
 
@@ -96,10 +97,22 @@ pub async fn put(
     for (number, rule) in (1_u32..).zip(&mut configuration.rules) {
         rule.id = rule.id.take().filter(|id| !id.is_empty()).or_else(|| Some(format!("holdfast-rule-{number}")));
     }
+    let target = minio::translate(&mut configuration);
     let document = stored::write(&configuration)?;
-    ReplicationRules::parse(&document)?;
-    Box::pin(replicator(s3)?.start(&bucket, document, None, false)).await?;
+    let rules = ReplicationRules::parse(&document)?;
+    let remote = match target {
+        Some(arn) => Some(remote_of(s3, &arn, rules.destination()).await?),
+        None => None,
+    };
+    Box::pin(replicator(s3)?.start(&bucket, document, remote.as_deref(), false)).await?;
     Ok(S3Response::new(PutBucketReplicationOutput {}))
+}
+
+/// The remote that a target ARN of `mc replicate` stands for. An unknown one gets the error of one that is not allowed.
+async fn remote_of(s3: &S3Service, arn: &str, destination: &str) -> S3Result<String> {
+    let remotes = s3.router.remotes(0).await.map_err(of_route)?.unwrap_or_default();
+    let found = remotes.stores.into_keys().find(|remote| minio::target_arn(remote, destination) == arn);
+    found.ok_or_else(|| of_replication(&ReplicationRefusal::NoDestination(destination.to_owned())))
 }
 
 pub async fn delete(

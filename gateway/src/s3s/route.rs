@@ -11,7 +11,7 @@ use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 
 use crate::auth::AccessChecker;
-use crate::call::Call;
+use crate::call::{Call, Intent, ObjectName};
 use crate::feed::watch;
 use crate::guard;
 use crate::guard::host::Domains;
@@ -61,7 +61,7 @@ pub fn second_pass(call: &Call, response: &mut Response<Body>) -> Option<Request
 impl S3Route for Routes {
     fn is_match(&self, method: &Method, uri: &Uri, headers: &HeaderMap, extensions: &mut Extensions) -> bool {
         self.sts.is_match(method, uri, headers, extensions)
-            || Call::of(extensions).is_some_and(|call| call.operation.watches() || hands_back_body(call))
+            || Call::of(extensions).is_some_and(|call| call.operation.is_extension() || hands_back_body(call))
     }
 
     /// These requests are authorized later, by their action.
@@ -81,6 +81,11 @@ impl S3Route for Routes {
         self.access.admit(&call, access_key, (&bucket, &key)).await?;
         if call.operation.watches() {
             self.access.authorize(&call, watch::intent(&call, &bucket)).await?;
+            return Ok(S3Response::new(Body::empty()));
+        }
+        if call.operation == Operation::GetBucketReplicationMetrics {
+            let intent = Intent { target: ObjectName::new(&bucket, ""), ..Intent::default() };
+            self.access.authorize(&call, intent).await?;
             return Ok(S3Response::new(Body::empty()));
         }
         if call.operation == Operation::Replicate {

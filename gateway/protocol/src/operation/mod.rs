@@ -49,6 +49,11 @@ impl Operation {
         matches!(self, Self::ListenBucketNotification | Self::PullChanges)
     }
 
+    /// Whether s3s only authenticates and authorizes the operation, because it has no handler for it.
+    pub fn is_extension(self) -> bool {
+        self.watches() || self == Self::GetBucketReplicationMetrics
+    }
+
     /// The operation under which metrics and logs report this one. Configurations of one kind share an operation.
     pub fn counted(self) -> Self {
         self.row().counted

@@ -88,6 +88,7 @@ operations! {
         GetBucketPolicy { "policy" Served: GetBucketPolicy Bucket }
         GetBucketPolicyStatus { "policyStatus" Served: GetBucketPolicyStatus Bucket }
         GetBucketReplication { "replication" Served: GetReplicationConfiguration Bucket }
+        GetBucketReplicationMetrics { "replication-metrics" Served: GetReplicationConfiguration Bucket }
         GetBucketRequestPayment { "requestPayment" Stub: GetBucketRequestPayment Bucket }
         GetBucketWebsite { "website" Served: GetBucketWebsite Bucket }
         GetObjectLockConfiguration { "object-lock" Served: GetBucketObjectLockConfiguration Bucket }

@@ -62,14 +62,19 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
     }
 }
 
-/// Removes MinIO's `DeleteReplication` from a normalized document, unless it is enabled. MinIO's clients always send
-/// the element, and s3s does not know it.
+/// Removes MinIO's `DeleteReplication` from a normalized document. MinIO's clients always send the element, and s3s
+/// does not know it. It may be enabled only for a target of `mc replicate add`, whose default that is.
 fn without_delete_replication(plain: &str) -> Result<String, reading::XmlReadError> {
+    let is_of_mc = plain.contains("<Bucket>arn:minio:replication:");
     let mut pieces = plain.split("<DeleteReplication>");
     let mut kept = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {
         let (inner, rest) = piece.split_once("</DeleteReplication>").ok_or(reading::XmlReadError::Malformed)?;
-        if !matches!(inner.trim(), "" | "<Status></Status>" | "<Status>Disabled</Status>") {
+        let is_accepted = match inner.trim() {
+            "" | "<Status></Status>" | "<Status>Disabled</Status>" => true,
+            other => is_of_mc && other == "<Status>Enabled</Status>",
+        };
+        if !is_accepted {
             return Err(reading::XmlReadError::Unknown("Rule/DeleteReplication".to_owned()));
         }
         kept.push_str(rest);

@@ -17,13 +17,25 @@ use crate::http::completion::Completion;
 use crate::http::failure::refuse;
 use crate::minio::RESERVED_BUCKET;
 
-const PREFIXES: [&str; 4] = ["/minio/admin/", "/minio/v2/metrics", "/minio/metrics/v3", "/minio/prometheus/metrics"];
+const PREFIXES: [&str; 5] =
+    ["/minio/admin/", "/minio/kms/v1/", "/minio/v2/metrics", "/minio/metrics/v3", "/minio/prometheus/metrics"];
 
 /// Answers the requests that `mc admin` and MinIO's monitoring send to the S3 port.
 #[async_trait::async_trait]
 pub trait MinioAdmin: Send + Sync + 'static {
     /// Answers a request that has not been authenticated. The gateway writes the audit record for a 403.
     async fn answer(&self, client: &Client, request: Request<Option<Incoming>>, request_id: &str) -> Response<Bytes>;
+
+    /// Answers `GET /BUCKET?replication-metrics`, which the gateway has authorized.
+    async fn replication_metrics(&self, bucket: &str, version: MetricsVersion)
+    -> Result<Response<Bytes>, GuardRefusal>;
+}
+
+/// The format of a bucket's replication metrics. The second wraps the first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MetricsVersion {
+    First,
+    Second,
 }
 
 /// The destination of a request that is not for S3.

@@ -4,3 +4,4 @@ pub mod admin;
 pub mod defaults;
 pub mod health;
 pub mod listing;
+pub mod replication;

@@ -56,6 +56,7 @@ fn examples(operation: &str) -> Vec<Example> {
         "ListObjectVersions" => one("GET", "/bucket?versions="),
         "ListMultipartUploads" => one("GET", "/bucket?uploads="),
         "ListenBucketNotification" => one("GET", "/bucket?events=s3%3AObjectCreated%3APut"),
+        "GetBucketReplicationMetrics" => one("GET", "/bucket?replication-metrics=2"),
         "PullChanges" => one("POST", "/bucket?changes="),
         "Replicate" => one("POST", "/bucket?replica="),
         "GetObject" => versioned("GET", "/bucket/key", "/bucket/key?versionId=v1"),

@@ -7,8 +7,8 @@ use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
 use crate::s3s::operations::OPERATIONS;
 
 const PAGE: &str = include_str!("../../../../docs/s3-compatibility.md");
-/// The operations that s3s knows, and Holdfast's `PullChanges` and `Replicate`.
-const ALL: usize = 116;
+/// The operations that s3s knows, MinIO's replication metrics, and Holdfast's `PullChanges` and `Replicate`.
+const ALL: usize = 117;
 
 /// Returns the documented support level of each operation: `yes`, `stub` or `refused`.
 fn documented() -> BTreeMap<String, &'static str> {
@@ -54,7 +54,7 @@ fn every_operation_is_documented_as_it_is() {
         let line = OPERATIONS.iter().find(|(method_name, ..)| *method_name == method(name));
         carried_out += usize::from(line.is_some());
         let actual = match line {
-            None if operation.watches() || *operation == Operation::Replicate => OperationSupport::Served,
+            None if operation.is_extension() || *operation == Operation::Replicate => OperationSupport::Served,
             None => OperationSupport::Refused,
             Some((_, "=", what)) if !what.starts_with("stubs") && !what.starts_with("unconfigured") => {
                 OperationSupport::Served

@@ -160,6 +160,7 @@ impl Fixture {
             ("ListMultipartUploads", bucket(&get).query("uploads", "")),
             // The type is invalid, so that an authorized caller gets a 400 instead of an endless stream.
             ("ListenBucketNotification", bucket(&get).query("events", "s3:Nothing")),
+            ("GetBucketReplicationMetrics", bucket(&get).query("replication-metrics", 2)),
             ("PullChanges", bucket(&post).query("changes", "")),
             ("Replicate", bucket(&post).query("replica", "").body("head")),
             ("GetBucketLocation", bucket(&get).query("location", "")),

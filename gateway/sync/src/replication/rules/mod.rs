@@ -4,6 +4,7 @@
 //! See "Replication configuration file elements" in the S3 user guide.
 
 mod document;
+pub mod minio;
 
 use holdfast_gateway_protocol::error_xml::escape;
 use holdfast_wire::bucket::Bucket;
@@ -86,6 +87,13 @@ impl ReplicationRules {
                 && rule.replica_key.is_none()
                 && rule.storage_class.as_ref().is_none_or(|class| class == "STANDARD")
         })
+    }
+
+    /// Whether an ordinary destination gets a copy of every object.
+    pub fn leaves_nothing_out(&self) -> bool {
+        let sends_all = |rule: &SelectionRule| rule.existing_objects && rule.kms_objects;
+        let mut enabled = self.rules.iter().filter(|rule| rule.enabled);
+        enabled.clone().all(sends_all) && enabled.any(|rule| rule.prefix.is_empty() && rule.tags.is_empty())
     }
 
     /// Whether a change may concern an ordinary destination, judging by its kind and key alone.
