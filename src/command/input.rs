@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use clap::Args;
+use holdfast_replica::file;
 use serde_json::Value;
 
 use crate::text::{Markup, TextFileError, secret};
@@ -40,7 +41,17 @@ pub fn policy(path: &Path) -> Result<Value, TextFileError> {
 
 /// Reads a secret access key.
 pub fn secret_key(path: &Path) -> Result<String, TextFileError> {
+    secret::required(path, "secret_key", &read)
+}
+
+/// Reads the session token of temporary credentials, which may be empty.
+pub fn session_token(path: &Path) -> Result<String, TextFileError> {
     Ok(secret::meant(&text::read(path, &read)?, &["secret_key".to_owned()]).to_owned())
+}
+
+/// Whether the input comes from another program. If it is empty, that program has probably failed.
+pub fn is_stream(path: &Path) -> bool {
+    path == Path::new("-") || file::is_stream(path)
 }
 
 /// Reads a file, or the standard input if the path is `-`.

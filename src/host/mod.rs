@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_replica::file::{self, Files, OpenMode, RealFiles};
+use holdfast_replica::file::{self, Files, RealFiles};
 use holdfast_wire::seam::SystemClock;
 
 use crate::tls::Sources;
@@ -18,24 +18,14 @@ pub fn sources() -> Sources {
     Sources { files: Arc::new(RealFiles), clock: Arc::new(SystemClock) }
 }
 
-/// Reads a whole file. Returns `None` if it does not exist.
+/// Reads a whole file, which may be a pipe. Returns `None` if it does not exist.
 pub fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
-    match path.to_str().filter(|_| path.starts_with("/proc") || path.starts_with("/sys")) {
-        Some(path) => Ok(kernel_file(&RealFiles, path).map(String::into_bytes)),
-        None => file::read(&RealFiles, path),
-    }
+    file::read(&RealFiles, path)
 }
 
-/// Reads a file of `/proc` or `/sys`, which does not report its length. Returns `None` if it is unreadable.
+/// Reads a file of `/proc` or `/sys`. Returns `None` if it is unreadable.
 pub fn kernel_file(files: &dyn Files, path: &str) -> Option<String> {
-    let (mut text, mut buffer) = (Vec::new(), vec![0; 4096]);
-    let file = files.open(path.as_ref(), OpenMode::Read).ok()?;
-    loop {
-        match file.read_at(&mut buffer, text.len() as u64).ok()? {
-            0 => return String::from_utf8(text).ok(),
-            count => text.extend_from_slice(&buffer[..count]),
-        }
-    }
+    String::from_utf8(files.read_whole(path.as_ref()).ok()?).ok()
 }
 
 /// Replaces a file that only its owner may read.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
-use holdfast_replica::file::RealFiles;
+use holdfast_replica::file::{self, RealFiles};
 use holdfast_wire::seam::{Net, Scheduler, Seams, TcpNet};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -104,6 +104,7 @@ fn raise_file_limit() -> u64 {
 }
 
 fn configure(mut config: Config, log: &LogConfig) -> Result<(Config, Option<Exporting>), AnyError> {
+    refuse_inherited_pipes(&config)?;
     config.limits = config.limits.within_files(raise_file_limit());
     // Values that are not UTF-8 cannot be ours.
     let variable = |name: &str| std::env::var(name).ok();
@@ -123,6 +124,19 @@ fn configure(mut config: Config, log: &LogConfig) -> Result<(Config, Option<Expo
     let (spans, exporter) = traces::exporter(traced, sources.clock);
     logging::start(log, Some(spans))?;
     Ok((config, Some((exporter, net))))
+}
+
+/// The node of each disk is a process that reads its files itself, and a pipe has only one reader. Nodes get secrets
+/// by value, so those may be pipes.
+fn refuse_inherited_pipes(config: &Config) -> Result<(), AnyError> {
+    let is_pipe =
+        |key: &str, path: &str| ["peer-ca", "peer-cert", "peer-key"].contains(&key) && file::is_stream(path.as_ref());
+    match config.disks.iter().flat_map(|disks| &disks.inherited).find(|(key, path)| is_pipe(key, path.reveal())) {
+        Some((key, path)) => {
+            Err(format!("{key}: {} is a pipe, but the node of each disk must read it", path.reveal()).into())
+        }
+        None => Ok(()),
+    }
 }
 
 /// The origin of a graceful shutdown request.

@@ -101,6 +101,13 @@ pub fn read(path: &Path, read: ReadFile<'_>) -> Result<String, TextFileError> {
     text(path, &bytes(path, read)?)
 }
 
+/// The directory against which the names in the file at `path` are resolved. For a file descriptor, such as
+/// `/dev/stdin` or a shell's `<(…)`, that is the working directory.
+pub fn directory_of(path: &Path) -> &Path {
+    let is_descriptors = |dir: &Path| dir == Path::new("/dev/fd") || dir.starts_with("/proc") && dir.ends_with("fd");
+    path.parent().filter(|dir| path != Path::new("/dev/stdin") && !is_descriptors(dir)).unwrap_or(Path::new(""))
+}
+
 fn bytes(path: &Path, read: ReadFile<'_>) -> Result<Vec<u8>, TextFileError> {
     let unreadable = |error| TextFileError::Unreadable { path: path.to_owned(), error };
     read(path).map_err(unreadable)?.ok_or_else(|| unreadable(no_such_file()))

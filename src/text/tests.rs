@@ -12,6 +12,20 @@ fn of(bytes: &[u8], language: Markup) -> Result<String, String> {
 }
 
 #[test]
+fn names_in_a_pipe_are_relative_to_the_working_directory() {
+    for (file, directory) in [
+        ("/etc/p.toml", "/etc"),
+        ("/dev/shm/p.toml", "/dev/shm"),
+        ("-", ""),
+        ("/dev/stdin", ""),
+        ("/dev/fd/63", ""),
+        ("/proc/self/fd/11", ""),
+    ] {
+        assert_eq!(directory_of(file.as_ref()).to_str(), Some(directory), "{file}");
+    }
+}
+
+#[test]
 fn what_editors_leave_changes_nothing() {
     let text = "{\"a\": \"ö b\",\n \"c\": 1}\n";
     for (how, bytes) in [

@@ -11,6 +11,10 @@ pub struct CursorFile(PathBuf);
 
 impl CursorFile {
     pub fn new(path: &Path) -> io::Result<Self> {
+        if file::is_stream(path) {
+            let reason = format!("{} is a pipe or a device, but the cursor needs a file to replace", path.display());
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+        }
         std::path::absolute(path).map(Self)
     }
 
@@ -49,5 +53,6 @@ mod tests {
             file.store(cursor).unwrap();
         }
         assert_eq!([photos.load().unwrap(), other.load().unwrap()], ["2nd", "other"]);
+        assert!(CursorFile::new(Path::new("/dev/null")).is_err());
     }
 }

@@ -8,6 +8,7 @@ mod real;
 mod simulated;
 mod slow;
 mod space;
+mod stream;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ pub use real::RealFiles;
 pub use simulated::{IoFault, PowerCut, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};
 pub use space::NodeSpace;
+pub use stream::{consumed_stream, is_stream};
 
 /// The alignment of the memory, offset and length of a direct write. No common device has larger sectors.
 pub const ALIGNED: usize = 4 << 10;
@@ -74,6 +76,14 @@ pub trait Files: Send + Sync + 'static {
     fn open_cached(&self, _path: &Path) -> Option<Arc<dyn File>> {
         None
     }
+    /// The whole content of a file. On the real machine, it may also be a pipe or a file of `/proc`.
+    fn read_whole(&self, path: &Path) -> io::Result<Vec<u8>> {
+        let file = self.open(path, OpenMode::Read)?;
+        let mut bytes = vec![0; file.len()? as usize];
+        file.read_exact_at(&mut bytes, 0)?;
+        Ok(bytes)
+    }
+
     /// Creates a directory and its ancestors, and syncs every directory that got a new entry.
     fn create_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Creates a directory whose parent exists, and succeeds if it already exists. It is durable only after
@@ -234,12 +244,9 @@ pub fn remove(files: &dyn Files, path: &Path) -> io::Result<()> {
 
 /// The whole file at `path`, or `None` if there is none.
 pub fn read(files: &dyn Files, path: &Path) -> io::Result<Option<Vec<u8>>> {
-    let file = match files.open(path, OpenMode::Read) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    let mut bytes = vec![0; file.len()? as usize];
-    file.read_exact_at(&mut bytes, 0)?;
-    Ok(Some(bytes))
+    match files.read_whole(path) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
 }

@@ -42,6 +42,10 @@ impl Files for RealFiles {
         Some(Arc::new(fs::File::from(file)))
     }
 
+    fn read_whole(&self, path: &Path) -> io::Result<Vec<u8>> {
+        super::stream::read_whole(path)
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         if path.is_dir() {
             return Ok(());

@@ -49,6 +49,10 @@ impl Files for SlowFiles {
         Ok(Arc::new(SlowFile { inner, delay: self.delay.clone() }))
     }
 
+    fn read_whole(&self, path: &Path) -> io::Result<Vec<u8>> {
+        self.inner.read_whole(path)
+    }
+
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         self.inner.create_dir_all(path)
     }

@@ -39,6 +39,13 @@ pub fn prepare() -> io::Result<()> {
     if std::env::var_os(VARIABLE).is_some() {
         return Ok(());
     }
+    if let Some(path) = holdfast_replica::file::consumed_stream() {
+        return Err(io::Error::other(format!(
+            "profiles restarts the program, which cannot read the pipe {} again: use a regular file, or set \
+             {VARIABLE}={SETTING}",
+            path.display()
+        )));
+    }
     let mut again = Command::new("/proc/self/exe");
     let mut arguments = std::env::args_os();
     if let Some(name) = arguments.next() {

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::apply::ProvisionResult;
 use super::{Provision, minio};
 use crate::command::api::{ApiArgs, ApiConnection};
-use crate::command::{CommandResult, Program, Run, failed, input, output};
+use crate::command::{CommandResult, Program, Run, failed, input, output, usage_error};
 
 /// The maximum size of one request. The admin API accepts 64 KiB.
 const BODY_MAX: usize = holdfast_gateway_protocol::document_limits::ADMIN_BYTES - (4 << 10);
@@ -17,7 +17,7 @@ const BODY_MAX: usize = holdfast_gateway_protocol::document_limits::ADMIN_BYTES 
 /// Create or update users, keys, policies, remotes and buckets from a file, idempotently
 #[derive(Debug, Args)]
 pub struct ProvisionCommand {
-    /// Provision file in TOML
+    /// Provision file in TOML, or `-` for the standard input
     file: PathBuf,
     /// Do not contact a cluster; instead, write FILE from the MinIO IAM export in DIR
     #[arg(long, value_name = "DIR")]
@@ -39,9 +39,18 @@ impl Run for ProvisionCommand {
 }
 
 async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult {
-    let body = serde_json::to_vec(&Provision::load(file, &input::read)?).map_err(failed)?;
-    let path = if dry_run { "/v1/provision/dry-run" } else { "/v1/provision" };
+    let spec = Provision::load(file, &input::read)?;
     let mut result = ProvisionResult::default();
+    if spec == Provision::default() {
+        let nothing = format!("{} declares nothing", file.display());
+        if input::is_stream(file) {
+            let advice = "check the command that writes it. `kubectl exec` and `docker exec` pass input only with -i";
+            return Err(usage_error(format!("{nothing}: {advice}")));
+        }
+        result.notes.push(nothing);
+    }
+    let body = serde_json::to_vec(&spec).map_err(failed)?;
+    let path = if dry_run { "/v1/provision/dry-run" } else { "/v1/provision" };
     for part in parts(body, BODY_MAX) {
         let response = api.client.raw(Method::POST, path, part).await.map_err(|error| {
             if dry_run || result.changed.is_empty() {

@@ -54,7 +54,7 @@ impl Provision {
     pub fn load(path: &Path, read: ReadFile<'_>) -> Result<Self, TextFileError> {
         let text = text::markup(path, Markup::Toml, read)?;
         let mut spec: Self = toml::from_str(&text).map_err(|error| text::toml(path, &text, &error))?;
-        let beside = |named: &Path| path.parent().map_or_else(|| named.to_owned(), |dir| dir.join(named));
+        let beside = |named: &Path| text::directory_of(path).join(named);
         // The file names are kept, so that errors can point to them.
         let fill = |value: &mut Option<Value>, named: &Option<PathBuf>| match named {
             Some(named) => {
@@ -74,8 +74,7 @@ impl Provision {
         for key in &mut spec.keys {
             fill(&mut key.policy, &key.policy_file)?;
             if let Some(named) = key.secret_key_file.take() {
-                let text = text::read(&beside(&named), read)?;
-                key.secret_key = Some(secret::meant(&text, &["secret_key".to_owned()]).to_owned());
+                key.secret_key = Some(secret::required(&beside(&named), "secret_key", read)?);
             }
         }
         for remote in &mut spec.remotes {

@@ -182,7 +182,7 @@ impl StoreArgs {
             return Ok(None);
         };
         let secret_key = input::secret_key(&file)?;
-        let session_token = session_token_file.as_deref().map(input::secret_key).transpose()?;
+        let session_token = session_token_file.as_deref().map(input::session_token).transpose()?;
         Ok(Some(RemoteSpec { endpoint, region, access_key, secret_key, session_token, ops, ..RemoteSpec::default() }))
     }
 }
