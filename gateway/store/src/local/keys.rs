@@ -174,7 +174,8 @@ fn authorize(user: KeyUser<'_>, action: KeyAction, seal: Option<&Encryption>) ->
 fn no_keys() -> S3Error {
     s3_error!(
         NotImplemented,
-        "Server-side encryption on a cluster without the encryption-keys setting is not implemented"
+        "Server-side encryption on a cluster without the encryption-keys setting is not implemented. With a KMS, set \
+         kms-sse-s3-key instead"
     )
 }
 
