@@ -23,6 +23,7 @@ mod process;
 mod release;
 mod resource;
 mod sdk;
+mod sign_in;
 mod text;
 mod tls;
 mod watch;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_gateway_store::encryption::kms::{KmsFiles, KmsKeys};
+use holdfast_gateway_store::encryption::kms::{KmsAuth, KmsFiles, KmsKeys};
 use holdfast_gateway_store::encryption::{KeyProvider, KeyRing};
 use holdfast_gateway_store::outbound::proxy::ProxySettings;
 use holdfast_replica::file;
@@ -12,7 +12,8 @@ use holdfast_wire::transport::encode;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::config::Config;
-use crate::text::secret;
+use crate::config::key::ConfigKey;
+use crate::text::{self, secret};
 use crate::tls::{self, Sources, TlsError};
 
 /// The reason why the certificate of the KMS cannot be verified.
@@ -46,9 +47,13 @@ impl MasterKeys {
         } else {
             seams.net.clone()
         };
+        let names = match (&kms.auth, ConfigKey::of("kms-secret-id")) {
+            (KmsAuth::AppRole { .. }, Some(key)) => key.names_in_file().to_vec(),
+            _ => vec!["VAULT_TOKEN".to_owned()],
+        };
         let files: KmsFiles = Arc::new(move |path| {
-            let token = secret::required(path, "VAULT_TOKEN", &|path| file::read(&*sources.files, path));
-            token.map_err(|error| error.to_string())
+            let text = text::read(path, &|path| file::read(&*sources.files, path));
+            text.map(|text| secret::meant(&text, &names).to_owned()).map_err(|error| error.to_string())
         });
         let kms = KmsKeys::new(kms, ring.clone(), net, seams.turns.clone(), files);
         Ok(Self { ring, kms: Some(Arc::new(kms)) })

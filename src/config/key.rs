@@ -97,6 +97,11 @@ impl ConfigKey {
     pub fn field(&self) -> String {
         self.name.replace('-', "_")
     }
+
+    /// The names under which a file of `NAME=VALUE` lines may contain this secret.
+    pub fn names_in_file(&self) -> [String; 3] {
+        [self.variable(), self.field(), self.name.to_owned()]
+    }
 }
 
 #[cfg(test)]

@@ -60,7 +60,11 @@ fn auth(from: &ConfigReader<'_>) -> Result<KmsAuth, ConfigError> {
     }
     let missing = || required("kms-secret-id", "AppRole signs in with a role ID and a secret ID");
     let secret_id = from.secret("kms-secret-id", 1, 1024)?.ok_or_else(missing)?;
-    Ok(KmsAuth::AppRole { role_id: from.text("kms-role-id"), secret_id: secret_id.reveal().to_owned().into() })
+    Ok(KmsAuth::AppRole {
+        role_id: from.text("kms-role-id"),
+        secret_id: secret_id.reveal().to_owned().into(),
+        secret_id_file: from.file_of("kms-secret-id"),
+    })
 }
 
 /// Fails if `key` is set, but none of `any_of` is.
@@ -131,7 +135,10 @@ mod tests {
 
         let approle = [("URL", "http://127.0.0.1:8200"), ("ROLE_ID", "r"), ("SECRET_ID", "hunter2")];
         let kms = configured(&approle).unwrap().unwrap();
-        assert_eq!(kms.auth, KmsAuth::AppRole { role_id: "r".to_owned(), secret_id: "hunter2".to_owned().into() });
+        assert_eq!(
+            kms.auth,
+            KmsAuth::AppRole { role_id: "r".to_owned(), secret_id: "hunter2".to_owned().into(), secret_id_file: None }
+        );
         assert!(!format!("{kms:?}").contains("hunter2"));
     }
 

@@ -42,6 +42,14 @@ impl ConfigReader<'_> {
         self.set(key).map(|(_, text)| PathBuf::from(text))
     }
 
+    /// The file that contains a secret setting, if it has one.
+    pub(super) fn file_of(&self, key: &str) -> Option<PathBuf> {
+        match &self.layer.get(key)?.value {
+            Value::InFile(path) => Some(path.clone()),
+            Value::Text(_) => None,
+        }
+    }
+
     pub(super) fn number(&self, key: &str, min: u64, max: u64) -> Result<u64, ConfigError> {
         let (name, text) = self.set(key).unwrap_or_else(|| (key.to_owned(), ""));
         match text.parse() {
@@ -179,7 +187,7 @@ impl ConfigReader<'_> {
             Value::InFile(path) => {
                 let text = texts::read(path, self.read);
                 let text = text.map_err(|error| ConfigError::File { name: name.clone(), error })?;
-                secret::meant(&text, &[key.variable(), key.field(), key.name.to_owned()]).to_owned()
+                secret::meant(&text, &key.names_in_file()).to_owned()
             }
         };
         Ok(Some((name, text)))

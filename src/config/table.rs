@@ -365,7 +365,7 @@ pub const KEYS: &[ConfigKey] = &[
          automatically."
     ),
     key!("kms-role-id", "ID", "", GATEWAY, "Role ID for signing in to the KMS with AppRole; requires `kms-secret-id`."),
-    key!(secret "kms-secret-id", GATEWAY, "Secret ID of `kms-role-id`."),
+    key!(secret "kms-secret-id", GATEWAY, "Secret ID of `kms-role-id`. Its file is read again at every sign-in."),
     key!(
         "kms-kubernetes-role",
         "NAME",

@@ -57,6 +57,7 @@ use crate::process::sockets::Sockets;
 use crate::process::startup::{StartingNode, Startup};
 use crate::process::{gateway, metrics};
 use crate::resource::provision::Provision;
+use crate::sign_in::{self, RejectionMarkers, SharedSignIns};
 use crate::tls::{self, Port, Tls};
 use crate::{backup, cache, host, resource};
 
@@ -138,12 +139,23 @@ impl Process {
         };
         let read = |path: &std::path::Path| holdfast_replica::file::read(&*files, path);
         let provision = config.provision.as_ref().map(|path| Provision::load(path, &read)).transpose()?;
+        if let Some(path) = config.provision.as_ref().filter(|_| provision == Some(Provision::default())) {
+            tracing::warn!(path = %path.display(), "the provision file declares nothing");
+        }
         let client = Client::new(seams.clone(), config.shared_secret());
         let membership = match (&nodes[..], &machine) {
             (_, Some(machine)) => Membership::start_with(machine.dial(client.clone()), None, seeds, seams.clone()),
             ([only], None) => only.membership().clone(),
             (nodes, None) => Membership::start(client.clone(), nodes.first().map(Node::service), seeds, seams.clone()),
         };
+        if let Some(kms) = master_keys.kms() {
+            kms.take_turns(Arc::new(SharedSignIns {
+                membership: membership.clone(),
+                client: client.clone(),
+                markers: RejectionMarkers::new(&config, files.clone(), seams.clock.clone()),
+                wait_until: tokio::time::Instant::now() + sign_in::STARTUP_TIMEOUT,
+            }));
+        }
 
         let meters: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::meter)).collect();
         let mut registry = MetricsRegistry::default();

@@ -21,6 +21,7 @@ use holdfast_cluster::worker::Workers;
 use holdfast_wire::audit::RecentAuditEntries;
 use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::encryption::key_report::KeyReports;
+use holdfast_wire::encryption::sign_in::SignIns;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::request::{Request, Response};
@@ -73,6 +74,8 @@ pub struct Handler {
     pub audit: Mutex<RecentAuditEntries>,
     /// What gateways have reported about their encryption keys and workers.
     pub key_reports: Mutex<KeyReports>,
+    /// The gateways' turns at signing in to the KMS.
+    pub sign_ins: Mutex<SignIns>,
 }
 
 /// Handles one request from a gateway.

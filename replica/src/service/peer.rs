@@ -11,6 +11,7 @@ use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
 use holdfast_wire::encryption::key_report::{KEYS_FIND, KEYS_PUBLISH, KeyReport};
+use holdfast_wire::encryption::sign_in::SIGN_IN;
 use holdfast_wire::error::CallError;
 use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, SCRUB_UNREADABLE};
 use holdfast_wire::service::Body;
@@ -93,6 +94,11 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         KEYS_FIND => async move {
             let reports = handler.key_reports.lock().current(Instant::now());
             Ok((reports.encode(), Body::empty()))
+        }
+        .boxed(),
+        SIGN_IN => async move {
+            let state = handler.sign_ins.lock().handle(decode(&head)?, Instant::now());
+            Ok((encode(&state), Body::empty()))
         }
         .boxed(),
         GATEWAY_WORKERS => async move {

@@ -1,5 +1,5 @@
 //! Preflight checks of the machine, for a node that is running or about to start. They write only a temporary file of
-//! 4 KiB, which measures fsync latency. If a KMS is configured, they sign in to it.
+//! 4 KiB, which measures fsync latency. If a KMS is configured, they sign in to it, and record a rejected secret ID.
 
 mod certificates;
 pub mod command;

@@ -13,6 +13,7 @@ pub mod key_report;
 mod record;
 pub mod rewrap;
 pub mod secrets;
+pub mod sign_in;
 
 pub use self::record::{BucketKey, Encryption, KmsChoice, KmsMaster, KmsSeal, MasterKeyVersion, Salt, SealedBy};
 use crate::object::Object;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-/// Reads a small text file that contains a token. The error is a message for the operator.
+/// Reads a small text file that contains a token or a secret ID. The error is a message for the operator.
 pub type KmsFiles = Arc<dyn Fn(&Path) -> Result<String, String> + Send + Sync>;
 
 /// The location of the KMS, the credentials, and the default keys.
@@ -38,12 +38,11 @@ pub enum KmsAuth {
     AppRole {
         role_id: String,
         secret_id: KmsSecret,
+        /// The file that `secret_id` came from. It is read again at every login.
+        secret_id_file: Option<PathBuf>,
     },
     /// The file contains the service account's JWT, and is read at every login.
-    Kubernetes {
-        role: String,
-        token_file: PathBuf,
-    },
+    Kubernetes { role: String, token_file: PathBuf },
 }
 
 /// A credential or a key. It is zeroed on drop and never printed.

@@ -27,6 +27,7 @@ mod cache;
 mod client;
 mod config;
 mod listing;
+mod lockout;
 mod login;
 mod provider;
 mod session;
@@ -36,5 +37,6 @@ mod tests;
 mod transit;
 
 pub use config::{KmsAuth, KmsConfig, KmsFiles, KmsSecret};
+pub use lockout::{SignInTurn, SignInTurns};
 pub use provider::KmsKeys;
 pub use status::{KmsCounts, KmsStatus};

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::bucket_keys::BucketKeys;
 use super::config::{KmsConfig, KmsFiles};
+use super::lockout::SignInTurns;
 use super::status::KmsStatus;
 use super::transit::{PROBE_INTERVAL, Transit};
 use crate::encryption::{Binding, DataKey, DecryptError, KeyProvider, KeyProviderError, KeyRing, key_name};
@@ -45,6 +46,11 @@ impl KmsKeys {
     /// The worker that signs in, renews the token, probes the KMS and drops expired keys.
     pub fn worker(self: Arc<Self>) -> impl Worker {
         KmsWorker(self)
+    }
+
+    /// Coordinates AppRole sign-ins with other processes. Call it once, before the first use.
+    pub fn take_turns(&self, turns: Arc<dyn SignInTurns>) {
+        self.transit.take_turns(turns);
     }
 
     pub fn config(&self) -> &KmsConfig {

@@ -51,7 +51,7 @@ struct Renewal {
 /// An authenticated client.
 pub struct Session {
     client: VaultClient,
-    login: Login,
+    pub login: Login,
     token: Mutex<Option<Arc<Token>>>,
     /// Held during a login, so that concurrent requests share it.
     replacing: tokio::sync::Mutex<()>,

@@ -19,6 +19,7 @@ use zeroize::Zeroizing;
 
 use super::client::{Data, VaultClient, VaultError};
 use super::config::{KmsConfig, KmsFiles, KmsSecret};
+use super::lockout::SignInTurns;
 use super::login::Login;
 use super::session::Session;
 use super::status::{KmsCounts, KmsStatus};
@@ -84,6 +85,10 @@ impl Transit {
             failed: Notify::new(),
             state: Mutex::new(TransitState { check_mount_with: known_key, ..TransitState::default() }),
         }
+    }
+
+    pub fn take_turns(&self, turns: Arc<dyn SignInTurns>) {
+        self.session.login.lockout.share(turns);
     }
 
     /// Generates a 256-bit bucket key under the newest version of a key. The plaintext in the response is discarded,

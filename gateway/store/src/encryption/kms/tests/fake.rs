@@ -42,6 +42,8 @@ pub struct FakeVault {
     pub credential: String,
     /// The paths that the policy denies.
     pub denied: BTreeSet<String>,
+    /// Whether failed logins have locked the role.
+    pub locked: bool,
     pub sealed: bool,
     pub unmounted: bool,
     /// The time between processing a request and responding.
@@ -89,6 +91,9 @@ impl FakeVault {
     }
 
     fn log_in(&mut self, credential: &Value) -> (u16, Value) {
+        if self.locked {
+            return error(403, "permission denied");
+        }
         if credential.as_str() != Some(self.credential.as_str()) {
             return error(400, &format!("invalid secret_id {credential}"));
         }

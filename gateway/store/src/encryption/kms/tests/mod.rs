@@ -2,6 +2,7 @@
 
 mod fake;
 mod keys;
+mod lockout;
 mod session;
 
 use std::path::Path;
@@ -89,7 +90,11 @@ fn config() -> KmsConfig {
         url: "https://vault:8200/".to_owned(),
         mount: "transit".to_owned(),
         namespace: None,
-        auth: KmsAuth::AppRole { role_id: "holdfast".to_owned(), secret_id: CREDENTIAL.to_owned().into() },
+        auth: KmsAuth::AppRole {
+            role_id: "holdfast".to_owned(),
+            secret_id: CREDENTIAL.to_owned().into(),
+            secret_id_file: None,
+        },
         auth_mount: None,
         default_key: None,
         sse_s3_key: None,

@@ -25,7 +25,7 @@ async fn the_token_is_renewed_and_then_replaced_before_it_expires() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_revoked_token_is_replaced_and_rejected_logins_slow_down() {
+async fn a_revoked_token_is_replaced_and_a_rejected_login_is_not_repeated() {
     let rig = Rig::new().await;
     sleep(seconds(1)).await;
     rig.vault.lock().tokens.clear();
@@ -37,7 +37,7 @@ async fn a_revoked_token_is_replaced_and_rejected_logins_slow_down() {
     sleep(seconds(100)).await;
     let error = rig.error();
     assert!(error.starts_with("failed to sign in") && !error.contains(CREDENTIAL), "{error}");
-    assert!(rig.count("auth/approle") < 12);
+    assert_eq!(rig.count("auth/approle"), 3);
 }
 
 #[tokio::test(start_paused = true)]
