@@ -64,7 +64,7 @@ def peer_tls():
         ("mTLS pods without their StatefulSet", None, replicas(require), "require"),
     ):
         made = upgrade(made, pods, EVERYTHING)
-        must(modes(made) == {wanted} and ("`helm upgrade` again" in made.notes) == (wanted == "prefer"), f"use `{wanted}` for {case}")
+        must(modes(made) == {wanted} and ("`helm upgrade --reuse-values` again" in made.notes) == (wanted == "prefer"), f"use `{wanted}` for {case}")
     must("will stall" in upgrade(off, replicas(off), {"tls": {"peers": "require"}}).notes, "warn of skipping `prefer`")
     # `--reuse-values` keeps the defaults of the older chart, which lack these values.
     older = {"tls": {"peers": None, "peerCertificates": None}, "provision": None, "zones": None}

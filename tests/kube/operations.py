@@ -61,7 +61,7 @@ def require_mtls(release, _options):
 
 
 def resize(release, count):
-    command = pages.adapt(pages.code("--set replicas.count=3"), {"…": f"holdfast {CHART} --reuse-values", "count=3": f"count={count}"})
+    command = pages.adapt(pages.code("--set replicas.count=3"), {"count=3": f"count={count}"})
     release.sh(command)
 
 

@@ -15,8 +15,8 @@ form: servers
 secretName: ""
 
 replicas:
-  # Number of storage nodes. New nodes join automatically. To scale down, use `helm upgrade --timeout 1h`, which first
-  # drains the nodes to be removed (see `fit`).
+  # Number of storage nodes. New nodes join automatically. To scale down, use
+  # `helm upgrade --reuse-values --timeout 1h`, which first drains the nodes to be removed (see `fit`).
   count: 3
   # When to run the Jobs that drain and decommission nodes during an upgrade: `auto` (when scaling down), `always` or
   # `never`.

@@ -130,6 +130,29 @@ fn the_reliability_page_lists_every_scenario_planted_bug_suite_and_fuzz_target()
     }
 }
 
+/// The `helm upgrade` commands with arguments that would reset every value that they do not name.
+fn forgetful_upgrades(text: &str) -> Vec<String> {
+    let text = text.replace("\\\n", " ");
+    let commands = text.split("helm upgrade").skip(1).filter_map(|rest| rest.split(['`', '\n']).next());
+    // The file of an installation with all of its values, which `helm get values` prints.
+    let keeps_values = |it: &str| it.contains("--reuse-values") || it.contains("-f ours.yaml");
+    commands.filter(|it| !it.trim().is_empty() && !keeps_values(it)).map(|it| format!("helm upgrade{it}")).collect()
+}
+
+#[test]
+fn every_helm_upgrade_keeps_the_values_of_the_release() {
+    let chart = root().join("openshift/helm/holdfast");
+    let templates = fs::read_dir(chart.join("templates")).unwrap().map(|entry| entry.unwrap().path());
+    let mut found = Vec::new();
+    for file in pages().into_iter().chain(templates).chain([chart.join("values.yaml")]) {
+        let commands = forgetful_upgrades(&fs::read_to_string(&file).unwrap());
+        found.extend(commands.iter().map(|command| format!("{}: {command}", file.display())));
+    }
+    assert!(found.is_empty(), "these commands need --reuse-values:\n{}", found.join("\n"));
+    let text = "`helm upgrade` or `helm upgrade … --set a=1`\nhelm upgrade r c \\\n  --reuse-values\n";
+    assert_eq!(forgetful_upgrades(text), ["helm upgrade … --set a=1"]);
+}
+
 #[test]
 fn what_is_looked_for_is_found() {
     let text = "# Stop, and `exit` codes\n```\n[no](code.md)\n```\nsee [a](b.md#c), [x](https://y.z) and `src/lib.rs`, `src`, `tests/*.rs`";
