@@ -56,6 +56,7 @@ PLAYWRIGHT := 1.66.1
 AXE := 0.1.8
 MOTO := 5.2.7
 STANDARDWEBHOOKS := 1.4.2
+MINIO_PY := 7.2.20
 CONFLUENT_KAFKA := 2.16.2
 # Tests use the same allocator as packages and images, with flags that compile it in a third of the time.
 AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
@@ -209,7 +210,7 @@ toolchain:
 
 tools:
 	@AWSCLI="$(AWSCLI)" BOTO3="$(BOTO3)" S3CMD="$(S3CMD)" PLAYWRIGHT="$(PLAYWRIGHT)" AXE="$(AXE)" MOTO="$(MOTO)" \
-	  STANDARDWEBHOOKS="$(STANDARDWEBHOOKS)" CONFLUENT_KAFKA="$(CONFLUENT_KAFKA)" .ci/tools
+	  STANDARDWEBHOOKS="$(STANDARDWEBHOOKS)" CONFLUENT_KAFKA="$(CONFLUENT_KAFKA)" MINIO_PY="$(MINIO_PY)" .ci/tools
 
 fmt:
 	cargo fmt --all --check

@@ -1,7 +1,8 @@
 """Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, `mc`, `aws` and `openssl`, which must all be in PATH.
 
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
-The argument `outage` runs the comparison in outage.py instead of the tests.
+The argument `outage` runs the comparison in outage.py instead of the tests, and `differential` shows how
+Holdfast differs from MinIO.
 """
 
 import shutil
@@ -10,11 +11,13 @@ import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
+import differential
 import fixtures
 import outage
 from stores import HOME
 from test_backup import Backup  # noqa: F401
 from test_clients import Clients  # noqa: F401
+from test_differential import Differential  # noqa: F401
 from test_events import Events  # noqa: F401
 from test_import import Import  # noqa: F401
 from test_kms import Kms  # noqa: F401
@@ -64,4 +67,6 @@ class ConcurrentRunner(unittest.TextTestRunner):
 if __name__ == "__main__":
     if sys.argv[1:] == ["outage"]:
         sys.exit(outage.main())
+    if sys.argv[1:2] == ["differential"]:
+        sys.exit(differential.main(sys.argv[2:]))
     unittest.main(testRunner=ConcurrentRunner, verbosity=2)
