@@ -97,7 +97,7 @@ impl Admin {
     /// Reads all users, groups, roles, keys and policies.
     pub async fn identities(&self) -> Result<Identities, AdminError> {
         match self.cluster.root(RootRequest::Identities { known: 0 }).await? {
-            Response::Identities(identities) => Ok(identities.map(|identities| *identities).unwrap_or_default()),
+            Response::Identities(identities, _) => Ok(identities.map(|identities| *identities).unwrap_or_default()),
             _ => Err(OperationError::UnexpectedResponse.into()),
         }
     }

@@ -97,7 +97,7 @@ impl Principal<'_> {
 
     /// The changes that remove it from the identities.
     fn changes(self, now: &Identities) -> Vec<IdentityChange> {
-        let mut changes = vec![records::mark_removed(now, &self.owner())];
+        let mut changes = records::mark_removed(now, &self.owner());
         for (name, role) in &now.roles {
             let trust = self.erase_from(&role.trust).unwrap_or_else(|| TRUSTS_NOBODY.to_owned());
             if trust != role.trust && !matches!(self, Self::Role(own) if own == name) {

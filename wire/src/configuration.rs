@@ -67,7 +67,7 @@ pub enum Versioning {
     Suspended,
 }
 
-/// Kinds of documents. Five of them are only the stored form of a bucket's [`Relations`].
+/// Kinds of documents. Six of them are only the stored form of a bucket's [`Relations`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "named after the S3 operations")]
 pub enum Document {
@@ -93,6 +93,8 @@ pub enum Document {
     Era,
     /// The keys that replace those of a migration's source, as `OLD=NEW,…`. Requires format 3.
     KeyMap,
+    /// The bucket's part in a pair of sites: [`SiteMember`](crate::site::SiteMember). Requires format 4.
+    Site,
 }
 
 /// A change of one bucket.

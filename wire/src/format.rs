@@ -33,3 +33,5 @@ pub const VOTER_BATCH_FORMAT: u8 = 4;
 /// A feed's changes have a [`ChangeExtension`](crate::feed::ChangeExtension), and the root group remembers the eras of
 /// deleted buckets.
 pub const EXTENDED_FEED_FORMAT: u8 = 4;
+/// Pairs of sites.
+pub const SITE_FORMAT: u8 = 4;

@@ -2,7 +2,7 @@
 //!
 //! This crate depends on neither the S3 library nor the Raft library. From the bottom up: [`seam`] (network, clock,
 //! randomness); [`id`] and [`placement`] (names and key placement); [`object`], [`bucket`], [`encryption`], [`identity`],
-//! [`remote`], [`feed`], [`replication`] and [`condition`] (records); [`request`] and [`error`] (requests and
+//! [`remote`], [`feed`], [`replication`], [`site`] and [`condition`] (records); [`request`] and [`error`] (requests and
 //! responses); [`heartbeat`] (replica status); [`context`] (request IDs and tracing); [`frame`], [`handshake`] and
 //! [`transport`] (authenticated connections); and [`service`] (the trait for a replica, in this process or on another
 //! node).
@@ -47,6 +47,7 @@ pub mod scrub;
 pub mod seam;
 pub mod service;
 pub mod shared_list;
+pub mod site;
 pub mod split;
 mod trailing;
 pub mod transport;

@@ -158,11 +158,19 @@ pub enum PlantedBug {
     SpaceIgnored,
     /// The status reports a lost object as one that is being fetched.
     LostAsFetching,
+    /// A standby site adopts a snapshot although it has a later one.
+    OlderSnapshot,
+    /// A standby site takes a recreated bucket for the one that it has.
+    RecreationMissed,
+    /// A fenced site rejoins with its own identities.
+    RejoinKeepsKeys,
+    /// A standby site lets its replicated identities and bucket settings be changed.
+    StandbyChanges,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 77] = [
+    pub const ALL: [(&'static str, Self); 81] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -240,6 +248,10 @@ impl PlantedBug {
         ("machines-ignored", Self::MachinesIgnored),
         ("space-ignored", Self::SpaceIgnored),
         ("lost-as-fetching", Self::LostAsFetching),
+        ("older-snapshot", Self::OlderSnapshot),
+        ("recreation-missed", Self::RecreationMissed),
+        ("rejoin-keeps-keys", Self::RejoinKeepsKeys),
+        ("standby-changes", Self::StandbyChanges),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

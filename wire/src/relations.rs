@@ -12,6 +12,7 @@ use crate::feed::FeedSettings;
 use crate::migration::MigrationOrigin;
 use crate::remote::RemoteBucket;
 use crate::replication::{Era, ReplicationLink};
+use crate::site::SiteMember;
 
 /// The default is that of a local bucket without a feed that was never migrated or paired.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,6 +25,7 @@ pub struct Relations {
     pub link: Option<ReplicationLink>,
     /// The highest era of a bucket that is or was paired.
     pub era: Option<Era>,
+    pub site: Option<SiteMember>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,18 +41,20 @@ impl Relations {
             feed: take(documents, Document::Feed, FeedSettings::decode)?,
             link: take(documents, Document::Link, ReplicationLink::decode)?,
             era: take(documents, Document::Era, Era::decode)?,
+            site: take(documents, Document::Site, SiteMember::decode)?,
         })
     }
 
     /// The documents as which they are stored.
     pub fn documents(&self) -> impl Iterator<Item = (Document, String)> {
-        let Self { remote, origin, feed, link, era } = self;
+        let Self { remote, origin, feed, link, era, site } = self;
         let texts = [
             (Document::Remote, remote.as_ref().map(ToString::to_string)),
             (Document::Origin, origin.as_ref().map(ToString::to_string)),
             (Document::Feed, feed.as_ref().map(ToString::to_string)),
             (Document::Link, link.as_ref().map(ToString::to_string)),
             (Document::Era, era.as_ref().map(ToString::to_string)),
+            (Document::Site, site.as_ref().map(ToString::to_string)),
         ];
         texts.into_iter().filter_map(|(kind, text)| Some((kind, text?)))
     }
@@ -89,6 +93,7 @@ mod tests {
             (Document::Link, link),
             (Document::Era, "3"),
             (Document::KeyMap, "a=b"),
+            (Document::Site, "origin=0000000000000000000000000000000a/7 offset=-2 detached=false"),
         ]);
         let configuration: Configuration = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(Vec::from_iter(configuration.documents.keys().copied()), [Document::Policy, Document::KeyMap]);
@@ -107,6 +112,7 @@ mod tests {
             (Document::Link, "primary other=west/photos"),
             (Document::Era, ""),
             (Document::Era, "-1"),
+            (Document::Site, "origin=0000000000000000000000000000000a/7"),
         ] {
             assert!(postcard::from_bytes::<Configuration>(&stored(&[document])).is_err(), "{document:?}");
         }

@@ -121,6 +121,8 @@ pub enum RemoteRefusal {
         /// One of the buckets that use it.
         bucket: String,
     },
+    #[error("the other site of this cluster's pair is reached through this remote; run `holdfast site stop` first")]
+    Site,
 }
 
 /// The location of a remote bucket.

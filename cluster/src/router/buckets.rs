@@ -101,7 +101,7 @@ impl RouterCore {
         LeaderRequest { group: &has_map, attempt, deadline: self.deadline() }
     }
 
-    async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
+    pub(super) async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
         metrics::count(&self.metrics.writes);
         let (root, request) = (&root, &Request::root_for_client(root.clone()));
         let call = |link, _, within| async move {
@@ -172,10 +172,7 @@ impl Router {
 
     /// The cluster's identities, if they are newer than revision `known`.
     pub async fn identities(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        match self.core.ask_root(RootRequest::Identities { known }, self.core.deadline()).await? {
-            Response::Identities(identities) => Ok(identities.map(|identities| *identities)),
-            other => Err(self.core.unexpected_response(&other)),
-        }
+        Ok(self.identities_and_site(known).await?.0)
     }
 
     /// Empties the cache of buckets, so that the next request for each reads its record from root.

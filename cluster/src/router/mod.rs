@@ -22,6 +22,7 @@ mod read;
 mod replication;
 mod retry;
 mod seals;
+mod site;
 mod upload;
 mod write;
 

@@ -3,21 +3,19 @@
 //!
 //! ```text
 //! holdfast,key,ACCESS-KEY     the key's policy
-//! holdfast,removed,NAME       Id: the version of the identities at the last removal of the user NAME, or of role/NAME
+//! holdfast,removed,NAME       Id: the incarnation of the user NAME, or of role/NAME, which rises with each removal
+//! holdfast,ended,NAME         Id: the version of this cluster's identities at that removal, unless it is the same number
 //! holdfast,accepted           Id: fingerprints of findings, separated by spaces
 //! holdfast,original,POLICY    Id: the MinIO policy that `mc admin` sent for POLICY, which may be a key's
 //! ```
 //! They are stored among the policies, under names with a comma, which no policy can have. So they change atomically
 //! with the identities, and need no new data format: older releases replicate them as policies that are attached to
-//! nobody.
+//! nobody. A pair of sites replicates each record with its subject, except `ended`, because each has its own versions.
 
-use holdfast_wire::identity::{Identities, IdentityChange};
+use holdfast_wire::identity::{ENDED_RECORD, Identities, IdentityChange, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD};
 use serde_json::{Value, json};
 
-const KEY: &str = "holdfast,key,";
-const REMOVED: &str = "holdfast,removed,";
 const ACCEPTED: &str = "holdfast,accepted";
-const ORIGINAL: &str = "holdfast,original,";
 
 /// Whether an entry among the policies is one of these records.
 pub fn is_record(name: &str) -> bool {
@@ -26,7 +24,7 @@ pub fn is_record(name: &str) -> bool {
 
 /// The name under which the policy of an access key is stored.
 pub fn key_policy_name(access_key: &str) -> String {
-    format!("{KEY}{access_key}")
+    format!("{KEY_RECORD}{access_key}")
 }
 
 /// The policy of an access key, if it has one.
@@ -36,7 +34,7 @@ pub fn key_policy<'a>(identities: &'a Identities, access_key: &str) -> Option<&'
 
 /// The access key whose policy is stored under `name`.
 pub fn key_of(name: &str) -> Option<&str> {
-    name.strip_prefix(KEY)
+    name.strip_prefix(KEY_RECORD)
 }
 
 /// The change that sets or removes the policy of an access key, unless there is nothing to change. The secret must be
@@ -49,7 +47,7 @@ pub fn set_key_policy(identities: &Identities, access_key: &str, policy: Option<
 /// The context with which the secret of an access key is encrypted. A key with a policy has its own context, so it
 /// cannot be decrypted, and does not work, in an older release that would ignore the policy, or if the policy is lost.
 pub fn seal_context(access_key: &str, has_policy: bool) -> Vec<u8> {
-    if has_policy { format!("{KEY}{access_key}") } else { access_key.to_owned() }.into_bytes()
+    if has_policy { format!("{KEY_RECORD}{access_key}") } else { access_key.to_owned() }.into_bytes()
 }
 
 /// The context of a stored access key.
@@ -57,26 +55,35 @@ pub fn context_of(identities: &Identities, access_key: &str) -> Vec<u8> {
     seal_context(access_key, key_policy(identities, access_key).is_some())
 }
 
-/// The change that records the removal of `name`, which is a user or `role/ROLE`.
-pub fn mark_removed(identities: &Identities, name: &str) -> IdentityChange {
-    note(format!("{REMOVED}{name}"), &identities.version.to_string())
+/// The changes that record the removal of `name`, which is a user or `role/ROLE`. The previous incarnation may be a
+/// version of another cluster, and so higher than this one's.
+pub fn mark_removed(identities: &Identities, name: &str) -> Vec<IdentityChange> {
+    let version = identities.version;
+    let next = incarnation(identities, name).map_or(version, |last| version.max(last.saturating_add(1)));
+    let has_own_version = next != version || read_number(identities, ENDED_RECORD, name).is_some();
+    let ended = has_own_version.then(|| IdentityChange::end_sessions(name, version));
+    [note(format!("{REMOVED_RECORD}{name}"), &next.to_string())].into_iter().chain(ended).collect()
 }
 
-/// The last version of the identities that contained the previous holder of `name`.
+fn incarnation(identities: &Identities, name: &str) -> Option<u64> {
+    read_number(identities, REMOVED_RECORD, name)
+}
+
+/// The last version of this cluster's identities that contained the previous holder of `name`.
 pub fn removed_at(identities: &Identities, name: &str) -> Option<u64> {
-    read_note(identities, &format!("{REMOVED}{name}"))?.parse().ok()
+    read_number(identities, ENDED_RECORD, name).or_else(|| incarnation(identities, name))
 }
 
 /// Whether a user or role was removed after `version` of the identities.
 pub fn any_removed_since(identities: &Identities, version: u64) -> bool {
-    let mut names = identities.policies.keys().filter_map(|name| name.strip_prefix(REMOVED));
+    let mut names = identities.policies.keys().filter_map(|name| name.strip_prefix(REMOVED_RECORD));
     names.any(|name| removed_at(identities, name).is_some_and(|removed| removed >= version))
 }
 
 /// The canonical id under which a user or `role/ROLE` owns buckets and objects and appears in ACLs. It is the name,
-/// followed by `;` and a number if the name was used before.
+/// followed by `;` and a number if the name was used before. It is the same at both sites of a pair.
 pub fn owner_id(identities: &Identities, name: &str) -> String {
-    removed_at(identities, name).map_or_else(|| name.to_owned(), |version| format!("{name};{version}"))
+    incarnation(identities, name).map_or_else(|| name.to_owned(), |number| format!("{name};{number}"))
 }
 
 /// The fingerprints of the accepted findings.
@@ -91,17 +98,17 @@ pub fn accept(fingerprints: &[String]) -> IdentityChange {
 
 /// The document from which `policy` was translated. The policy may have been replaced since.
 pub fn original(identities: &Identities, policy: &str) -> Option<String> {
-    read_note(identities, &format!("{ORIGINAL}{policy}"))
+    read_note(identities, &format!("{ORIGINAL_RECORD}{policy}"))
 }
 
 /// The policy whose original is stored under `name`.
 pub fn original_of(name: &str) -> Option<&str> {
-    name.strip_prefix(ORIGINAL)
+    name.strip_prefix(ORIGINAL_RECORD)
 }
 
 /// The change that stores the original of `policy`, unless there is nothing to change.
 pub fn set_original(identities: &Identities, policy: &str, text: &str) -> Option<IdentityChange> {
-    (original(identities, policy).as_deref() != Some(text)).then(|| note(format!("{ORIGINAL}{policy}"), text))
+    (original(identities, policy).as_deref() != Some(text)).then(|| note(format!("{ORIGINAL_RECORD}{policy}"), text))
 }
 
 /// A value in the form of a valid policy, so that older releases do not report it as unreadable.
@@ -113,4 +120,36 @@ fn note(name: String, value: &str) -> IdentityChange {
 fn read_note(identities: &Identities, name: &str) -> Option<String> {
     let document: Value = serde_json::from_str(identities.policies.get(name)?).ok()?;
     document["Id"].as_str().map(str::to_owned)
+}
+
+fn read_number(identities: &Identities, kind: &str, name: &str) -> Option<u64> {
+    read_note(identities, &format!("{kind}{name}"))?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn removed(identities: &Identities, version: u64) -> Identities {
+        let before = Identities { version, ..identities.clone() };
+        before.change(mark_removed(&before, "ann")).unwrap()
+    }
+
+    #[test]
+    fn a_single_cluster_stores_what_older_releases_store() {
+        let twice = removed(&removed(&Identities::default(), 40), 50);
+        assert_eq!(Vec::from_iter(twice.policies.keys()), ["holdfast,removed,ann"]);
+        assert_eq!((owner_id(&twice, "ann"), removed_at(&twice, "ann")), ("ann;50".to_owned(), Some(50)));
+    }
+
+    #[test]
+    fn an_owner_id_never_returns_in_a_cluster_with_a_shorter_log() {
+        let adopted =
+            removed(&Identities::default(), 900).change(vec![IdentityChange::end_sessions("ann", 7)]).unwrap();
+        assert_eq!((owner_id(&adopted, "ann"), removed_at(&adopted, "ann")), ("ann;900".to_owned(), Some(7)));
+        for (version, id) in [(20, "ann;901"), (900, "ann;901"), (2000, "ann;2000")] {
+            let again = removed(&adopted, version);
+            assert_eq!((owner_id(&again, "ann"), removed_at(&again, "ann")), (id.to_owned(), Some(version)));
+        }
+    }
 }

@@ -4,8 +4,9 @@ use holdfast_cluster::router::RouteError;
 use holdfast_wire::condition::{ReadRefusal, UnmetCondition};
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::object::Summary;
-use holdfast_wire::replication::ReplicationRefusal;
+use holdfast_wire::replication::{ReplicationRefusal, SiteRole};
 use holdfast_wire::request::{FORMAT_NEEDS_SIGNATURE, NotRead, Refusal, RootRefusal};
+use holdfast_wire::site::SiteRefusal;
 use http::header::{ALLOW, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderName, LAST_MODIFIED, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use s3s::{S3Error, S3ErrorCode, s3_error};
@@ -115,6 +116,11 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         RootRefusal::Feed(refusal) => of_feed(&refusal),
         RootRefusal::Replication(refusal) => of_replication(&refusal),
         RootRefusal::KmsTooEarly(reason) => kms_too_early(&reason),
+        RootRefusal::Site(SiteRefusal::Follows(SiteRole::Demoting)) => slow_down(),
+        RootRefusal::Site(SiteRefusal::Follows(_)) => {
+            S3Error::with_message(S3ErrorCode::AccessDenied, refusal.to_string())
+        }
+        RootRefusal::Site(_) => custom("InvalidBucketState", StatusCode::CONFLICT, refusal.to_string()),
         RootRefusal::NoSuchNode
         | RootRefusal::TooFewNodes
         | RootRefusal::Identity(_)
@@ -163,6 +169,7 @@ pub fn of_replication(refusal: &ReplicationRefusal) -> S3Error {
         | ReplicationRefusal::EraOver(_)
         | ReplicationRefusal::NoEraLeft
         | ReplicationRefusal::DemotionOver
+        | ReplicationRefusal::SiteMember
         | ReplicationRefusal::PassRunning => {
             return custom("InvalidBucketState", StatusCode::CONFLICT, refusal.to_string());
         }

@@ -1,15 +1,22 @@
 //! Bucket operations that take several steps. If one is interrupted, the `root` worker resumes it.
 
+use std::time::Duration;
+
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::FeedRefusal;
+use holdfast_wire::feed::{FeedRefusal, FeedSettings};
 use holdfast_wire::id::{BucketName, GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
-use tokio::time::{Instant, timeout_at};
+use holdfast_wire::site::{SiteMember, SiteRefusal};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Coordinator, feed, propose, push, quota, respond, uploads};
 use crate::index::command::{Command, CommandOutcome, RootCommand};
+
+/// How long the deletion of a bucket waits for the other site. It is shorter than a gateway's attempt.
+const DELIVERY_WAIT: Duration = Duration::from_secs(4);
+const DELIVERY_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Replaces a bucket's document if it is still what the caller has read, or already has the new value, which means that
 /// the request is a retry. The log has no conditional command, because older releases must be able to apply every
@@ -97,8 +104,7 @@ pub async fn finish_delete(
         Some(now) if now.id == bucket.id => return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
         _ => return Ok(Response::Done),
     }
-    if let Some(refusal) = obstacle(&everywhere(coordinator, &Command::InstallBucket(bucket.clone()), deadline).await?)
-    {
+    if let Some(refusal) = freeze(coordinator, &bucket, deadline).await? {
         let active =
             propose(&coordinator.member, None, RootCommand::AbandonDeleteBucket { bucket: bucket.id }, deadline)
                 .await?;
@@ -118,6 +124,27 @@ pub async fn finish_delete(
             Ok(Response::RootRefused(refusal))
         }
         _ => Ok(Response::Done),
+    }
+}
+
+/// Freezes a bucket in every shard, and returns the reason why it cannot be removed. Clients delete a bucket right after
+/// its last object, so a member of a pair of sites waits briefly until the other site has those deletes.
+async fn freeze(
+    coordinator: &Coordinator,
+    bucket: &Bucket,
+    deadline: Instant,
+) -> Result<Option<RootRefusal>, CallError> {
+    let (command, give_up) = (Command::InstallBucket(bucket.clone()), Instant::now() + DELIVERY_WAIT);
+    loop {
+        let refusal = obstacle(&everywhere(coordinator, &command, deadline).await?);
+        if refusal != Some(RootRefusal::Feed(FeedRefusal::Undelivered)) || SiteMember::of(bucket).is_none() {
+            return Ok(refusal);
+        }
+        if Instant::now() >= give_up {
+            let has_targets = FeedSettings::of(bucket).is_some_and(|feed| feed.readers.len() > 1);
+            return Ok(refusal.filter(|_| has_targets).or(Some(RootRefusal::Site(SiteRefusal::Undelivered))));
+        }
+        sleep(DELIVERY_POLL_INTERVAL).await;
     }
 }
 
@@ -164,7 +191,7 @@ pub async fn install_everywhere(
     Ok(())
 }
 
-async fn everywhere(
+pub(super) async fn everywhere(
     coordinator: &Coordinator,
     command: &Command,
     deadline: Instant,

@@ -9,6 +9,7 @@ pub mod inventory;
 pub mod join;
 pub mod quota;
 pub mod request;
+mod site;
 pub mod uploads;
 pub mod voters;
 

@@ -14,12 +14,12 @@ use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
-use holdfast_wire::request::{Response, RootRefusal, RootRequest};
+use holdfast_wire::request::{Response, RootRefusal, RootRequest, TrailingField};
 use tokio::time::{Instant, timeout_at};
 
 use super::buckets::{activate, bucket_changes_wait, confirm, delete_bucket, install_everywhere, replace_document};
 use super::format::FormatUpgradeBlocked;
-use super::{Coordinator, erasure, feed, format, join, propose, quota, respond};
+use super::{Coordinator, erasure, feed, format, join, propose, quota, respond, site};
 use crate::custody::living_nodes_upgraded;
 use crate::index::command::{CommandOutcome, RootCommand};
 
@@ -134,9 +134,20 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
         }
         RootRequest::Identities { known } => {
             fresh(coordinator, deadline).await?;
-            let identities = coordinator.member.group(GroupId::ROOT)?.index().identities();
+            let root = coordinator.member.group(GroupId::ROOT)?;
+            // The link is read first, so that the identities are at least those of its version.
+            let site = root.index().site().map(|link| Box::new((*link).clone()));
+            let identities = root.index().identities();
             let newer = (identities.version > known).then(|| Box::new((*identities).clone()));
-            Ok(Response::Identities(newer))
+            Ok(Response::Identities(newer, TrailingField(site)))
+        }
+        RootRequest::SiteSettings => {
+            fresh(coordinator, deadline).await?;
+            let settings = coordinator.member.group(GroupId::ROOT)?.index().site_settings();
+            Ok(Response::SiteSettings(Box::new(settings.ok_or(CallError::NotFresh)?)))
+        }
+        RootRequest::ChangeSite { request, change } => {
+            Box::pin(site::change(coordinator, request, change, deadline)).await
         }
         RootRequest::ChangeIdentities { request, expect, changes } => {
             let command = RootCommand::ChangeIdentities { expect, changes };
@@ -270,7 +281,13 @@ async fn change_replication(
         return Ok(replication_refused(ReplicationRefusal::TooEarly(older.to_string())));
     }
     let command = RootCommand::ChangeReplication { bucket, change };
+    let site_role = || root.index().site().map(|link| link.role);
+    let role_before = site_role();
     let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
+    // A member that is fenced, or takes writes again, does the same to its whole site.
+    if site_role() != role_before {
+        site::install_changed(coordinator, &Default::default(), deadline).await?;
+    }
     if let CommandOutcome::Bucket(bucket) = &outcome
         && !coordinator.is_installed(bucket)
     {

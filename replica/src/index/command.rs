@@ -26,6 +26,7 @@ use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::remote::Remote;
 use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::{ObjectPin, RootRefusal, Write, WriteOutcome};
+use holdfast_wire::site::SiteChange;
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
@@ -186,6 +187,8 @@ pub enum Command {
     Resume,
     /// A client's write that is refused if the object whose tags authorized it has changed (shards).
     PinnedWrite(Box<PinnedWrite>),
+    /// [`InstallBucket`](Self::InstallBucket) for each of these buckets (shards). Returns [`CommandOutcome::Done`].
+    InstallBuckets(Vec<Bucket>),
 }
 
 /// A write that carries no body, and the object on which its permission depends.
@@ -364,6 +367,8 @@ pub enum RootCommand {
     RaiseKmsFormat,
     /// [`SetVoters`](Self::SetVoters) for all of these groups or for none. It rewrites the shard map only once.
     SetVotersOfGroups { voters: Vec<(GroupId, Vec<NodeId>)> },
+    /// Changes the link to another site, together with the buckets that the sites share.
+    ChangeSite(SiteChange),
 }
 
 /// Counts of what lifecycle rules have expired.

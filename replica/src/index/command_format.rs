@@ -9,7 +9,8 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    EXTENDED_FEED_FORMAT, HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, VOTER_BATCH_FORMAT,
+    EXTENDED_FEED_FORMAT, HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, SITE_FORMAT,
+    VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
@@ -28,6 +29,7 @@ impl Command {
             Self::CodedWrite(coded) => of_write(&coded.write).max(3),
             Self::PinnedWrite(pinned) => of_write(&pinned.write).max(PIN_FORMAT),
             Self::InstallBucket(bucket) => of_bucket(bucket),
+            Self::InstallBuckets(buckets) => buckets.iter().map(of_bucket).fold(SITE_FORMAT, u8::max),
             Self::Root(command) => of_root(command),
             Self::RemoveBucket { .. }
             | Self::SetRange { .. }
@@ -103,6 +105,7 @@ fn of_root(command: &RootCommand) -> u8 {
         | RootCommand::EndSplit { .. } => 2,
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
         RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
+        RootCommand::ChangeSite(_) => SITE_FORMAT,
     }
 }
 
@@ -179,6 +182,7 @@ fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
         Document::Feed | Document::Era => [1, 1, 3],
         Document::Link => [3, 1, 1],
         Document::KeyMap => [1, 3, 3],
+        Document::Site => [SITE_FORMAT; 3],
     };
     DocumentFormats { created, changed, installed }
 }

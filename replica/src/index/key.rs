@@ -44,6 +44,7 @@
 //! 52  KeyStates    bucket u64 | key                                migration progress and client writes of the key
 //! 53  Erasure      –                                               the switch of erasure coding (root)
 //! 5f  RetiredEras  bucket name                                     the highest era of deleted buckets (root)
+//! 54  Site         –                                               the link to another site (root)
 //! 60  Changes      bucket u64 | index u64 | number u16             ordinal, change
 //! 61  Feeds        bucket u64                                      extent and size of the bucket's changes
 //! 62  Cursors      bucket u64                                      the readers' cursors, size of their parked changes

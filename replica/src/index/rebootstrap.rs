@@ -44,6 +44,9 @@ impl Index {
         if !remotes.stores.is_empty() {
             batch.push(put(Table::Remotes, record::encode(&without_secrets((*remotes).clone()))));
         }
+        if let Some(link) = self.site() {
+            batch.push(put(Table::Site, record::encode(&replication::suspend_site((*link).clone()))));
+        }
         for row in GroupRows::new(&*self.0.engine, prefix).under(&key::table(Table::Allowances)) {
             batch.push(Mutation::Remove(KeySpace::Records, whole(&row?.0)));
         }

@@ -1,5 +1,7 @@
 //! Reads the state of replication that the root group and the shards store.
 
+use std::sync::Arc;
+
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::format::LIFECYCLE_FORMAT;
@@ -8,16 +10,17 @@ use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
     DatedRecords, Era, KeyView, ListRecords, ProgressSelection, ReadPoint, ReplicaStep, ReplicaVersion, ReplicaWrite,
-    ReplicationLink, ReplicationProgress, SiteRole, VersionDelivery,
+    ReplicationLink, ReplicationProgress, VersionDelivery,
 };
 use holdfast_wire::request::TrailingField;
+use holdfast_wire::site::{SiteLink, SiteMember, SiteSettings};
 
 use super::delivery::{Deliveries, ExpiryHolds};
 use super::engine::KeySpace;
 use super::key::{self, Table};
 use super::reader::IndexReader;
 use super::rows::read;
-use super::{IndexError, record, versions};
+use super::{Index, IndexError, record, versions};
 
 impl IndexReader {
     /// Root: the progress of replicated buckets.
@@ -33,11 +36,7 @@ impl IndexReader {
             let is_selected = match selection {
                 ProgressSelection::Due(now_ms) => {
                     (progress.worker.is_some() || progress.due_ms <= now_ms)
-                        && self
-                            .stored_bucket(progress.bucket)?
-                            .as_ref()
-                            .and_then(SiteRole::of)
-                            .is_some_and(SiteRole::sends)
+                        && self.stored_bucket(progress.bucket)?.as_ref().is_some_and(has_job)
                 }
                 ProgressSelection::All | ProgressSelection::Of(_) => true,
             };
@@ -123,6 +122,37 @@ impl IndexReader {
     fn stored_bucket(&self, bucket: BucketId) -> Result<Option<Bucket>, IndexError> {
         self.rows().record(&key::bucket(Table::Buckets, bucket))
     }
+}
+
+impl Index {
+    /// The link to another site (root).
+    pub fn site(&self) -> Option<Arc<SiteLink>> {
+        self.0.state.read().resident.site.clone()
+    }
+
+    /// The link, the identities and the buckets at one log index (root). `None` before genesis.
+    pub fn site_settings(&self) -> Option<SiteSettings> {
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        let buckets = resident.names.values().filter_map(|id| resident.buckets.get(id));
+        Some(SiteSettings {
+            cluster: resident.root.as_ref()?.cluster?,
+            link: resident.site.as_deref().cloned(),
+            identities: (*resident.identities).clone(),
+            buckets: buckets.map(|bucket| (**bucket).clone()).collect(),
+        })
+    }
+}
+
+/// A member of a pair of sites has nobody to report to until the other site has created its copy.
+fn has_job(bucket: &Bucket) -> bool {
+    let link = bucket.configuration.relations.link.as_ref();
+    link.is_some_and(|link| link.role.sends() && (link.partner.is_some() || SiteMember::of(bucket).is_none()))
+}
+
+/// Stops a restored or salvaged site from sending and from taking anything.
+pub(super) fn suspend_site(link: SiteLink) -> SiteLink {
+    if PlantedBug::SalvageReplicated.is_planted() { link } else { link.restored() }
 }
 
 /// Stops a bucket of a restored or salvaged cluster from replicating. Returns whether it has changed.

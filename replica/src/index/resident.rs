@@ -8,6 +8,7 @@ use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
+use holdfast_wire::site::SiteLink;
 use holdfast_wire::split::Split;
 
 use super::IndexError;
@@ -48,6 +49,8 @@ pub struct Resident {
     pub coding: Arc<ShardCoding>,
     /// Off in shards.
     pub erasure: ErasureSetting,
+    /// The link to another site. `None` in shards.
+    pub site: Option<Arc<SiteLink>>,
 }
 
 /// An entry's changes to [`Resident`]. A field that is `None` is unchanged.
@@ -71,6 +74,8 @@ pub struct ResidentChanges {
     pub feeds: BTreeMap<BucketId, Option<Feed>>,
     pub coding: Option<ShardCoding>,
     pub erasure: Option<ErasureSetting>,
+    /// `Some(None)` removes the link.
+    pub site: Option<Option<Arc<SiteLink>>>,
 }
 
 impl Resident {
@@ -87,6 +92,7 @@ impl Resident {
             remotes: rows.record(&key::table(Table::Remotes))?.map(Arc::new),
             coding: rows.record(&key::table(Table::Coding))?,
             erasure: rows.record(&key::table(Table::Erasure))?,
+            site: Some(rows.record(&key::table(Table::Site))?.map(Arc::new)),
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
@@ -145,6 +151,9 @@ impl Resident {
         self.root = changes.root.or(self.root.take());
         if let Some(identities) = changes.identities {
             self.identities = identities;
+        }
+        if let Some(site) = changes.site {
+            self.site = site;
         }
         if let Some(remotes) = changes.remotes {
             self.remotes = remotes;

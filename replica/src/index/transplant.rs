@@ -147,6 +147,9 @@ impl Transplant {
             } else if is(Table::Splits) {
                 let splits = Splits { under_way: None, ..read(&suffix, record::decode(&value))? };
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&splits));
+            } else if is(Table::Site) {
+                let link = replication::suspend_site(read(&suffix, record::decode(&value))?);
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&link));
             } else if is(Table::Remotes) {
                 let remotes = without_secrets(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&remotes));

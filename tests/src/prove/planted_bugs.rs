@@ -115,6 +115,10 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::PartnerAheadIgnored
         | PlantedBug::ExpiresUnsent
         | PlantedBug::NoncurrentTimeDerived
+        | PlantedBug::OlderSnapshot
+        | PlantedBug::RecreationMissed
+        | PlantedBug::RejoinKeepsKeys
+        | PlantedBug::StandbyChanges
         | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts

@@ -100,4 +100,9 @@ pub enum ReplicationRefusal {
     DemotionOver,
     #[error("a pass is already running")]
     PassRunning,
+    #[error(
+        "the bucket is replicated with its whole site; use the `holdfast site` commands, or exclude it with `holdfast \
+         site exclude` first"
+    )]
+    SiteMember,
 }

@@ -27,6 +27,7 @@ use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
 use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
+use crate::site::{SiteLink, SiteSettings};
 pub use crate::trailing::TrailingField;
 use crate::usage::BucketUsage;
 
@@ -148,8 +149,8 @@ pub enum Response {
     Bucket(Box<Bucket>),
     /// To [`RootRequest::Buckets`].
     Buckets(Vec<Bucket>),
-    /// To [`RootRequest::Identities`]; `None` if the caller's version is current.
-    Identities(Option<Box<Identities>>),
+    /// To [`RootRequest::Identities`]; `None` if the caller's version is current. The link is set if the cluster has one.
+    Identities(Option<Box<Identities>>, TrailingField<Box<SiteLink>>),
     /// The root group rejected the request.
     RootRefused(RootRefusal),
     /// To [`RootRequest::Join`].
@@ -201,4 +202,8 @@ pub enum Response {
         /// The outcome is that of an earlier attempt, and no entry names the blob of this one.
         unused_blob: bool,
     },
+    /// To [`RootRequest::SiteSettings`].
+    SiteSettings(Box<SiteSettings>),
+    /// To [`RootRequest::ChangeSite`]; `None` if the cluster has no link.
+    Site(Option<Box<SiteLink>>),
 }

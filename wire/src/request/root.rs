@@ -14,6 +14,7 @@ use crate::migration::MigrationChange;
 use crate::placement::Placement;
 use crate::remote::{Remote, RemoteRefusal};
 use crate::replication::{ProgressSelection, ReplicationChange, ReplicationRefusal};
+use crate::site::{SiteChange, SiteRefusal};
 use crate::split::SplitRefusal;
 use crate::trailing::TrailingField;
 use crate::usage::QuotaShare;
@@ -71,7 +72,7 @@ pub enum RootRequest {
     Bucket { name: BucketName },
     /// All buckets, by name (linearizable).
     Buckets,
-    /// Reads all identities if they are newer than the caller's version (linearizable).
+    /// Reads all identities if they are newer than the caller's version, and the link to another site (linearizable).
     Identities {
         /// The version that the caller has; 0: none.
         known: u64,
@@ -178,6 +179,14 @@ pub enum RootRequest {
     ConfirmBucket { name: BucketName },
     /// Like [`RaiseKmsFormat`](Self::RaiseKmsFormat), for a format version from 4 on.
     RaiseFormat { format: u8 },
+    /// Reads everything that concerns a pair of sites (linearizable).
+    SiteSettings,
+    /// Changes the link to another site. Returns once every shard has the buckets that change with it.
+    ChangeSite {
+        /// The idempotency key, which retries reuse.
+        request: RequestId,
+        change: SiteChange,
+    },
 }
 
 /// The reason why the root group rejects a request.
@@ -224,6 +233,8 @@ pub enum RootRefusal {
     /// A process of the cluster may be too old for keys in a KMS, for this reason. Never stored.
     #[error("{0}")]
     KmsTooEarly(String),
+    #[error(transparent)]
+    Site(SiteRefusal),
 }
 
 /// The reason why a bucket's state does not allow a configuration change.

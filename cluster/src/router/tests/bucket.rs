@@ -192,10 +192,11 @@ async fn a_bucket_that_is_only_being_created_is_none_that_a_replica_knows() {
 async fn identities_are_those_of_root() {
     let bench = bench(1).await;
     bench.fleet.script(|_, request| match request {
-        Request::Root(RootRequest::Identities { known: 4 }) => ok(Response::Identities(None)),
-        Request::Root(RootRequest::Identities { .. }) => {
-            ok(Response::Identities(Some(Box::new(Identities { version: 4, ..Identities::default() }))))
-        }
+        Request::Root(RootRequest::Identities { known: 4 }) => ok(Response::Identities(None, Default::default())),
+        Request::Root(RootRequest::Identities { .. }) => ok(Response::Identities(
+            Some(Box::new(Identities { version: 4, ..Identities::default() })),
+            Default::default(),
+        )),
         other => panic!("{other:?}"),
     });
     assert_eq!(bench.router.identities(3).await.unwrap().unwrap().version, 4);

@@ -205,7 +205,7 @@ async fn a_session_ends_for_good_with_its_role_its_user_or_an_earlier_role_of_it
         let old = issue();
         assert!(ring.identify(&old.access_key, Some(&old.token)).await.is_ok(), "{name}");
         let mark = records::mark_removed(&known.0.lock().0, name);
-        known.change(vec![removal, mark]);
+        known.change([vec![removal], mark].concat());
         known.change(vec![recreation]);
         ring.refresh().await;
         let refused = ring.identify(&old.access_key, Some(&old.token)).await.unwrap_err();

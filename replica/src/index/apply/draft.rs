@@ -10,11 +10,12 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::feed::Actor;
-use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId, ObjectKey, Seq};
+use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, NodeId, ObjectKey, Seq};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::remote::Remotes;
 use holdfast_wire::replication::Era;
+use holdfast_wire::site::SiteLink;
 use holdfast_wire::split::Split;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -309,6 +310,35 @@ impl<'a> Draft<'a> {
     pub fn put_identities(&mut self, identities: Identities) {
         self.put(key::table(Table::Identities), &identities);
         self.changes.resident.identities = Some(Arc::new(identities));
+    }
+
+    /// The identities after the entry, if it has changed them.
+    pub fn changed_identities(&self) -> Option<Arc<Identities>> {
+        self.changes.resident.identities.clone()
+    }
+
+    /// Each bucket that the entry has changed, before and after.
+    pub fn changed_buckets(&self) -> Vec<(Option<Arc<Bucket>>, Option<Arc<Bucket>>)> {
+        let changed = self.changes.resident.buckets.iter();
+        changed.map(|(id, after)| (self.resident.buckets.get(id).cloned(), after.clone())).collect()
+    }
+
+    /// The cluster ID before the entry.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        self.resident.root.as_ref()?.cluster
+    }
+
+    /// The link to another site as it was before the entry.
+    pub fn site(&self) -> Option<&'a SiteLink> {
+        self.resident.site.as_deref()
+    }
+
+    pub fn put_site(&mut self, link: Option<SiteLink>) {
+        match &link {
+            Some(link) => self.put(key::table(Table::Site), link),
+            None => self.remove(key::table(Table::Site)),
+        }
+        self.changes.resident.site = Some(link.map(Arc::new));
     }
 
     /// Raises the format version that the rows require to at least `format`.

@@ -72,6 +72,9 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         }
         Command::Feed(bucket, command) => feed::apply(draft, bucket, command),
         Command::InstallBucket(bucket) => bucket::install(draft, bucket),
+        Command::InstallBuckets(buckets) => {
+            buckets.into_iter().try_for_each(|it| bucket::install(draft, it).map(drop)).map(|()| CommandOutcome::Done)
+        }
         Command::RemoveBucket { bucket } => bucket::remove(draft, bucket),
         Command::AbortUploads { bucket } => bucket::abort_uploads(draft, bucket),
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),

@@ -15,6 +15,7 @@ use holdfast_wire::placement::Placement;
 use holdfast_wire::relations::Relations;
 use holdfast_wire::replication::{ReplicationLink, ReplicationRefusal, SiteRole};
 use holdfast_wire::request::{RootRefusal, StateConflict};
+use holdfast_wire::site::SiteMember;
 
 use super::draft::Draft;
 use super::layout::{change_layout, moved};
@@ -25,6 +26,20 @@ use crate::index::key::{self, Table};
 use crate::index::record::RootRecord;
 
 pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutcome, IndexError> {
+    if draft.site().is_none() || matches!(command, RootCommand::ChangeSite(_)) {
+        return decide(draft, command);
+    }
+    let named: Vec<_> = match &command {
+        RootCommand::ChangeIdentities { changes, .. } => {
+            changes.iter().map(IdentityChange::entity).map(|(kind, name)| (kind, name.to_owned())).collect()
+        }
+        _ => Vec::new(),
+    };
+    let outcome = decide(draft, command)?;
+    replication::site::guard::review(draft, &named, outcome)
+}
+
+fn decide(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutcome, IndexError> {
     let result = match command {
         RootCommand::Genesis { cluster, layout, replicas } => Ok(genesis(draft, cluster, layout, replicas)),
         RootCommand::CreateBucket { name, owner, placement, tags, lock, documents } => {
@@ -44,7 +59,9 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
             Some(bucket) if MigrationStage::of(&bucket).is_some_and(|stage| !stage.has_ended()) => {
                 Err(RootRefusal::BucketNotEmpty)
             }
-            Some(bucket) if SiteRole::of(&bucket).is_some_and(SiteRole::is_paired) => {
+            Some(bucket)
+                if SiteRole::of(&bucket).is_some_and(SiteRole::is_paired) && SiteMember::of(&bucket).is_none() =>
+            {
                 Err(RootRefusal::Replication(ReplicationRefusal::Paired))
             }
             Some(bucket) => by_id(draft, bucket.id, |state| match state {
@@ -82,6 +99,7 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
         RootCommand::SetErasure { enabled } => erasure::switch(draft, enabled),
         RootCommand::SetReplicas { replicas } => erasure::set_replicas(draft, replicas),
         RootCommand::RaiseKmsFormat => Ok(CommandOutcome::Done),
+        RootCommand::ChangeSite(change) => Ok(replication::site::change(draft, change)?),
     };
     Ok(result.unwrap_or_else(CommandOutcome::RootRefused))
 }
@@ -106,7 +124,10 @@ fn genesis(draft: &mut Draft<'_>, cluster: ClusterId, layout: Layout, replicas: 
 fn initial_configuration(lock: bool, documents: Vec<(Document, String)>) -> Result<Configuration, RootRefusal> {
     // Only changes that check the targets and destinations set these.
     let is_plain = |(kind, _): &(Document, String)| {
-        !matches!(kind, Document::Feed | Document::Notification | Document::Replication | Document::Era)
+        !matches!(
+            kind,
+            Document::Feed | Document::Notification | Document::Replication | Document::Era | Document::Site
+        )
     };
     let mut documents = documents.into_iter().filter(is_plain).collect();
     let relations =
@@ -204,7 +225,8 @@ fn change_bucket(
 fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> {
     let is_remote = bucket.is_remote();
     let is_migrating = MigrationStage::of(bucket).is_some_and(MigrationStage::is_migrating);
-    let follows = SiteRole::of(bucket).is_some_and(|role| !role.takes_writes());
+    // The rule for the members of a site covers all of their settings.
+    let follows = SiteRole::of(bucket).is_some_and(|role| !role.takes_writes()) && SiteMember::of(bucket).is_none();
     let configuration = &mut bucket.configuration;
     match change {
         BucketChange::Tags(tags) => bucket.tags = tags,
@@ -230,7 +252,10 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         // Only a migration may change where a bucket is stored.
         BucketChange::Document(Document::Remote | Document::Origin, _) => return Err(StateConflict::Remote),
         // These are derived or checked elsewhere, and never stored as they are given.
-        BucketChange::Document(Document::Feed | Document::Replication | Document::Link | Document::Era, _)
+        BucketChange::Document(
+            Document::Feed | Document::Replication | Document::Link | Document::Era | Document::Site,
+            _,
+        )
         | BucketChange::Feed(_) => {}
         BucketChange::Versioning(Versioning::Off) if configuration.versioning != Versioning::Off => {
             return Err(StateConflict::VersioningOff);

@@ -73,6 +73,8 @@ pub enum Table {
     KeyStates = 0x52,
     /// The switch of erasure coding.
     Erasure = 0x53,
+    /// The link to another site.
+    Site = 0x54,
     /// The highest era of the deleted buckets of each name.
     RetiredEras = 0x5f,
     /// The changes of buckets that have a feed.
@@ -130,6 +132,7 @@ impl Table {
         Self::Migrations,
         Self::KeyStates,
         Self::Erasure,
+        Self::Site,
         Self::RetiredEras,
         Self::Changes,
         Self::Feeds,

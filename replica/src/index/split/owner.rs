@@ -67,6 +67,7 @@ impl Placements {
             | Table::Splits
             | Table::Migrations
             | Table::Erasure
+            | Table::Site
             | Table::RetiredEras
             | Table::Replications => Ok(RowOwner::Parent),
             Table::Objects | Table::Nulls | Table::KeyStates | Table::Marks => {

@@ -12,6 +12,7 @@ use holdfast_wire::replication::{
     ReplicationRefusal, SiteId, SiteReport, SiteRole,
 };
 use holdfast_wire::request::RootRefusal;
+use holdfast_wire::site::SiteMember;
 
 use crate::index::IndexError;
 use crate::index::apply::{Draft, feed};
@@ -55,6 +56,10 @@ fn decide(
     stored: Option<ReplicationProgress>,
     change: ReplicationChange,
 ) -> Result<Bucket, RootRefusal> {
+    // A salvaged root group may be older than the link, so that only the shards have known the bucket as a member.
+    if draft.site().is_some() && bucket.configuration.relations.site.is_some_and(|it| is_for_site(&change, it)) {
+        return Err(RootRefusal::Replication(ReplicationRefusal::SiteMember));
+    }
     let link = match (ReplicationLink::of(&bucket), &change) {
         (Some(link), _) => link,
         (None, ReplicationChange::Start { to, .. }) => {
@@ -88,20 +93,46 @@ fn decide(
         ReplicationChange::Rejoin(report) => linked.rejoin(report),
     }
     .map_err(RootRefusal::Replication)?;
-    if linked.link.role != role || linked.progress != progress {
-        let progress = &mut linked.progress;
-        (progress.revision, progress.worker, progress.due_ms) = (progress.revision + 1, None, 0);
-    }
+    linked.interrupt_job_unless(role, &progress);
     Ok(linked.store(draft))
 }
 
+/// Whether a member of a pair of sites gets this change only together with its site.
+fn is_for_site(change: &ReplicationChange, member: SiteMember) -> bool {
+    match change {
+        ReplicationChange::Stop { .. } => !member.detached,
+        ReplicationChange::Start { .. }
+        | ReplicationChange::Allow { .. }
+        | ReplicationChange::BeginDemote
+        | ReplicationChange::EndDemote { .. }
+        | ReplicationChange::Grant { .. }
+        | ReplicationChange::Promote { .. }
+        | ReplicationChange::Rejoin(_) => true,
+        ReplicationChange::RequestPass { .. }
+        | ReplicationChange::Save(_)
+        | ReplicationChange::Hear(_)
+        | ReplicationChange::Meet(_)
+        | ReplicationChange::CancelDemote { .. }
+        | ReplicationChange::Fence
+        | ReplicationChange::PrepareMoves => false,
+    }
+}
+
 impl LinkedBucket {
-    fn new(draft: &Draft<'_>, bucket: Bucket, link: ReplicationLink, stored: Option<ReplicationProgress>) -> Self {
+    pub fn new(draft: &Draft<'_>, bucket: Bucket, link: ReplicationLink, stored: Option<ReplicationProgress>) -> Self {
         let (index, now_ms) = (draft.place.position.index, draft.place.now_ms);
         // The revision starts at the log index, so a worker of an earlier link cannot save into this one.
         let fresh = || ReplicationProgress { revision: index << 16, ..ReplicationProgress::new(&bucket, now_ms) };
-        let id = SiteId { cluster: draft.root().cluster.unwrap_or_default(), bucket: bucket.id };
+        let id = SiteId { cluster: draft.cluster().unwrap_or_default(), bucket: bucket.id };
         Self { era: Era::of(&bucket), progress: stored.unwrap_or_else(fresh), bucket, link, id, index, now_ms }
+    }
+
+    /// Takes the job from its worker and makes it due, unless the role and the progress are still these.
+    pub fn interrupt_job_unless(&mut self, role: SiteRole, progress: &ReplicationProgress) {
+        if self.link.role != role || self.progress != *progress {
+            let progress = &mut self.progress;
+            (progress.revision, progress.worker, progress.due_ms) = (progress.revision + 1, None, 0);
+        }
     }
 
     fn check_start(&self, draft: &Draft<'_>, to: &RemoteBucket, resume: bool) -> Result<(), ReplicationRefusal> {
@@ -187,7 +218,7 @@ impl LinkedBucket {
         Ok(())
     }
 
-    fn stop(self, draft: &mut Draft<'_>, force: bool) -> Result<Bucket, ReplicationRefusal> {
+    pub fn stop(self, draft: &mut Draft<'_>, force: bool) -> Result<Bucket, ReplicationRefusal> {
         let Self { mut bucket, link, era, .. } = self;
         if !link.role.takes_writes() {
             if !force {
@@ -196,7 +227,7 @@ impl LinkedBucket {
             era.next(link.odd).ok_or(ReplicationRefusal::NoEraLeft)?.store_in(&mut bucket);
         }
         bucket.configuration.documents.remove(&Document::Replication);
-        bucket.configuration.relations.link = None;
+        (bucket.configuration.relations.link, bucket.configuration.relations.site) = (None, None);
         set_reader(&mut bucket, None);
         bucket.revision += 1;
         draft.remove(key::bucket(Table::Replications, bucket.id));
@@ -204,7 +235,7 @@ impl LinkedBucket {
         Ok(bucket)
     }
 
-    fn store(self, draft: &mut Draft<'_>) -> Bucket {
+    pub fn store(self, draft: &mut Draft<'_>) -> Bucket {
         let remote = draft.remotes().stores.get(&self.link.other.remote);
         self.store_with(draft, remote)
     }
@@ -255,6 +286,9 @@ pub fn create_standby(draft: &mut Draft<'_>, bucket: Bucket, asked: ReplicationL
 
 /// Checks that every bucket which replicates with the remote `name` may go on doing so with `remote`.
 pub fn check_remote(draft: &Draft<'_>, name: &str, remote: Option<&Remote>) -> Result<(), RemoteRefusal> {
+    if draft.site().is_some_and(|site| site.remote == name) && !remote.is_some_and(Remote::is_store) {
+        return Err(RemoteRefusal::Site);
+    }
     for bucket in draft.buckets() {
         let Some(link) = ReplicationLink::of(bucket).filter(|link| link.other.remote == name) else { continue };
         // An operator has named the partner of a paired bucket, so it needs no offer.

@@ -1,10 +1,11 @@
 //! Replication. This file enforces a bucket's role in a shard, [`standby`] applies a primary's versions, and [`marks`]
-//! rejects late ones. [`history`] exposes rollbacks. [`link`] and [`switch`] are the root group's part.
+//! rejects late ones. [`history`] exposes rollbacks. [`link`], [`switch`] and [`site`] are the root group's part.
 
 pub mod history;
 pub mod link;
 pub mod marks;
 mod moved;
+pub mod site;
 pub mod standby;
 mod switch;
 

@@ -23,6 +23,10 @@ impl LinkedBucket {
         self.link.partner == Some(id) || PlantedBug::SalvageReplicated.is_planted()
     }
 
+    fn is_member(&self) -> bool {
+        self.bucket.configuration.relations.site.is_some()
+    }
+
     /// Makes the bucket the primary of a standby.
     pub(super) fn pair(&mut self, report: SiteReport) -> Decision {
         if report.role != SiteRole::Standby {
@@ -67,7 +71,10 @@ impl LinkedBucket {
             (self.era, self.progress.heard_revision) = (primary.era, 0);
         }
         if primary.revision >= self.progress.heard_revision {
-            self.adopt(primary.settings);
+            // A member takes its settings only from the snapshots of its site, which an announcement must not undo.
+            if !self.is_member() {
+                self.adopt(primary.settings);
+            }
             self.progress.heard_revision = primary.revision;
             self.progress.complete_ms = primary.complete_ms.filter(|_| primary.to == self.id);
             self.progress.contact_ms = Some(self.now_ms);
@@ -76,7 +83,7 @@ impl LinkedBucket {
     }
 
     /// Versioning and Object Lock cannot be turned off, not even by the primary.
-    fn adopt(&mut self, settings: SharedSettings) {
+    pub(super) fn adopt(&mut self, settings: SharedSettings) {
         let configuration = &mut self.bucket.configuration;
         configuration.lock = settings.lock.or(configuration.lock);
         configuration.versioning = match (settings.versioning, configuration.versioning) {
@@ -104,6 +111,10 @@ impl LinkedBucket {
         self.notice(report.era);
         if self.link.role == SiteRole::Fenced {
             self.progress.partner = Some(report);
+            return Ok(());
+        }
+        // Only its site knows whether the other bucket is the copy of a member, and which key may call.
+        if self.is_member() {
             return Ok(());
         }
         if self.link.partner != Some(report.id) {

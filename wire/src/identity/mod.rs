@@ -1,9 +1,14 @@
 //! IAM identities: users, groups, roles, access keys and their policies. The root group owns them, and gateways cache
 //! them. Only gateways interpret policies; in this module they are text.
 
+mod compare;
+mod record;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+
+pub use self::record::{ENDED_RECORD, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject};
 
 /// All identities of the cluster. They are stored as one record, which suits thousands of users but not millions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,7 +80,7 @@ pub enum IdentityChange {
 }
 
 /// A kind of entity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "named after the fields of `Identities`")]
 pub enum EntityKind {
     User,
@@ -144,26 +149,27 @@ impl Identities {
     }
 
     fn check(&self) -> Result<(), IdentityRefusal> {
-        let dangling = |by_kind, by: &str, kind, name: &str| {
-            Err(IdentityRefusal::Dangling { by_kind, by: by.to_owned(), kind, name: name.to_owned() })
-        };
+        match self.references().find(|(_, _, kind, name)| !self.has(*kind, name)) {
+            Some((by_kind, by, kind, name)) => {
+                Err(IdentityRefusal::Dangling { by_kind, by: by.clone(), kind, name: name.clone() })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Every reference, as the kind and name of the referring entity and of the other.
+    pub fn references(&self) -> impl Iterator<Item = (EntityKind, &String, EntityKind, &String)> {
         let users = self.users.iter().map(|(name, user)| (EntityKind::User, name, &user.policies));
         let groups = self.groups.iter().map(|(name, group)| (EntityKind::Group, name, &group.policies));
         let roles = self.roles.iter().map(|(name, role)| (EntityKind::Role, name, &role.policies));
-        for (kind, name, policies) in users.chain(groups).chain(roles) {
-            if let Some(missing) = policies.iter().find(|policy| !self.policies.contains_key(*policy)) {
-                return dangling(kind, name, EntityKind::Policy, missing);
-            }
-        }
-        for (name, group) in &self.groups {
-            if let Some(missing) = group.members.iter().find(|member| !self.users.contains_key(*member)) {
-                return dangling(EntityKind::Group, name, EntityKind::User, missing);
-            }
-        }
-        match self.keys.iter().find(|(_, key)| !self.users.contains_key(&key.user)) {
-            Some((id, key)) => dangling(EntityKind::Key, id, EntityKind::User, &key.user),
-            None => Ok(()),
-        }
+        let policies = users.chain(groups).chain(roles).flat_map(|(kind, name, policies)| {
+            policies.iter().map(move |policy| (kind, name, EntityKind::Policy, policy))
+        });
+        let members = self.groups.iter().flat_map(|(name, group)| {
+            group.members.iter().map(move |member| (EntityKind::Group, name, EntityKind::User, member))
+        });
+        let keys = self.keys.iter().map(|(id, key)| (EntityKind::Key, id, EntityKind::User, &key.user));
+        policies.chain(members).chain(keys)
     }
 }
 

@@ -1,0 +1,140 @@
+//! Makes a standby's identities and buckets those of a snapshot. One entry does all of it, so no reader of the root
+//! group sees a mixture that the primary never had.
+
+use std::collections::BTreeSet;
+
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::configuration::Configuration;
+use holdfast_wire::id::{BucketId, ClusterId};
+use holdfast_wire::identity::{EntityKind, IdentityChange, REMOVED_RECORD};
+use holdfast_wire::placement::Placement;
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::{Era, SiteId, SiteRole};
+use holdfast_wire::site::{SiteAdoption, SiteBucket, SiteMember, SiteRefusal};
+
+use super::{Decision, LinkedSite, check_patterns};
+
+impl LinkedSite<'_, '_> {
+    pub(super) fn adopt(&mut self, adoption: SiteAdoption) -> Decision {
+        let SiteAdoption { from, version, read_ms, rejoin, expect, scope, identities, skipped_keys, buckets, missing } =
+            adoption;
+        let compared = (self.link.changed, self.draft.identities().version);
+        if from == self.cluster() {
+            return Err(SiteRefusal::SameCluster.into());
+        }
+        if rejoin {
+            self.require(&[SiteRole::Fenced])?;
+        } else {
+            self.hear(from, version, read_ms)?;
+            if self.link.role != SiteRole::Standby {
+                return Ok(());
+            }
+        }
+        if version.era < self.link.era || version.era > Era::MAX {
+            return Err(SiteRefusal::EraOver(version.era).into());
+        }
+        if Some(version) < self.link.adopted && !PlantedBug::OlderSnapshot.is_planted() {
+            return Err(SiteRefusal::Outdated.into());
+        }
+        if expect != compared {
+            return Err(SiteRefusal::Moved.into());
+        }
+        check_patterns(&scope)?;
+        self.check_key(&scope)?;
+        if rejoin || self.link.is_waiting() {
+            self.take_role(SiteRole::Standby);
+            (self.link.complete_ms, self.link.partner_report) = (None, None);
+        }
+        self.touch();
+        let (now_ms, link) = (self.now_ms(), &mut self.link);
+        (link.partner, link.era, link.odd) = (Some(from), version.era, !version.era.is_odd());
+        (link.adopted, link.contact_ms, link.wants_snapshot) = (Some(version), Some(now_ms), false);
+        (link.scope, link.skipped_keys, link.complete_ms) = (scope, skipped_keys, link.complete_ms.max(Some(read_ms)));
+        link.blocked.clear();
+        if !(rejoin && PlantedBug::RejoinKeepsKeys.is_planted()) {
+            self.adopt_identities(identities, rejoin)?;
+        }
+        missing.into_iter().try_for_each(|id| self.detach(id))?;
+        let mut names = BTreeSet::new();
+        let mut unique = buckets.into_iter().filter(|theirs| names.insert(theirs.name.clone()));
+        unique.try_for_each(|theirs| self.adopt_bucket(from, theirs))
+    }
+
+    /// A session names a version of this cluster's identities, so each site records for itself when a name has changed
+    /// hands. A site that rejoins cannot tell, and ends all sessions.
+    fn adopt_identities(&mut self, mut changes: Vec<IdentityChange>, rejoin: bool) -> Decision {
+        let before = self.draft.identities();
+        let ended = |change: &IdentityChange| match (change, change.entity()) {
+            (IdentityChange::User(name, None), _) => Some(name.clone()),
+            (IdentityChange::Role(name, None), _) => Some(format!("role/{name}")),
+            (_, (EntityKind::Policy, name)) => name.strip_prefix(REMOVED_RECORD).map(str::to_owned),
+            _ => None,
+        };
+        let mut owners: BTreeSet<String> = changes.iter().filter_map(ended).collect();
+        owners.extend(before.roles.keys().filter(|_| rejoin).map(|name| format!("role/{name}")));
+        changes.extend(owners.iter().map(|owner| IdentityChange::end_sessions(owner, before.version)));
+        self.change_identities(changes)
+    }
+
+    fn adopt_bucket(&mut self, from: ClusterId, theirs: SiteBucket) -> Decision {
+        let bucket = match self.draft.bucket_named(&theirs.name).and_then(|ours| self.draft.bucket(ours.id)) {
+            None => self.new_bucket(&theirs),
+            Some(ours) if theirs.is_copied_by(from, &ours) => (*ours).clone(),
+            Some(ours) => {
+                self.link.blocked.insert(theirs.name);
+                return if SiteMember::is_detached(&ours) { self.detach(ours.id) } else { Ok(()) };
+            }
+        };
+        let (remote, key) = (self.link.remote.clone(), self.link.key.clone());
+        self.update(bucket, |linked| {
+            if theirs.era > Era::MAX || linked.link.role != SiteRole::Standby && theirs.era < linked.era {
+                return Err(SiteRefusal::EraOver(theirs.era).into());
+            }
+            if linked.link.role != SiteRole::Standby {
+                linked.start_over();
+            }
+            if theirs.era > linked.era {
+                (linked.era, linked.progress.heard_revision) = (theirs.era, 0);
+            }
+            let link = &mut linked.link;
+            (link.role, link.odd) = (SiteRole::Standby, !theirs.era.is_odd());
+            (link.other.remote, link.key) = (remote, key);
+            link.partner = Some(SiteId { cluster: from, bucket: theirs.id });
+            linked.bucket.configuration.relations.site = Some(SiteMember { detached: false, ..theirs.member });
+            linked.bucket.created_ms = theirs.created_ms;
+            theirs.access.store_in(&mut linked.bucket);
+            linked.adopt(theirs.shared);
+            Ok(())
+        })
+    }
+
+    /// It is active at once, because it takes nothing until the primary has heard that every shard has it.
+    fn new_bucket(&mut self, theirs: &SiteBucket) -> Bucket {
+        let mut root = self.draft.root();
+        let (id, shards) = (root.next_bucket, root.layout.map.shards().count());
+        root.next_bucket = BucketId(id.0 + 1);
+        self.draft.put_root(root);
+        Bucket {
+            id,
+            name: theirs.name.clone(),
+            owner: String::new(),
+            created_ms: theirs.created_ms,
+            revision: 2,
+            state: BucketState::Active,
+            placement: if theirs.hashes_whole_keys { Placement::WholeKey } else { Placement::nested(shards) },
+            tags: Vec::new(),
+            configuration: Configuration::default(),
+        }
+    }
+
+    /// Fences a copy that the primary no longer replicates, and begins its deletion, which succeeds only if it is empty.
+    fn detach(&mut self, id: BucketId) -> Decision {
+        let Some(bucket) = self.draft.bucket(id) else { return Ok(()) };
+        let Some(member) = bucket.configuration.relations.site else { return Ok(()) };
+        self.update((*bucket).clone(), |linked| {
+            linked.bucket.configuration.relations.site = Some(SiteMember { detached: true, ..member });
+            (linked.bucket.state, linked.link.role) = (BucketState::Deleting, SiteRole::Fenced);
+            Ok(())
+        })
+    }
+}

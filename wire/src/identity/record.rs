@@ -1,0 +1,58 @@
+//! The names of the records that gateways store among the policies, and the two that the root group interprets itself.
+//! Each name has a comma, which no policy's name can have. `holdfast_gateway_iam::records` describes them.
+
+use super::{EntityKind, IdentityChange};
+
+/// Precedes an access key ID.
+pub const KEY_RECORD: &str = "holdfast,key,";
+/// Precedes the name of a user, or `role/NAME`.
+pub const REMOVED_RECORD: &str = "holdfast,removed,";
+/// Precedes the name of a user, or `role/NAME`.
+pub const ENDED_RECORD: &str = "holdfast,ended,";
+/// Precedes the name of a policy, or of a key's record.
+pub const ORIGINAL_RECORD: &str = "holdfast,original,";
+
+/// What a record is about, which decides whether a pair of sites replicates it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordSubject<'a> {
+    Entity(EntityKind, &'a str),
+    /// It has a position in this cluster's log.
+    Cluster,
+    AllIdentities,
+}
+
+impl<'a> RecordSubject<'a> {
+    /// Returns `None` for the name of a policy.
+    pub fn of(name: &'a str) -> Option<Self> {
+        if let Some(id) = name.strip_prefix(KEY_RECORD) {
+            Some(Self::Entity(EntityKind::Key, id))
+        } else if let Some(owner) = name.strip_prefix(REMOVED_RECORD) {
+            let role = owner.strip_prefix("role/").map(|role| Self::Entity(EntityKind::Role, role));
+            Some(role.unwrap_or(Self::Entity(EntityKind::User, owner)))
+        } else if let Some(policy) = name.strip_prefix(ORIGINAL_RECORD) {
+            let key = policy.strip_prefix(KEY_RECORD).map(|id| Self::Entity(EntityKind::Key, id));
+            Some(key.unwrap_or(Self::Entity(EntityKind::Policy, policy)))
+        } else if name.starts_with(ENDED_RECORD) {
+            Some(Self::Cluster)
+        } else {
+            name.contains(',').then_some(Self::AllIdentities)
+        }
+    }
+
+    /// The entity that an entry among the policies describes, which may be the policy itself.
+    pub fn entity_of(name: &'a str) -> Option<(EntityKind, &'a str)> {
+        match Self::of(name) {
+            None => Some((EntityKind::Policy, name)),
+            Some(Self::Entity(kind, name)) => Some((kind, name)),
+            Some(Self::Cluster | Self::AllIdentities) => None,
+        }
+    }
+}
+
+impl IdentityChange {
+    /// Ends the sessions of a user or `role/NAME` that began at or before this version of the identities.
+    pub fn end_sessions(owner: &str, version: u64) -> Self {
+        let text = format!(r#"{{"Id":"{version}","Statement":{{"Action":"*","Effect":"Deny","Resource":"*"}}}}"#);
+        Self::Policy(format!("{ENDED_RECORD}{owner}"), Some(text))
+    }
+}

@@ -1,0 +1,31 @@
+//! A pair of sites: two clusters that share their buckets, identities and bucket settings. One of them writes at a time.
+//!
+//! Objects travel by the [replication](crate::replication) of each bucket. Everything else travels as a
+//! [`SiteSnapshot`], which is the whole state at one root log index, so repeats and losses are harmless.
+//!
+//! | record | holds | stored in |
+//! |---|---|---|
+//! | [`SiteLink`] | the partner, the role, the era and the versions of the settings | the root group |
+//! | [`SiteScope`] | the names that are not replicated | the link |
+//! | [`SiteMember`] | which bucket of the pair a bucket is | the bucket record |
+//!
+//! [`SiteChange`] lists all transitions. A standby compares a snapshot with its own [`SiteSettings`], and the resulting
+//! [`AdoptionPlan`] has the command that makes them equal.
+
+mod change;
+mod check;
+mod link;
+mod member;
+mod plan;
+mod scope;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+
+pub use self::change::{SiteAdoption, SiteChange, SiteConfirmation, SiteRefusal};
+pub use self::check::{SiteCheckState, SiteCheckSummary};
+pub use self::link::{SettingsVersion, SiteJobLease, SiteLink, SitePeer};
+pub use self::member::{SiteMember, UnpairedReason};
+pub use self::plan::{AdoptionPlan, Presence, SettingKind, SiteDifference};
+pub use self::scope::{CrossReference, PATTERNS_MAX, SITE_USER, SiteScope};
+pub use self::snapshot::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
