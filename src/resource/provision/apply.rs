@@ -49,6 +49,9 @@ pub struct ProvisionResult {
     /// What was left different from the file, or needs attention, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// What waits for another site, one sentence each. Applying the file again completes it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pending: Vec<String>,
 }
 
 /// One application of a provision file.

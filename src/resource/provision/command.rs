@@ -1,18 +1,24 @@
 //! `holdfast provision`.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::Args;
 use http::Method;
 use serde_json::{Map, Value, json};
+use tokio::time::sleep;
 
 use super::apply::ProvisionResult;
 use super::{Provision, minio};
 use crate::command::api::{ApiArgs, ApiConnection};
-use crate::command::{CommandResult, Program, Run, failed, input, output, usage_error};
+use crate::command::print::Stream::Stderr;
+use crate::command::{CommandError, CommandResult, Program, Run, failed, input, output, usage_error};
 
 /// The maximum size of one request. The admin API accepts 64 KiB.
 const BODY_MAX: usize = holdfast_gateway_protocol::document_limits::ADMIN_BYTES - (4 << 10);
+const DRY_RUN: &str = "/v1/provision/dry-run";
+/// The interval between the attempts of `--wait`.
+const WAIT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Create or update users, keys, policies, remotes and buckets from a file, idempotently
 #[derive(Debug, Args)]
@@ -25,35 +31,55 @@ pub struct ProvisionCommand {
     /// Check the file and list what would change, without changing anything
     #[arg(long, conflicts_with = "from_minio")]
     dry_run: bool,
+    /// Succeed if only replication is left to start, because the other site does not respond or is not ready
+    #[arg(long, conflicts_with_all = ["from_minio", "dry_run"])]
+    allow_pending: bool,
+    /// Wait for the other site, without a time limit, until replication has started
+    #[arg(long, conflicts_with_all = ["from_minio", "dry_run", "allow_pending"])]
+    wait: bool,
     #[command(flatten)]
     api: ApiArgs,
 }
 
 impl Run for ProvisionCommand {
     fn run(self, _: &Program) -> CommandResult {
-        match &self.from_minio {
-            Some(export) => minio::convert::run(export, &self.file),
-            None => self.api.run(async |api| apply(api, &self.file, self.dry_run).await),
+        let Self { file, from_minio, dry_run, allow_pending, wait, api } = self;
+        if let Some(export) = from_minio {
+            return minio::convert::run(&export, &file);
         }
+        let path = match (dry_run, allow_pending || wait) {
+            (true, _) => DRY_RUN,
+            (false, true) => "/v1/provision?pending=allow",
+            (false, false) => "/v1/provision",
+        };
+        api.run(async |api| {
+            let spec = load(&file)?;
+            let mut result = apply(api, path, &spec).await?;
+            if spec == Provision::default() {
+                result.notes.push(format!("{} declares nothing", file.display()));
+            }
+            if wait {
+                complete(api, path, &file, spec, &mut result).await?;
+            }
+            print(api, &result, dry_run)
+        })
     }
 }
 
-async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult {
+fn load(file: &Path) -> Result<Provision, CommandError> {
     let spec = Provision::load(file, &input::read)?;
-    let mut result = ProvisionResult::default();
-    if spec == Provision::default() {
-        let nothing = format!("{} declares nothing", file.display());
-        if input::is_stream(file) {
-            let advice = "check the command that writes it. `kubectl exec` and `docker exec` pass input only with -i";
-            return Err(usage_error(format!("{nothing}: {advice}")));
-        }
-        result.notes.push(nothing);
+    if spec == Provision::default() && input::is_stream(file) {
+        let advice = "check the command that writes it. `kubectl exec` and `docker exec` pass input only with -i";
+        return Err(usage_error(format!("{} declares nothing: {advice}", file.display())));
     }
-    let body = serde_json::to_vec(&spec).map_err(failed)?;
-    let path = if dry_run { "/v1/provision/dry-run" } else { "/v1/provision" };
-    for part in parts(body, BODY_MAX) {
+    Ok(spec)
+}
+
+async fn apply(api: &ApiConnection, path: &str, spec: &Provision) -> Result<ProvisionResult, CommandError> {
+    let mut result = ProvisionResult::default();
+    for part in parts(serde_json::to_vec(spec).map_err(failed)?, BODY_MAX) {
         let response = api.client.raw(Method::POST, path, part).await.map_err(|error| {
-            if dry_run || result.changed.is_empty() {
+            if path == DRY_RUN || result.changed.is_empty() {
                 return failed(error);
             }
             failed(format!("{error}; earlier parts of the file were applied: {}", result.changed.join(", ")))
@@ -63,7 +89,40 @@ async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult
         result.signing_secrets.extend(report.signing_secrets);
         result.silent_targets.extend(report.silent_targets);
         result.notes.extend(report.notes);
+        result.pending.extend(report.pending);
     }
+    Ok(result)
+}
+
+/// Repeats the file until nothing is pending. That may take days, so it leaves out the identities, which would undo a
+/// revocation, and reads the file again, whose secrets may have been corrected.
+async fn complete(
+    api: &ApiConnection,
+    path: &str,
+    file: &Path,
+    mut spec: Provision,
+    result: &mut ProvisionResult,
+) -> Result<(), CommandError> {
+    let mut shown = Vec::new();
+    while !result.pending.is_empty() {
+        if shown != result.pending {
+            shown.clone_from(&result.pending);
+            shown.iter().for_each(|reason| Stderr.line(format!("Waiting: {reason}")));
+        }
+        sleep(WAIT_INTERVAL).await;
+        if !input::is_stream(file) {
+            spec = load(file)?;
+        }
+        (spec.policies, spec.users, spec.groups, spec.roles, spec.keys) = Default::default();
+        let mut next = apply(api, path, &spec).await?;
+        next.changed.splice(..0, std::mem::take(&mut result.changed));
+        next.signing_secrets.append(&mut result.signing_secrets);
+        *result = next;
+    }
+    Ok(())
+}
+
+fn print(api: &ApiConnection, result: &ProvisionResult, dry_run: bool) -> CommandResult {
     let remark = match (dry_run, result.signing_secrets.is_empty()) {
         (true, _) => "\nThis was a dry run; nothing was changed.\n",
         (false, false) => "\nSave the signing secrets now; they are not shown again.\n",
@@ -73,7 +132,7 @@ async fn apply(api: &ApiConnection, file: &Path, dry_run: bool) -> CommandResult
         true => "",
         false => "\nAfter a restore, a target gets no events until you run `holdfast remote add` for it.\n",
     };
-    api.output.print(&result, |result| {
+    api.output.print(result, |result| {
         let notes: String = result.notes.iter().map(|note| format!("Note: {note}.\n")).collect();
         let listed = output::plain(&json!(ProvisionResult { notes: Vec::new(), ..result.clone() }));
         format!("{listed}{notes}{silent}{remark}")

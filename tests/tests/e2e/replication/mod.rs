@@ -8,6 +8,7 @@ pub mod kms;
 mod locked;
 mod outage;
 mod page;
+mod provision;
 mod rehearsal;
 mod restore;
 mod rollback;
