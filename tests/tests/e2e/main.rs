@@ -46,6 +46,7 @@ mod observe;
 mod operate;
 mod packets;
 mod peer_tls;
+mod pipes;
 mod power;
 mod readiness;
 mod redis;
