@@ -21,6 +21,7 @@ import containers
 import features
 import jsonschema
 import kubernetes_validate
+import partners
 import provision
 import told
 import upgrades
@@ -145,6 +146,8 @@ def validate(where, document):
 
 
 def pod_template(document):
+    if document["kind"] == "Pod":
+        return document
     if document["kind"] in ("Deployment", "StatefulSet", "DaemonSet", "Job"):
         return document["spec"]["template"]
     if document["kind"] == "CronJob":
@@ -362,16 +365,18 @@ def named():
 
 
 def tested():
-    """The Job of `helm test` obeys the same rules as the other pods."""
+    """The pod of `helm test` obeys the same rules as the others, and `--logs` finds it and its one container."""
     for form in helm_forms() if shutil.which("helm") else []:
-        job = by_name(objects(helm(form, tests=True) or "")).get(("Job", "holdfast-test"))
+        pod = by_name(objects(helm(form, tests=True) or "")).get(("Pod", "holdfast-test"))
         where = f"helm-{form.stem}: test"
-        if not job:
+        if not pod:
             complain(where, "is missing")
             continue
-        validate(where, job)
-        restricted(form.stem, where, job)
-        configured(where, [job])
+        if pod["metadata"]["annotations"]["helm.sh/hook-delete-policy"] != "before-hook-creation" or len(pod["spec"]["containers"]) != 1:
+            complain(where, "must outlast the test and have one container, or `helm test --logs` fails")
+        validate(where, pod)
+        restricted(form.stem, where, pod)
+        configured(where, [pod])
 
 
 def bootstraps():
@@ -535,6 +540,7 @@ def main():
     features.check()
     upgrades.check()
     provision.check()
+    partners.check()
     mutants = self_test()
     for problem in problems:
         print(problem, file=sys.stderr)

@@ -11,8 +11,13 @@ TLS_ALERT = b"\x15"
 
 
 def helm_test(release, _options):
-    release.sh(pages.code("helm test holdfast"))
-    assert release.connect().list_objects_v2(Bucket="helm-test")["KeyCount"] > 0, "`helm test` wrote nothing"
+    """The second run replaces the pod of the first, and must not collide with its objects."""
+    command, count = pages.adapt(pages.code("helm test holdfast --logs"), {"holdfast": release.name}), 0
+    for _ in range(2):
+        output = release.sh(command)
+        assert output.partition(f"POD LOGS: {release.name}-test")[2].strip(), f"`{command}` printed no log:\n{output}"
+        before, count = count, release.connect().list_objects_v2(Bucket="helm-test")["KeyCount"]
+        assert count > before, "`helm test` wrote nothing"
 
 
 def peer_mtls(release, _options):

@@ -5,7 +5,6 @@ import json
 import pages
 from engine import run, until
 from namespace import TIMEOUT, Skipped, nodes
-from operations import CHART
 
 
 def cold_start(release, _options):
@@ -93,7 +92,7 @@ def backup(release, _options):
     release.sh(pages.adapt(secret, {"access-key=…": "access-key=$ACCESS", "secret-key=…": "secret-key=$SECRET"}),
                env={"ACCESS": keys["root-access-key"], "SECRET": keys["root-secret-key"]})
     enable = pages.adapt(pages.code("--set backup.enabled=true", ["docs/backup.md"]), {
-        "…": f"holdfast {CHART} --reuse-values --set backup.port=9000",
+        "--reuse-values": "--reuse-values --set backup.port=9000",
         "s3://holdfast-backups/objects": store["PLACE"],
         "https://s3.elsewhere.example": store["AWS_ENDPOINT_URL"],
     })

@@ -14,6 +14,7 @@ import installs
 import operations
 import overlays
 import recovery
+import sites
 from namespace import Namespace, Skipped
 from release import Release, Tally
 
@@ -32,6 +33,8 @@ PARTS = {
     "machine": [installs.servers, recovery.dead_machine],
     "backup": [installs.servers, installs.second_release, recovery.backup, recovery.restore],
     "certificates": [installs.own_certificates, checks.helm_test, checks.peer_mtls],
+    "remotes": [sites.remotes],
+    "sites": [sites.site_pair],
     **{f"overlay-{name}": [overlays.step(name)] for name in overlays.names()},
 }
 # The parts that take turns in CI. The other overlays need APIs that its cluster lacks.

@@ -72,9 +72,9 @@ log:
 
 defaultBuckets: []
 
-# Policies, users, groups, targets and buckets, with the fields of provision.toml (docs/access.md) except `…_file`. A Job
-# applies them after every install, upgrade and rollback. Removing an entry deletes nothing. Example:
-# ../forms/provisioned.yaml.
+# Policies, users, groups, targets, remotes, buckets and the site pair, with the fields of provision.toml
+# (docs/access.md) except `…_file`. A Job applies them after every install, upgrade and rollback. Removing an entry
+# deletes nothing. Example: ../forms/provisioned.yaml.
 provision:
   policies: []
   # Each user gets one access key, whose ID is `accessKey` (default: the user's name). Helm generates the Secret
@@ -86,8 +86,15 @@ provision:
   # `secretName`, of which `secretKeys` lists the keys to use: token, password, signing-secret, old-signing-secret and
   # ca.crt. A webhook must have a signing-secret. The URL is stored in a ConfigMap.
   targets: []
-  # For `replicate_to` and `standby_of`, first add the other site with `holdfast remote add`.
+  # Other S3 stores, for the buckets' `replicate_to` and `standby_of`: name, endpoint, access_key, and optionally for,
+  # strict, region and ops. `secretName` names your Secret with AWS_SECRET_ACCESS_KEY. `ca` and `egress` are as under
+  # `kms`. Example: ../forms/replicated.yaml.
+  remotes: []
   buckets: []
+  # The other site of a pair that replicates all buckets and identities (docs/second-site.md): begins_as, partner,
+  # endpoint, and optionally region, exclude, local and adopt. `secretName` names your Secret with `site-secret`, which is
+  # the same at both sites. `ca` and `egress` are as under `kms`. Example: ../forms/site.yaml.
+  site: {}
   # AWS_ENDPOINT_URL in the generated Secrets. Default: the Service.
   endpoint: ""
 
@@ -138,7 +145,7 @@ kms:
     audience: vault
     # For `approle`.
     roleId: ""
-    # An existing Secret with the key `secret-id` (for `approle`) or `token`.
+    # An existing Secret with the key `secret-id` (for `approle`) or `token`. A change needs no restart.
     secretName: ""
   # The NetworkPolicy's rule for the KMS.
   egress:
@@ -162,8 +169,9 @@ extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# The NetworkPolicy allows egress only to peers and DNS. These egress rules are added to it, for notification targets,
-# remotes, a Redis index or a trace collector. Ports are those of the destination pods, not of their Service. Example:
+# The NetworkPolicy allows egress to peers, DNS, the KMS and the other sites in `provision`. These egress rules are added
+# to it, for notification targets, other remotes, a Redis index or a trace collector. Ports are those of the destination
+# pods, not of their Service. Example:
 #   - to: [{podSelector: {matchLabels: {app: thumbs}}}]
 #     ports: [{port: 8080, protocol: TCP}]
 extraEgress: []

@@ -60,14 +60,3 @@ The KMS of processes that serve S3. After `--reuse-values` any key may be missin
           items: [{key: {{ $ca.key | default "ca.crt" | quote }}, path: ca.crt}]
       {{- end }}
 {{- end }}
-
-{{/* The NetworkPolicy's egress rule. */}}
-{{- define "holdfast.kmsEgress" -}}
-{{- $egress := .Values.kms.egress | default dict }}
-{{- $port := regexFind ":[0-9]+$" (urlParse .Values.kms.url).host | trimPrefix ":" -}}
-- ports: [{port: {{ coalesce $egress.port $port 443 }}, protocol: TCP}]
-  {{- with $egress.to }}
-  to:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
-{{- end }}

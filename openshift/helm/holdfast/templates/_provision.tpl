@@ -36,7 +36,7 @@
 {{- $_ := set .Values.resolved "keys" $keys }}
 {{- end }}
 
-{{/* The file for `holdfast provision`. Secrets are files beside it: keys/SECRET and targets/TARGET/KEY. */}}
+{{/* The file for `holdfast provision`. Secrets are files beside it: keys/SECRET, targets/TARGET/KEY, remotes/REMOTE and site. */}}
 {{- define "holdfast.provisionFile" -}}
 {{- $provision := .Values.provision | default dict }}
 {{- if .Values.cluster.erasureCoding }}
@@ -69,6 +69,17 @@ erasure = true
 {{- end }}
 {{- $remotes = append $remotes $remote }}
 {{- end }}
+{{- range .Values.resolved.partners }}
+{{- $entry := include "holdfast.partnerEntry" . | fromJson }}
+{{- if eq .dir "site" }}
+[site]
+{{- range $field, $value := $entry }}
+{{ $field }} = {{ include "holdfast.toml" $value }}
+{{- end }}
+{{ else }}
+{{- $remotes = append $remotes $entry }}
+{{- end }}
+{{- end }}
 {{- $_ = set $tables "remotes" $remotes }}
 {{- $users := list }}
 {{- range $provision.users }}
@@ -86,4 +97,55 @@ erasure = true
 {{- end }}
 {{ end }}
 {{- end }}
+{{- end }}
+
+{{/* The template of a pod that applies the provision file, with `flag` as a further argument. */}}
+{{- define "holdfast.provisionPod" -}}
+{{- $values := .root.Values -}}
+metadata:
+  {{- include "holdfast.podMetadata" . | nindent 2 }}
+spec:
+  restartPolicy: Never
+  {{- include "holdfast.jobPod" .root | nindent 2 }}
+  securityContext:
+    {{- include "holdfast.podSecurity" .root | nindent 4 }}
+  initContainers:
+    {{- include "holdfast.sidecar" . | nindent 4 }}
+  containers:
+    - name: provision
+      image: "{{ $values.image.repository }}:{{ $values.image.tag }}"
+      imagePullPolicy: {{ $values.image.pullPolicy }}
+      args: [provision, /etc/holdfast/provision/provision.toml{{ with .flag }}, {{ . }}{{ end }}]
+      ports: []
+      terminationMessagePolicy: FallbackToLogsOnError
+      securityContext:
+        {{- include "holdfast.containerSecurity" .root | nindent 8 }}
+      resources:
+        {{- include "holdfast.jobResources" .root | nindent 8 }}
+      volumeMounts:
+        - {name: provision, mountPath: /etc/holdfast/provision, readOnly: true}
+  volumes:
+    - name: provision
+      projected:
+        sources:
+          - configMap: {name: {{ .root.Release.Name }}-provision}
+          {{- range $values.resolved.keys }}
+          - secret:
+              name: {{ quote .secretName }}
+              items: [{key: AWS_SECRET_ACCESS_KEY, path: "keys/{{ .secretName }}"}]
+          {{- end }}
+          {{- range $target := ($values.provision).targets }}
+          {{- with $target.secretKeys }}
+          - secret:
+              name: {{ quote $target.secretName }}
+              items:
+                {{- range . }}
+                - {key: {{ . }}, path: "targets/{{ $target.name }}/{{ . }}"}
+                {{- end }}
+          {{- end }}
+          {{- end }}
+          {{- range $values.resolved.partners }}
+          {{- include "holdfast.partnerSources" . | nindent 10 }}
+          {{- end }}
+    {{- include "holdfast.volumes" . | nindent 4 }}
 {{- end }}

@@ -79,5 +79,6 @@ Fills in the values that depend on the cluster. Every template includes this fir
 
 {{- include "holdfast.resolvePeers" . }}
 {{- include "holdfast.resolveKeys" . }}
+{{- include "holdfast.resolvePartners" . }}
 {{- end }}
 {{- end }}

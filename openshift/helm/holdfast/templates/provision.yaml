@@ -1,8 +1,12 @@
 {{- include "holdfast.resolve" . }}
-{{- /* Applies `provision` in a hook, so that Helm waits for the result and fails with it. */}}
+{{- /*
+Applies `provision` in a hook, so that Helm waits for the result and fails with it. The other site may not be installed
+yet, so replication is left to an ordinary Job, for which Helm does not wait.
+*/}}
 {{- $provision := .Values.provision | default dict }}
-{{- if or $provision.policies $provision.users $provision.groups $provision.targets $provision.buckets .Values.cluster.erasureCoding }}
-{{- $parts := dict "root" . "s3" true "component" "provision" }}
+{{- $resolved := .Values.resolved }}
+{{- if or $provision.policies $provision.users $provision.groups $provision.targets $provision.buckets $resolved.partners .Values.cluster.erasureCoding }}
+{{- $file := include "holdfast.provisionFile" . | trim }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -11,7 +15,7 @@ metadata:
     {{- include "holdfast.labels" . | nindent 4 }}
     app.kubernetes.io/component: provision
 data:
-  {{- toYaml (dict "provision.toml" (include "holdfast.provisionFile" . | trim)) | nindent 2 }}
+  {{- toYaml (dict "provision.toml" $file) | nindent 2 }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -28,50 +32,26 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   # The pods may be restarting meanwhile, and applying the file again is harmless.
-  backoffLimit: 1
+  backoffLimit: {{ ternary 2 1 $resolved.waitsForPartner }}
   activeDeadlineSeconds: 900
   template:
-    metadata:
-      {{- include "holdfast.podMetadata" $parts | nindent 6 }}
-    spec:
-      restartPolicy: Never
-      {{- include "holdfast.jobPod" . | nindent 6 }}
-      securityContext:
-        {{- include "holdfast.podSecurity" . | nindent 8 }}
-      initContainers:
-        {{- include "holdfast.sidecar" $parts | nindent 8 }}
-      containers:
-        - name: provision
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [provision, /etc/holdfast/provision/provision.toml]
-          ports: []
-          terminationMessagePolicy: FallbackToLogsOnError
-          securityContext:
-            {{- include "holdfast.containerSecurity" . | nindent 12 }}
-          resources:
-            {{- include "holdfast.jobResources" . | nindent 12 }}
-          volumeMounts:
-            - {name: provision, mountPath: /etc/holdfast/provision, readOnly: true}
-      volumes:
-        - name: provision
-          projected:
-            sources:
-              - configMap: {name: {{ .Release.Name }}-provision}
-              {{- range .Values.resolved.keys }}
-              - secret:
-                  name: {{ quote .secretName }}
-                  items: [{key: AWS_SECRET_ACCESS_KEY, path: "keys/{{ .secretName }}"}]
-              {{- end }}
-              {{- range $target := $provision.targets }}
-              {{- with $target.secretKeys }}
-              - secret:
-                  name: {{ quote $target.secretName }}
-                  items:
-                    {{- range . }}
-                    - {key: {{ . }}, path: "targets/{{ $target.name }}/{{ . }}"}
-                    {{- end }}
-              {{- end }}
-              {{- end }}
-        {{- include "holdfast.volumes" $parts | nindent 8 }}
+    {{- $flag := ternary "--allow-pending" "" $resolved.waitsForPartner }}
+    {{- include "holdfast.provisionPod" (dict "root" . "s3" true "component" "provision" "flag" $flag) | nindent 4 }}
+{{- if and $resolved.waitsForPartner (not (.Values.restore).from) }}
+{{- $pod := include "holdfast.provisionPod" (dict "root" . "s3" true "component" "pair" "flag" "--wait") }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # A Job cannot be changed, so other values replace it.
+  name: {{ .Release.Name | trunc 49 | trimSuffix "-" | trimSuffix "." }}-pair-{{ print $pod $file | sha256sum | trunc 8 }}
+  labels:
+    {{- include "holdfast.labels" . | nindent 4 }}
+    app.kubernetes.io/component: pair
+spec:
+  # It may wait for days, through evictions and restarts of the cluster.
+  backoffLimit: 50
+  template:
+    {{- $pod | nindent 4 }}
+{{- end }}
 {{- end }}

@@ -139,7 +139,10 @@ spec:
     {{- end }}
   egress:
     {{- if (.Values.kms).url }}
-    {{- include "holdfast.kmsEgress" . | nindent 4 }}
+    {{- include "holdfast.egressTo" .Values.kms | nindent 4 }}
+    {{- end }}
+    {{- range .Values.resolved.partners }}
+    {{- include "holdfast.egressTo" (dict "url" .of.endpoint "egress" .of.egress) | nindent 4 }}
     {{- end }}
     {{- if hasPrefix "s3://" ((.Values.restore).from | default "") }}
     - ports: [{port: {{ .Values.restore.port | default 443 }}, protocol: TCP}]
