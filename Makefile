@@ -7,7 +7,7 @@
 # make search            run CI's extra checks: a model, Compose, the Dockerfile, and seeds, suites or fuzz targets that vary by commit
 # make verify            check formatting, clippy, licences and sources, and run the quick tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
-# make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage and Vault (requires micromamba)
+# make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage, Vault and OpenBao (requires micromamba)
 #                        ARGS=outage counts the events that MinIO and Holdfast deliver after crashes
 # make fix               format the code and apply clippy's fixes
 # make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
@@ -184,6 +184,7 @@ interop: toolchain tools build-slow-tests
 	[ -x "$(TOOLS)/interop/bin/garage" ] && [ -x "$(TOOLS)/interop/bin/vault" ] || \
 	  micromamba $$([ -d "$(TOOLS)/interop/conda-meta" ] && echo install || echo create) --yes --quiet --prefix "$(TOOLS)/interop" \
 	  --override-channels --channel conda-forge minio-server minio-client seaweedfs garage vault
+	.ci/openbao "$(TOOLS)/interop/bin"
 	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 300 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
 
 compose-test: toolchain tools

@@ -19,7 +19,7 @@ holdfast = stores.Holdfast("holdfast", HTTPS_PROXY=proxy.url)
 # A second cluster, as a source of migrations and backups. It has two gateways.
 other = stores.Holdfast("other")
 other_gateway = stores.Holdfast("other-gateway", gateway_of=other)
-vault = Vault("vault")
+vault, openbao = Vault("vault", "vault"), Vault("openbao", "bao")
 
 
 def start():
@@ -31,9 +31,10 @@ def start():
     for webhook in webhooks.values():
         webhook.start()
     with ThreadPoolExecutor(8) as pool:
-        started = pool.submit(vault.start)
+        started = [pool.submit(server.start) for server in (vault, openbao)]
         list(pool.map(start_one, [*sources, holdfast, other, other_gateway, dropin]))
-        started.result()
+        for server in started:
+            server.result()
     for cluster, remote in [*((holdfast, source) for source in sources), (holdfast, other), (other, minio)]:
         stores.until(lambda: cluster.add_remote(remote.name, remote.url))
 

@@ -24,6 +24,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 # Garage accepts only keys of this form.
 ACCESS_KEY, SECRET_KEY = "GK" + "0" * 24, "1" * 64
+CLUSTER_SECRET = "interop-cluster-secret-0123456789abcdef"
 TOKEN = "interop-admin-token-0123456789"
 ENCRYPTION_KEY = "k:" + "A" * 43 + "="
 # MinIO's name for clients that connect through the proxy.
@@ -140,7 +141,7 @@ class Holdfast(Store):
             *("holdfast", *(["gateway"] if self.gateway_of else server), f"--peers=n1={peer}"),
             *(f"--s3-listen=127.0.0.1:{self.port}", f"--admin-listen=127.0.0.1:{self.admin}"),
             *(f"--ops-listen=127.0.0.1:{self.ops}", f"--console-listen=127.0.0.1:{self.console}"),
-            HOLDFAST_CLUSTER_SECRET="interop-cluster-secret-0123456789abcdef",
+            HOLDFAST_CLUSTER_SECRET=CLUSTER_SECRET,
             HOLDFAST_ADMIN_TOKEN=TOKEN,
             **ROOT_KEYS | {"HOLDFAST_ENCRYPTION_KEYS": ENCRYPTION_KEY} | self.variables,
         )

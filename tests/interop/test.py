@@ -1,4 +1,4 @@
-"""Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, `mc`, `aws` and `openssl`, which must all be in PATH.
+"""Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, `mc`, `aws` and `openssl`, which must all be in PATH.
 
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
 The argument `outage` runs the comparison in outage.py instead of the tests, and `differential` shows how
@@ -20,7 +20,7 @@ from test_clients import Clients  # noqa: F401
 from test_differential import Differential  # noqa: F401
 from test_events import Events  # noqa: F401
 from test_import import Import  # noqa: F401
-from test_kms import Kms  # noqa: F401
+from test_kms import Kms, KmsOpenBao  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
 from test_migrate import Migration  # noqa: F401
 from test_remote import Remote  # noqa: F401

@@ -1,16 +1,18 @@
-"""SSE-KMS with a real Vault. Each test has its own cluster and its own keys."""
+"""SSE-KMS with a real Vault, and with OpenBao. Each test has its own cluster and its own keys."""
 
+import json
 import os
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
 from functools import partial
+from pathlib import Path
 
 from botocore.exceptions import ClientError
 from conformance import error_code, keys, upload_parts
-from fixtures import Test, mc, minio, vault
-from stores import TIMEOUT, Holdfast, file_with, until
+from fixtures import Test, mc, minio, openbao, vault
+from stores import CLUSTER_SECRET, HOME, ROOT_KEYS, TIMEOUT, Holdfast, file_with, run, until
 from vault import Kubernetes, Vault
 
 # The value of `kms-cache-ttl`, in seconds.
@@ -41,14 +43,37 @@ def outlast_the_cache():
 
 
 class Kms(Test):
-    def cluster(self, server=vault, **settings):
-        """Starts a cluster. Settings are named without `HOLDFAST_KMS_`."""
+    vault = vault
+
+    def setUp(self):
+        super().setUp()
+        self.bucket = f"{self.vault.program}-{self.bucket}"
+
+    def variables(self, server=None, **settings):
+        """Settings are named without `HOLDFAST_KMS_`."""
+        server = server or self.vault
         settings = {"URL": server.url, "CA": str(server.ca), "CACHE_TTL": f"{TTL}s"} | settings
-        cluster = Holdfast(f"kms-{self.bucket}", **{f"HOLDFAST_KMS_{name}": value for name, value in settings.items()})
-        self.addCleanup(lambda: cluster.kill())
-        cluster.start()
-        until(cluster.s3.list_buckets)
+        return {f"HOLDFAST_KMS_{name}": value for name, value in settings.items()}
+
+    def start(self, *processes):
+        for process in processes:
+            process.start()
+            self.addCleanup(lambda process=process: process.kill())
+        for process in processes:
+            until(process.s3.list_buckets)
+
+    def cluster(self, server=None, **settings):
+        cluster = Holdfast(f"kms-{self.bucket}", **self.variables(server, **settings))
+        self.start(cluster)
         return cluster
+
+    def approle(self, mount):
+        """Creates the role `holdfast` in a new auth method, and returns its path."""
+        role = f"auth/{mount}/role/holdfast"
+        self.vault.post(f"sys/auth/{mount}", type="approle")
+        self.vault.post(role, token_policies="holdfast", token_ttl="1h")
+        self.vault.post(f"{role}/role-id", role_id=mount)
+        return role
 
     def restart(self, cluster, **variables):
         cluster.kill()
@@ -65,8 +90,8 @@ class Kms(Test):
         self.assertEqual(self.read("key", cluster), body)
 
     def test_objects_with_a_token_file(self):
-        vault.create_keys("named", "fallback", "of-bucket")
-        cluster = self.cluster(TOKEN_FILE=vault.token_file(), DEFAULT_KEY="fallback", CACHE_TTL="10m")
+        self.vault.create_keys("named", "fallback", "of-bucket")
+        cluster = self.cluster(TOKEN_FILE=self.vault.token_file(), DEFAULT_KEY="fallback", CACHE_TTL="10m")
         self.create(cluster)
         s3, secret = cluster.s3, b"payroll-" * 20_000
         self.put(cluster, "named", secret, **kms("named"))
@@ -84,18 +109,18 @@ class Kms(Test):
         for number in range(50):
             self.put(cluster, f"many/{number}")
             self.assertEqual(self.read(f"many/{number}", cluster), b"data")
-        self.assertIn(len(vault.responses("transit/.*/of-bucket")), range(1, 4))
+        self.assertIn(len(self.vault.responses("transit/.*/of-bucket")), range(1, 4))
         cluster.kill()
         files = [path for path in cluster.directory.rglob("*") if path.is_file()]
         self.assertEqual([path for path in files if b"payroll-payroll-" in path.read_bytes()], [])
 
     def test_approle_token_is_renewed_and_replaced(self):
-        vault.create_keys("approle")
-        vault.post("sys/auth/approle", type="approle")
+        self.vault.create_keys("approle")
+        self.vault.post("sys/auth/approle", type="approle")
         lifetime = 10
-        vault.post("auth/approle/role/short", token_policies="holdfast", token_ttl=6, token_max_ttl=lifetime)
-        vault.post("auth/approle/role/short/role-id", role_id="short")
-        secret_id = vault.post("auth/approle/role/short/secret-id")["data"]["secret_id"]
+        self.vault.post("auth/approle/role/short", token_policies="holdfast", token_ttl=6, token_max_ttl=lifetime)
+        self.vault.post("auth/approle/role/short/role-id", role_id="short")
+        secret_id = self.vault.post("auth/approle/role/short/secret-id")["data"]["secret_id"]
         cluster = self.cluster(ROLE_ID="short", SECRET_ID_FILE=file_with(secret_id))
         self.create(cluster)
         # No request may fail until well after the first token has expired.
@@ -103,16 +128,66 @@ class Kms(Test):
         while time.monotonic() < end:
             self.round_trip(cluster, "approle")
             time.sleep(0.2)
-        self.assertIn("approle", [record["auth"]["display_name"] for record in vault.responses("auth/token/renew-self")])
-        self.assertIn(len(vault.responses("auth/approle/login")), range(2, 8))
+        self.assertIn("approle", [record["auth"]["display_name"] for record in self.vault.responses("auth/token/renew-self")])
+        self.assertIn(len(self.vault.responses("auth/approle/login")), range(2, 8))
+
+    def test_outdated_secret_id_is_sent_once(self):
+        """Five failed sign-ins would lock the role. Each process has a temporary directory of its own, as in a container."""
+        self.vault.create_keys("outdated")
+        role, file = self.approle("outdated"), Path(file_with("an-outdated-secret-id"))
+        variables = self.variables(ROLE_ID="outdated", SECRET_ID_FILE=str(file), AUTH_MOUNT="outdated", DEFAULT_KEY="outdated")
+        variables["TMPDIR"] = str(HOME / "read-only")
+        cluster = Holdfast(f"kms-{self.bucket}", **variables)
+        gateways = [Holdfast(f"kms-{self.bucket}-{number}", gateway_of=cluster, **variables) for number in range(5)]
+
+        def refused(*processes):
+            until(lambda: cluster.cli("cluster", "status", status=DEGRADED).count("at most once an hour") > 0)
+            with ThreadPoolExecutor() as pool:
+                self.assertEqual(set(pool.map(status, [partial(self.put, one, "key", **kms("outdated")) for one in processes])), {503})
+            self.assertEqual(len(self.vault.records("request", "auth/outdated/login")), 1)
+
+        # All of them start together, and the gateways before their cluster.
+        self.start(*gateways, cluster)
+        self.create(cluster)
+        refused(cluster, *gateways)
+        secrets = ROOT_KEYS | {"HOLDFAST_CLUSTER_SECRET": CLUSTER_SECRET}
+        listen = (f"--{name}-listen=127.0.0.1:0" for name in ("s3", "admin", "ops"))
+        report = run("holdfast", "doctor", "--role=gateway", f"--peers=n1=127.0.0.1:{cluster.peer}", *listen, **variables, **secrets)
+        self.assertIn("recently rejected", report)
+        for process in gateways[0], cluster:
+            process.kill()
+            process.start()
+            until(process.s3.list_buckets)
+            refused(process)
+        file.write_text(self.vault.post(f"{role}/secret-id")["data"]["secret_id"])
+        # A gateway repeats its last failure for a second.
+        for process in cluster, *gateways:
+            until(lambda: self.put(process, "key", **kms("outdated")))
+            self.round_trip(process, "outdated")
+        self.assertEqual(len(self.vault.responses("auth/outdated/login")), 1 + len(gateways))
+
+    def test_locked_role_and_its_runbook(self):
+        self.vault.create_keys("locked")
+        secret_id = self.vault.post(self.approle("locked") + "/secret-id")["data"]["secret_id"]
+        for _ in range(5):
+            with self.assertRaisesRegex(AssertionError, "invalid"):
+                self.vault.post("auth/locked/login", role_id="locked", secret_id="of-another-client")
+        cluster = self.cluster(ROLE_ID="locked", SECRET_ID=secret_id, AUTH_MOUNT="locked")
+        self.create(cluster)
+        until(lambda: "failed sign-ins have locked the role" in cluster.cli("cluster", "status", status=DEGRADED))
+        (namespace,) = json.loads(self.vault.cli("read", "-format=json", "sys/locked-users"))["data"]["by_namespace"]
+        (mount,) = namespace["mount_accessors"]
+        self.vault.cli("write", "-f", f"sys/locked-users/{mount['mount_accessor']}/unlock/locked")
+        until(lambda: self.round_trip(cluster, "locked"))
+        self.vault.cli("auth", "tune", "-user-lockout-disable=true", "locked/")
 
     def test_kubernetes_service_account(self):
         api = Kubernetes("objects", "holdfast")
-        vault.create_keys("kubernetes")
-        vault.post("sys/auth/shop", type="kubernetes")
-        vault.post("auth/shop/config", kubernetes_host=api.url, kubernetes_ca_cert=vault.ca.read_text(), disable_local_ca_jwt=True)
+        self.vault.create_keys("kubernetes")
+        self.vault.post("sys/auth/shop", type="kubernetes")
+        self.vault.post("auth/shop/config", kubernetes_host=api.url, kubernetes_ca_cert=self.vault.ca.read_text(), disable_local_ca_jwt=True)
         account = {"bound_service_account_names": "holdfast", "bound_service_account_namespaces": "objects"}
-        vault.post("auth/shop/role/holdfast", audience="vault", token_policies="holdfast", **account)
+        self.vault.post("auth/shop/role/holdfast", audience="vault", token_policies="holdfast", **account)
         cluster = self.cluster(KUBERNETES_ROLE="holdfast", KUBERNETES_TOKEN_FILE=file_with(api.token), AUTH_MOUNT="shop")
         self.create(cluster)
         self.round_trip(cluster, "kubernetes")
@@ -121,11 +196,11 @@ class Kms(Test):
         def set_capability(capability):
             paths = "transit/decrypt/disabled", "transit/datakey/plaintext/disabled"
             rules = (f'path "{path}" {{ capabilities = ["{capability}"] }}' for path in paths)
-            vault.post("sys/policies/acl/switch", policy="\n".join(rules))
+            self.vault.post("sys/policies/acl/switch", policy="\n".join(rules))
 
-        vault.create_keys("disabled", "enabled")
+        self.vault.create_keys("disabled", "enabled")
         set_capability("update")
-        cluster = self.cluster(TOKEN_FILE=vault.token_file("switch"))
+        cluster = self.cluster(TOKEN_FILE=self.vault.token_file("switch"))
         self.create(cluster)
         for key in "enabled", "disabled":
             self.put(cluster, key, **kms(key))
@@ -140,7 +215,7 @@ class Kms(Test):
         until(lambda: self.read("disabled", cluster) == b"data")
 
     def test_sealed_and_stopped_vault(self):
-        own = Vault("vault-outage")
+        own = Vault(f"{self.vault.name}-outage", self.vault.program)
         own.start()
         self.addCleanup(own.kill)
         own.create_keys("main")
@@ -178,8 +253,8 @@ class Kms(Test):
         check_outage()
 
     def test_rewrap_frees_old_keys(self):
-        vault.create_keys("ledger", "sse-s3")
-        cluster = self.cluster(TOKEN_FILE=vault.token_file())
+        self.vault.create_keys("ledger", "sse-s3")
+        cluster = self.cluster(TOKEN_FILE=self.vault.token_file())
         cluster.s3.create_bucket(Bucket=self.bucket, ObjectLockEnabledForBucket=True)
         versions = {}
 
@@ -190,7 +265,7 @@ class Kms(Test):
         write("ring", ServerSideEncryption="AES256")
         self.restart(cluster, HOLDFAST_KMS_SSE_S3_KEY="sse-s3")
         write("transit", ServerSideEncryption="AES256")
-        self.assertTrue(vault.responses("transit/datakey/plaintext/sse-s3"))
+        self.assertTrue(self.vault.responses("transit/datakey/plaintext/sse-s3"))
         lock = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": datetime.now(timezone.utc) + timedelta(days=1)}
         write("locked", ChecksumAlgorithm="CRC32", **lock, **kms("ledger"))
         for _ in range(2):
@@ -198,11 +273,11 @@ class Kms(Test):
         before = cluster.s3.list_object_versions(Bucket=self.bucket)["Versions"]
 
         for master in "ledger", "sse-s3":
-            vault.post(f"transit/keys/{master}/rotate")
+            self.vault.post(f"transit/keys/{master}/rotate")
         report = cluster.cli("encryption", "rewrap", self.bucket)
         for master in "ledger", "sse-s3":
             self.assertIn(f"versions of KMS key {master} below 2 are no longer needed", report)
-            vault.post(f"transit/keys/{master}/config", min_decryption_version=2)
+            self.vault.post(f"transit/keys/{master}/config", min_decryption_version=2)
         self.assertIn("ring key k is no longer needed", report)
 
         self.restart(cluster, HOLDFAST_ENCRYPTION_KEYS=f"other:{'B' * 42}A=")
@@ -212,8 +287,8 @@ class Kms(Test):
 
     def test_migration_from_minio_keeps_kms(self):
         # This is the name of the key in MINIO_KMS_SECRET_KEY.
-        vault.create_keys("k")
-        cluster = self.cluster(TOKEN_FILE=vault.token_file())
+        self.vault.create_keys("k")
+        cluster = self.cluster(TOKEN_FILE=self.vault.token_file())
         self.create(minio, {"plain": b"plain"})
         self.put(minio, "named", b"named", **kms("k"))
         self.put(minio, "sse-s3", b"sse-s3", ServerSideEncryption="AES256")
@@ -228,4 +303,8 @@ class Kms(Test):
             head = self.head(cluster, key)
             self.assertEqual((head["ServerSideEncryption"], head["SSEKMSKeyId"].removeprefix("arn:aws:kms:")), ("aws:kms", "k"), key)
         self.assertEqual(self.head(cluster, "sse-s3")["ServerSideEncryption"], "AES256")
-        self.assertTrue(vault.responses("transit/datakey/plaintext/k"))
+        self.assertTrue(self.vault.responses("transit/datakey/plaintext/k"))
+
+
+class KmsOpenBao(Kms):
+    vault = openbao

@@ -1,4 +1,4 @@
-"""A real Vault on loopback with TLS, and a mock of the Kubernetes API that reviews service account tokens."""
+"""A real Vault or OpenBao on loopback with TLS, and a mock of the Kubernetes API that reviews service account tokens."""
 
 import base64
 import http.client
@@ -10,7 +10,7 @@ import time
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from stores import HOME, TIMEOUT, Store, file_with, free_ports, until
+from stores import HOME, TIMEOUT, Store, file_with, free_ports, run, until
 
 ROOT_TOKEN = "interop-root-token"
 # What Holdfast's documentation asks for.
@@ -25,8 +25,8 @@ class Vault:
 
     serve = Store.serve
 
-    def __init__(self, name):
-        self.name, self.directory = name, HOME / name
+    def __init__(self, name, program):
+        self.name, self.program, self.directory = name, program, HOME / name
         self.directory.mkdir()
         self.ca, self.audit = self.directory / "vault-ca.pem", self.directory / "audit.json"
         # Vault also listens on the next port.
@@ -36,8 +36,11 @@ class Vault:
         self.url = f"https://127.0.0.1:{self.port}"
 
     def start(self):
+        # OpenBao enables audit devices only in its configuration, and Vault only through its API.
+        config = f'audit "file" "log" {{ options {{ file_path = "{self.audit}" }} }}' if self.program == "bao" else ""
+        (self.directory / "config.hcl").write_text(config)
         self.serve(
-            *("vault", "server", "-dev-tls", f"-dev-tls-cert-dir={self.directory}", "-dev-no-store-token"),
+            *(self.program, "server", "-config=config.hcl", "-dev-tls", f"-dev-tls-cert-dir={self.directory}", "-dev-no-store-token"),
             *(f"-dev-listen-address=127.0.0.1:{self.port}", f"-dev-root-token-id={ROOT_TOKEN}"),
             HOME=str(self.directory),
             CHECKPOINT_DISABLE="1",
@@ -47,7 +50,8 @@ class Vault:
         assert self.process.poll() is None, log.read_text()
         self.unseal_key = re.search(r"Unseal Key: ([A-Za-z0-9+/=]+)", log.read_text())[1]
         self.post("sys/mounts/transit", type="transit")
-        self.post("sys/audit/file", type="file", options={"file_path": str(self.audit)})
+        if not config:
+            self.post("sys/audit/file", type="file", options={"file_path": str(self.audit)})
         self.post("sys/policies/acl/holdfast", policy=POLICY)
 
     def post(self, path, **body):
@@ -59,6 +63,9 @@ class Vault:
         assert response.status < 300, f"{path}: {response.status} {text}"
         return json.loads(text or "{}")
 
+    def cli(self, *arguments):
+        return run(self.program, *arguments, VAULT_ADDR=self.url, VAULT_CACERT=str(self.ca), VAULT_TOKEN=ROOT_TOKEN, CHECKPOINT_DISABLE="1")
+
     def create_keys(self, *names):
         for name in names:
             self.post(f"transit/keys/{name}")
@@ -68,10 +75,12 @@ class Vault:
 
     def responses(self, path):
         """The audit records of the successful requests whose path matches a pattern."""
+        return [record for record in self.records("response", path) if not record.get("error")]
+
+    def records(self, kind, path):
         # The last line may be incomplete.
         records = map(json.loads, self.audit.read_text().split("\n")[:-1])
-        responses = (record for record in records if record["type"] == "response" and not record.get("error"))
-        return [record for record in responses if re.fullmatch(path, record["request"].get("path", ""))]
+        return [record for record in records if record["type"] == kind and re.fullmatch(path, record["request"].get("path", ""))]
 
 
 class TokenReview(BaseHTTPRequestHandler):
