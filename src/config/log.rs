@@ -7,9 +7,9 @@ use super::layer::Layer;
 use super::{ConfigError, text};
 
 /// Libraries whose logs are noisy or sensitive. s3s logs whole requests, including keys. openraft logs every late
-/// response and every shutdown as an error; its fatal errors are logged by the node anyway. rskafka logs every retry.
-const SILENCED_LIBRARIES: [&str; 7] =
-    ["s3s=off", "holdfast::span=off", "openraft=off", "rskafka=off", "lsm_tree=warn", "hyper=warn", "hyper_util=warn"];
+/// response and every shutdown as an error; its fatal errors are logged by the node anyway.
+const SILENCED_LIBRARIES: [&str; 6] =
+    ["s3s=off", "holdfast::span=off", "openraft=off", "lsm_tree=warn", "hyper=warn", "hyper_util=warn"];
 
 /// An invalid log filter.
 #[derive(Debug, thiserror::Error)]

@@ -151,10 +151,6 @@ impl TlsClient for TlsNet {
             }
         }
     }
-
-    fn config(&self) -> Arc<ClientConfig> {
-        self.dialer.current.read().clone()
-    }
 }
 
 /// The name for which the certificate at `host:port` must be valid.

@@ -19,6 +19,7 @@ use holdfast_gateway_sync::feed::rules::ChangeFilter;
 use holdfast_gateway_sync::feed::source::{PullError, ShardPulls};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{FeedSettings, Gap, GapCause, KEEP_MIN_MS, PulledPage};
+use holdfast_wire::id::GroupId;
 use http::{HeaderValue, Response, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -102,7 +103,7 @@ impl Listener {
         while !self.lost {
             let Some(pulled) = self.heartbeat.unless_due(self.pulls.next()).await else { return self.beat().await };
             let lines = match pulled? {
-                Ok(page) => self.lines(&page),
+                Ok(page) => self.lines(&page).await,
                 Err(PullError::Unavailable(pull)) => {
                     self.pulls.retry(pull);
                     continue;
@@ -129,17 +130,23 @@ impl Listener {
     }
 
     /// Formats a page, and requests the next one of its range.
-    fn lines(&mut self, page: &PulledPage) -> String {
+    async fn lines(&mut self, page: &PulledPage) -> String {
         self.pulls.request(page.range, page.upto, SHARD_WAIT);
-        let changes = page.changes.iter().filter(|change| self.filter.matches(change));
-        changes.filter_map(|change| Some(line(&self.watch.record(change, EventFormat::Minio, false)?))).collect()
+        let mut lines = String::new();
+        for change in &page.changes {
+            if self.filter.matches(change) {
+                lines.extend(self.watch.record(change, EventFormat::Minio, false).await.as_deref().map(line));
+            }
+        }
+        lines
     }
 
     fn report_loss(&mut self) -> String {
         self.lost = true;
         let time_ms = self.watch.service.clock.unix_millis();
-        let gap = Gap { index: 0, time_ms, lost: 0, cause: GapCause::Overflow, announced: false };
-        line(&Record::of_gap(&self.watch.event_source(), &gap, EventFormat::Minio).to_json())
+        // No shard has recorded this gap, so its time identifies it.
+        let gap = Gap { index: time_ms, time_ms, lost: 0, cause: GapCause::Overflow, announced: false };
+        line(&Record::of_gap(&self.watch.event_source(), GroupId::ROOT, &gap, EventFormat::Minio).to_json())
     }
 }
 

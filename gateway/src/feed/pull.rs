@@ -36,8 +36,10 @@ pub async fn respond(service: &Arc<WatchService>, call: &Arc<Call>, text: &[u8])
             (cursor, changes)
         }
     };
-    let records: Vec<String> =
-        changes.iter().filter_map(|change| watch.record(change, EventFormat::Aws, true)).collect();
+    let mut records = Vec::new();
+    for change in &changes {
+        records.extend(watch.record(change, EventFormat::Aws, true).await);
+    }
     let json = format!(r#"{{"Records":[{}],"cursor":"{}"}}"#, records.join(","), cursor.encode());
     let mut response = Response::new(Body::from(json));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

@@ -124,12 +124,14 @@ impl Watch {
     }
 
     pub fn event_source(&self) -> EventSource<'_> {
-        EventSource { bucket: self.bucket(), region: &self.service.region, cluster: self.cluster }
+        EventSource { bucket: self.bucket(), region: &self.service.region, cluster: self.cluster, target: "" }
     }
 
     /// The JSON record of a change, without what the caller may not see.
-    pub fn record(&self, change: &Change, format: EventFormat, encodes_key: bool) -> Option<String> {
-        let style = RecordStyle { rule: "", format, encodes_key, shows_actor: self.grant.sees_writers };
+    pub async fn record(&self, change: &Change, format: EventFormat, encodes_key: bool) -> Option<String> {
+        let has_metadata = format == EventFormat::Minio && change.metadata().is_some();
+        let shows_metadata = has_metadata && self.access.may_read(&self.grant, change).await;
+        let style = RecordStyle { rule: "", format, encodes_key, shows_actor: self.grant.sees_writers, shows_metadata };
         Some(Record::of_change(&self.event_source(), change, style)?.to_json())
     }
 

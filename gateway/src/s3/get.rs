@@ -2,6 +2,7 @@
 
 use holdfast_gateway_protocol::document::lock;
 use holdfast_gateway_protocol::header::{NONCURRENT_SINCE, http_date};
+use holdfast_gateway_store::DEFAULT_CONTENT_TYPE;
 use holdfast_gateway_store::encryption;
 use holdfast_gateway_store::local::open_with_customer_key;
 use holdfast_wire::encryption::spans;
@@ -22,9 +23,6 @@ use super::request::{key, modes, part_number, version};
 use super::{ResponseStatus, S3Service, condition, lifecycle};
 use crate::auth::key_use::key_user;
 use crate::call::{Call, CallerIdentity};
-
-/// The content type that S3 returns if the uploader did not set one.
-const CONTENT_TYPE: &str = "binary/octet-stream";
 
 /// Converts the `Range` header or the `partNumber` parameter to the bytes to read.
 pub fn range_spec(range: Option<&Range>, part: Option<i32>) -> S3Result<RangeSpec> {
@@ -62,7 +60,7 @@ macro_rules! object_output {
             content_language: headers.content_language.clone(),
             content_length: int($range.1),
             content_range: content_range($asked, $range, object.summary.size),
-            content_type: Some(headers.content_type.clone().unwrap_or_else(|| CONTENT_TYPE.to_owned())),
+            content_type: Some(headers.content_type.clone().unwrap_or_else(|| DEFAULT_CONTENT_TYPE.to_owned())),
             e_tag: Some(etag(&object.summary.etag)),
             expires: headers.expires.clone(),
             last_modified: Some(timestamp(object.summary.modified_ms)),

@@ -82,12 +82,13 @@ async fn test_new_targets(s3: &S3Service, bucket: &Bucket, rules: &NotificationR
     let (Some((targets, clock)), Some(cluster)) = (&s3.targets, s3.router.cluster()) else {
         return Err(slow_down());
     };
-    let source = EventSource { bucket, region: &s3.config.region, cluster };
     let (request, now_ms) = (context::current().request.unwrap_or(context::RequestTag(0)), clock.unix_millis());
     let known = FeedSettings::of(bucket).unwrap_or_default().readers;
     let names: Vec<String> = rules.targets().into_iter().filter(|name| !known.contains_key(name)).collect();
-    let event = Event::test(&source, now_ms, request);
-    let results = join_all(names.iter().map(|name| test(targets, name, event.clone()))).await;
+    let event = |target: &str| {
+        Event::test(&EventSource { bucket, region: &s3.config.region, cluster, target }, now_ms, request)
+    };
+    let results = join_all(names.iter().map(|name| test(targets, name, event(name)))).await;
     let mut failed = Vec::new();
     for (remote, result) in names.into_iter().zip(results) {
         if let Err(error) = result {

@@ -34,7 +34,8 @@ pub use self::error::StoreError;
 pub use self::key_map::{KmsKeyMap, ParseKeyMapError};
 pub use self::location::{LEASE, Location, Stores};
 pub use self::object::{
-    BYTES_MAX, ByteRange, ByteStream, IMPORT_MARKS, ObjectHead, ObjectIndex, ObjectSink, ObjectStore, PartPlan,
-    PartSize, SOURCE_MARK, STORAGE_CLASSES, ServerEncryption, StoredPart, request_headers, tagging_header,
+    BYTES_MAX, ByteRange, ByteStream, DEFAULT_CONTENT_TYPE, IMPORT_MARKS, ObjectHead, ObjectIndex, ObjectSink,
+    ObjectStore, PartPlan, PartSize, SOURCE_MARK, STORAGE_CLASSES, ServerEncryption, StoredPart, request_headers,
+    tagging_header,
 };
 pub use self::remote_error::{RemoteError, RemoteMessage, RemoteRequestError};

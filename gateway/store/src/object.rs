@@ -38,6 +38,9 @@ pub const IMPORT_MARKS: [&str; 2] = ["holdfast-origin", "holdfast-origin-state"]
 /// The user metadata with which replication marks its copies in an ordinary S3 bucket.
 pub const SOURCE_MARK: &str = "holdfast-source";
 
+/// What S3 reports for an object that was stored without a `Content-Type`.
+pub const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
+
 /// The characters that a URL must encode. RFC 3986, section 2.3.
 pub(super) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 

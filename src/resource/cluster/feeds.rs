@@ -21,9 +21,20 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for reading the progress of replication from the root group.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Adds the feeds and the replication of `buckets`, with their problems, to the status. Without either, it sends no
-/// request.
+/// Adds the feeds and the replication of `buckets`, with their problems, and the warnings about targets to the status.
 pub async fn add_to(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
+    let ((), warnings) = tokio::join!(add_feeds(status, admin, buckets), target_warnings(admin));
+    // They concern the settings of another system, so they leave the health as it is.
+    warnings.into_iter().for_each(|warning| status.problem(Health::Ok, warning));
+}
+
+async fn target_warnings(admin: &Admin) -> Vec<String> {
+    let remotes = timeout(TIMEOUT, remote::all(admin)).await.ok().and_then(Result::ok).unwrap_or_default();
+    remote::target::all_warnings(admin, &remotes, TIMEOUT).await
+}
+
+/// Without a feed or replication, it sends no request.
+async fn add_feeds(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
     let settings: Vec<_> = buckets.iter().filter_map(FeedSettings::of).collect();
     let links: Vec<_> = buckets.iter().filter_map(ReplicationLink::of).collect();
     if settings.is_empty() && links.is_empty() {

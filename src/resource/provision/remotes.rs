@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::error::ProvisionError;
 use crate::resource::remote::RemoteSpec;
 use crate::resource::remote::target::TargetSpec;
-use crate::text::{ReadFile, TextFileError, pem, secret};
+use crate::text::{self, ReadFile, TextFileError, pem, secret};
 
 /// An S3 store that can hold buckets (`endpoint`), or a target of notifications (`webhook`, `redis`, `nats` or
 /// `kafka`).
@@ -76,6 +76,12 @@ pub struct RemoteEntry {
     /// A file with that value, relative to the provision file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password_file: Option<PathBuf>,
+    /// The content of a NATS credentials file, or a user's NKey seed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<String>,
+    /// A file with that value, relative to the provision file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials_file: Option<PathBuf>,
     /// Kafka's SASL mechanism: `plain` (the default), `scram-sha-256` or `scram-sha-512`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sasl: Option<String>,
@@ -114,6 +120,9 @@ impl RemoteEntry {
         for file in std::mem::take(&mut self.signing_secret_files) {
             self.signing_secrets.push(secret(file, "signing_secret")?);
         }
+        if let Some(file) = self.credentials_file.take() {
+            self.credentials = Some(text::read(&beside(&file), read)?);
+        }
         if let Some(file) = self.ca_file.take() {
             self.ca = Some(pem::certificates(&beside(&file), read)?);
         }
@@ -148,7 +157,8 @@ impl RemoteEntry {
             return Err(ProvisionError::StoreAndTarget(self.name.clone()));
         }
         // The server reads no files, and must not store the target without the secrets in them.
-        if self.token_file.is_some() || self.password_file.is_some() || !self.signing_secret_files.is_empty() {
+        let files = [&self.token_file, &self.password_file, &self.credentials_file];
+        if files.iter().any(|file| file.is_some()) || !self.signing_secret_files.is_empty() {
             return Err(ProvisionError::UnreadFiles(self.name.clone()));
         }
         let entry = self.clone();
@@ -165,6 +175,7 @@ impl RemoteEntry {
             token: entry.token,
             user: entry.user,
             password: entry.password,
+            credentials: entry.credentials,
             sasl: entry.sasl,
             signing_secrets: entry.signing_secrets,
             ca: entry.ca,
@@ -193,6 +204,7 @@ mod tests {
             (format!("{store}batch=2"), "mixes the settings"),
             (format!("{target}region='eu'"), "mixes the settings"),
             (format!("{target}token_file='t'"), "reads no files"),
+            (format!("{target}credentials_file='c'"), "reads no files"),
         ] {
             let error = entry(&text).kind().err().unwrap().to_string();
             assert!(error.contains(expected), "{error}");

@@ -11,7 +11,7 @@ use super::target::{TargetAdded, TargetSpec};
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::{CommandResult, Program, Run, examples, failed, input, output};
 use crate::resource::policy::document;
-use crate::text::{TextFileError, pem, secret};
+use crate::text::{self, TextFileError, pem, secret};
 
 /// Manage remotes: other S3 stores, and the targets of bucket notifications
 #[derive(Debug, Args)]
@@ -132,6 +132,9 @@ struct TargetArgs {
     /// File that contains the password, or - for the standard input
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// NATS credentials file (.creds), or a file with a user's NKey seed, or - for the standard input
+    #[arg(long, value_name = "FILE")]
+    credentials_file: Option<PathBuf>,
     /// SASL mechanism for Kafka: plain, scram-sha-256 or scram-sha-512 [default: plain]
     #[arg(long, value_name = "NAME")]
     sasl: Option<String>,
@@ -203,6 +206,7 @@ impl TargetArgs {
             token: self.token_file.map(|file| read(file, "token")).transpose()?,
             user: self.user,
             password: self.password_file.map(|file| read(file, "password")).transpose()?,
+            credentials: self.credentials_file.map(|file| text::read(&file, &input::read)).transpose()?,
             sasl: self.sasl,
             signing_secrets: signing_secrets.collect::<Result<_, _>>()?,
             ..TargetSpec::default()
@@ -210,11 +214,12 @@ impl TargetArgs {
     }
 }
 
-fn added(TargetAdded { arn, signing_secret }: &TargetAdded) -> String {
+fn added(TargetAdded { arn, signing_secret, warnings }: &TargetAdded) -> String {
     let mut text = format!("ARN             {arn}\n");
     if let Some(secret) = signing_secret {
         text += &format!("Signing secret  {secret}\n\nSave the signing secret now; it is not shown again.\n");
     }
+    text.extend(warnings.iter().map(|warning| format!("warning: {warning}\n")));
     text
 }
 

@@ -1,10 +1,15 @@
 //! `/v1/remotes`.
 
+use std::time::Duration;
+
 use http::Method;
 
 use super::RemoteSpec;
 use super::target::{self, TargetSpec};
 use crate::admin::route::{Route, RouteSpec};
+
+/// How long a new target has to say whether it keeps its events.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub fn routes() -> Vec<Route> {
     vec![
@@ -28,9 +33,13 @@ pub fn routes() -> Vec<Route> {
         RouteSpec::new(Method::PUT, "/v1/remotes/{name}/target", "remote add", "Add or update a notification target")
             .body::<TargetSpec>()
             .json(|admin, request| async move {
-                let (added, changed) = target::set(&admin, request.parameter(0), &request.body()?).await?;
+                let (name, spec): (&str, TargetSpec) = (request.parameter(0), request.body()?);
+                let (mut added, changed) = target::set(&admin, name, &spec).await?;
                 if !changed {
-                    super::confirm(&admin, request.parameter(0)).await?;
+                    super::confirm(&admin, name).await?;
+                }
+                if let Ok(config) = spec.parse(name) {
+                    added.warnings = target::warnings(&admin, name, &config, INSPECT_TIMEOUT).await;
                 }
                 Ok(added)
             }),

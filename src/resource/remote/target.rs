@@ -1,5 +1,8 @@
 //! Remotes that receive the events of bucket notifications.
 
+use std::time::Duration;
+
+use futures::future::join_all;
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_gateway_sync::feed::targets::{SigningSecret, TargetConfig, TargetConfigError, TargetInput};
 use holdfast_wire::bucket::Bucket;
@@ -44,6 +47,10 @@ pub struct TargetSpec {
     pub token: Option<String>,
     pub user: Option<String>,
     pub password: Option<String>,
+    /// The content of a NATS credentials file, or a user's NKey seed.
+    // Older servers refuse it, so it is sent only if it is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<String>,
     /// Kafka's SASL mechanism: `plain` (the default), `scram-sha-256` or `scram-sha-512`.
     pub sasl: Option<String>,
     /// A webhook's signing secret (`whsec_…`), or two during a rotation. Without any, the webhook keeps its current
@@ -61,6 +68,9 @@ pub struct TargetAdded {
     pub arn: String,
     /// The signing secret, if this request has generated it. It cannot be read again.
     pub signing_secret: Option<String>,
+    /// The reasons why a Redis may forget events that it has confirmed, or why that is unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The settings of a target, without its secrets.
@@ -107,7 +117,7 @@ impl TargetSpec {
             return Err(TargetSpecError::Reserved);
         }
         let Self { webhook, redis, nats, kafka, buckets, topic, format, batch, strict, .. } = self.clone();
-        let Self { token, user, password, sasl, signing_secrets, ca, .. } = self.clone();
+        let Self { token, user, password, credentials, sasl, signing_secrets, ca, .. } = self.clone();
         let urls = [
             (TargetKind::Webhook, webhook),
             (TargetKind::Redis, redis),
@@ -128,6 +138,7 @@ impl TargetSpec {
             user,
             password,
             token,
+            credentials,
             signing_secrets,
         };
         Ok(TargetConfig::parse(kind, &input)?)
@@ -172,7 +183,29 @@ pub async fn set(admin: &Admin, name: &str, spec: &TargetSpec) -> Result<(Target
         Ok(update.changed.then_some(Some(update.remote)))
     };
     let changed = super::change(admin, name, decide).await?;
-    Ok((TargetAdded { arn: arn(&admin.region, name), signing_secret: generated.into_inner() }, changed))
+    let (arn, signing_secret) = (arn(&admin.region, name), generated.into_inner());
+    Ok((TargetAdded { arn, signing_secret, warnings: Vec::new() }, changed))
+}
+
+/// Asks a Redis whether it keeps the events that it has confirmed, and returns one sentence for each doubt.
+pub async fn warnings(admin: &Admin, name: &str, config: &TargetConfig, within: Duration) -> Vec<String> {
+    let access = admin.remote_access.as_ref().filter(|_| config.kind() == TargetKind::Redis);
+    let Some(target) = access.and_then(|access| config.open(&access.common, &admin.seams).ok()) else {
+        return Vec::new();
+    };
+    target.inspect(within).await.iter().map(|warning| format!("target {name} {warning}")).collect()
+}
+
+/// The [`warnings`] about all stored targets. One whose secrets a restore has cleared is not contacted.
+pub async fn all_warnings(admin: &Admin, remotes: &Remotes, within: Duration) -> Vec<String> {
+    let Some(access) = &admin.remote_access else { return Vec::new() };
+    let mut asked = Vec::new();
+    for (name, remote) in &remotes.stores {
+        if let Ok(config) = TargetConfig::unseal(name, remote, &access.seal) {
+            asked.push(async move { warnings(admin, name, &config, within).await });
+        }
+    }
+    join_all(asked).await.concat()
 }
 
 /// Whether the bucket sends events to the remote `name`, but could not if that were replaced by `remote`.

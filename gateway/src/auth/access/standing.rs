@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use holdfast_gateway_protocol::error::slow_down;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::feed::{Change, ChangeKind};
 use holdfast_wire::id::BucketId;
+use holdfast_wire::object::Upload;
 use s3s::{S3Result, s3_error};
 
 use super::{AccessChecker, denied, reject, token};
+use crate::auth::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::auth::directory::Fingerprint;
 use crate::auth::facts::CallerContext;
 use crate::auth::required::{RequiredAction, ResourceRef, required};
-use crate::call::{Call, CallerIdentity};
+use crate::call::{Call, CallerIdentity, Params};
 
 /// Whoever may configure notifications can have the names and addresses of writers sent to a target anyway.
 const SEE_WRITERS: &str = "s3:PutBucketNotification";
@@ -31,6 +34,8 @@ pub struct FeedGrant {
     pub bucket: Arc<Bucket>,
     /// Whether the caller may see who wrote an object, and from which address.
     pub sees_writers: bool,
+    /// The caller, with the policies that were evaluated.
+    who: CallerIdentity,
 }
 
 impl StandingAccess {
@@ -52,7 +57,7 @@ impl StandingAccess {
             Some(_) | None => return Err(slow_down()),
         };
         if who.is_root() {
-            return Ok(FeedGrant { bucket, sees_writers: true });
+            return Ok(FeedGrant { bucket, sees_writers: true, who });
         }
         let context = CallerContext::of(call, &who, checker.keyring.now_ms(), &checker.region);
         for required in required(call.operation, intent, Some(&bucket)).ok_or_else(|| denied("Access Denied"))? {
@@ -63,7 +68,33 @@ impl StandingAccess {
         }
         let writers = RequiredAction::new(SEE_WRITERS, ResourceRef::from(&intent.target));
         let (decision, _) = checker.decide(&context, &writers, &intent.params, Some(&bucket)).await?;
-        Ok(FeedGrant { bucket, sees_writers: decision.is_allowed() })
+        Ok(FeedGrant { bucket, sees_writers: decision.is_allowed(), who })
+    }
+
+    /// Whether the caller may read the version that a change is about. It may not if that depends on the version's tags or
+    /// ACL, because the key may already hold another object.
+    pub async fn may_read(&self, grant: &FeedGrant, change: &Change) -> bool {
+        if grant.who.is_root() {
+            return true;
+        }
+        let checker = &self.checker;
+        let context = CallerContext::of(&self.call, &grant.who, checker.keyring.now_ms(), &checker.region);
+        let (version, params) = (change.version.map(|version| version.to_string()), Params::default());
+        let current = ResourceRef { bucket: grant.bucket.name.as_str(), key: change.key.as_str(), version: None };
+        // A new version is the current one, while a change of tags or locks can concern any.
+        let is_new = matches!(change.kind, ChangeKind::Put | ChangeKind::Copied | ChangeKind::Completed);
+        let as_current = (is_new || version.is_none()).then(|| RequiredAction::new("s3:GetObject", current));
+        let by_id = ResourceRef { version: version.as_deref(), ..current };
+        let as_version = version.is_some().then(|| RequiredAction::new("s3:GetObjectVersion", by_id));
+        for required in [as_current, as_version] {
+            let Some(required) = required else { continue };
+            let decided =
+                checker.authorizer.decide(Some(&NoRecords), &context, &required, &params, Some(&grant.bucket));
+            if decided.await.is_ok_and(|(decision, _)| decision.is_allowed()) {
+                return true;
+            }
+        }
+        false
     }
 
     async fn identify(&self) -> S3Result<CallerIdentity> {
@@ -77,5 +108,28 @@ impl StandingAccess {
         let who = keyring.identify(key, token(&head.headers, &head.uri).as_deref()).await?;
         // The secret was replaced or re-encrypted. The signature of the client's next request shows which.
         if keyring.mark(key) == self.secret { Ok(who) } else { Err(slow_down()) }
+    }
+}
+
+/// Fails every decision that needs an object's tags or ACL.
+struct NoRecords;
+
+#[async_trait::async_trait]
+impl BucketSource for NoRecords {
+    async fn find(&self, _: &str) -> BucketLookup {
+        BucketLookup::Unknown
+    }
+
+    async fn record(
+        &self,
+        _: &Bucket,
+        _: &str,
+        _: Option<&str>,
+    ) -> Result<Option<ObjectAccessRecord>, RecordUnavailable> {
+        Err(RecordUnavailable)
+    }
+
+    async fn upload(&self, _: &Bucket, _: &str, _: &str) -> Result<Option<Upload>, RecordUnavailable> {
+        Err(RecordUnavailable)
     }
 }

@@ -8,6 +8,7 @@ use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_gateway_store::tagging_header;
+use holdfast_gateway_sync::feed::record::minio_metadata_name;
 use holdfast_wire::encryption::SealedBy;
 use http::{Response, header};
 use percent_encoding::percent_decode_str;
@@ -120,11 +121,7 @@ async fn elements(
         }
         let is_xml_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
         for (name, value) in object.detail.metadata.iter().filter(|(name, _)| is_xml_name(name)) {
-            // Clients expect the capitalization of Go's HTTP library.
-            let words = name
-                .split('-')
-                .map(|word| word.get(..1).unwrap_or_default().to_uppercase() + word.get(1..).unwrap_or_default());
-            element(&mut xml, &format!("X-Amz-Meta-{}", words.collect::<Vec<_>>().join("-")), value);
+            element(&mut xml, &minio_metadata_name(name), value);
         }
         xml.push_str("</UserMetadata>");
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
 use holdfast_wire::seam::{Clock, Connection, Net, Scheduler};
-use rustls::ClientConfig;
 
 /// How long a remote may be silent before the head of its response, or within a document.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,9 +50,6 @@ pub trait TlsClient: Send + Sync + 'static {
 
     /// Starts TLS on a connection to `address`, for a protocol that begins in plain text.
     async fn upgrade(&self, address: &str, stream: Box<dyn Connection>) -> io::Result<Box<dyn Connection>>;
-
-    /// The configuration for a library that opens its own sockets.
-    fn config(&self) -> Arc<ClientConfig>;
 }
 
 pub struct RemoteShared {

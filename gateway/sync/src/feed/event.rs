@@ -17,12 +17,25 @@ pub enum EventFormat {
     Minio,
 }
 
-/// The bucket that events come from.
+/// The bucket that events come from, and where they go.
 #[derive(Clone, Copy, Debug)]
 pub struct EventSource<'a> {
     pub bucket: &'a Bucket,
     pub region: &'a str,
     pub cluster: ClusterId,
+    /// The name of the target; empty for a client that pulls or listens.
+    pub target: &'a str,
+}
+
+impl EventSource<'_> {
+    /// The ID of an event. It depends on nothing that can change before a repeat, such as the rules, or the cluster's ID,
+    /// which a restore replaces. It does depend on the target, or a stream that serves two targets would discard the
+    /// second one's event as a duplicate.
+    pub(super) fn id(&self, label: &str, identity: &str) -> String {
+        let Bucket { id, name, created_ms, .. } = self.bucket;
+        let identity = format!("{name}\n{id}\n{created_ms}\n{}\n{identity}", self.target);
+        format!("{label}-{:032x}", xxh3_128(identity.as_bytes()))
+    }
 }
 
 /// One event, ready to be sent.
@@ -46,17 +59,13 @@ enum EventContent {
 impl Event {
     /// The event for a change that the rule with this ID has selected; `None` if the change is not an event.
     pub fn of_change(source: &EventSource, change: &Change, rule: &str, format: EventFormat) -> Option<Self> {
-        let style = RecordStyle { rule, format, encodes_key: true, shows_actor: true };
-        // Shards count their indexes independently, so the key is part of the identity. So is the rule, or a stream
-        // that serves two targets would discard the second target's event as a duplicate.
-        let id = id(source, &change.sequencer(), &format!("{rule}\n{}", change.key));
-        Some(Self::of_record(source, id, change.key.as_str(), &Record::of_change(source, change, style)?))
+        let style = RecordStyle { rule, format, encodes_key: true, shows_actor: true, shows_metadata: true };
+        Some(Self::of_record(source, change.key.as_str(), &Record::of_change(source, change, style)?))
     }
 
     /// `holdfast:ChangesLost`, which tells a target that it will never get some changes of one shard.
     pub fn of_gap(source: &EventSource, group: GroupId, gap: &Gap, format: EventFormat) -> Self {
-        let id = id(source, "lost", &format!("{group}\n{}", gap.index));
-        Self::of_record(source, id, "", &Record::of_gap(source, gap, format))
+        Self::of_record(source, "", &Record::of_gap(source, group, gap, format))
     }
 
     /// `s3:TestEvent`, which has no `Records` and must be sent alone.
@@ -69,19 +78,14 @@ impl Event {
             "RequestId": request.to_string(),
             "HostId": source.cluster.to_string(),
         });
-        let id = id(source, "test", &format!("{request}\n{now_ms}"));
+        let id = source.id("test", &format!("{request}\n{now_ms}"));
         Self { id, key: format!("{}/", source.bucket.name), content: EventContent::Test(body.to_string()) }
     }
 
-    fn of_record(source: &EventSource, id: String, key: &str, record: &Record<'_>) -> Self {
+    fn of_record(source: &EventSource, key: &str, record: &Record<'_>) -> Self {
         let content = EventContent::Record { name: record.name().to_owned(), json: record.to_json() };
-        Self { id, key: format!("{}/{key}", source.bucket.name), content }
+        Self { id: record.id().to_owned(), key: format!("{}/{key}", source.bucket.name), content }
     }
-}
-
-fn id(source: &EventSource, label: &str, identity: &str) -> String {
-    let identity = format!("{}\n{}\n{identity}", source.cluster, source.bucket.id);
-    format!("{label}-{:032x}", xxh3_128(identity.as_bytes()))
 }
 
 /// The JSON body of one message. In MinIO's format, `EventName` and `Key` describe the first event.
@@ -111,7 +115,7 @@ mod tests {
     use super::*;
 
     fn source(bucket: &Bucket) -> EventSource<'_> {
-        EventSource { bucket, region: "eu-west-1", cluster: ClusterId(9) }
+        EventSource { bucket, region: "eu-west-1", cluster: ClusterId(9), target: "hook" }
     }
 
     fn sent(event: Event, format: EventFormat) -> Value {
@@ -121,12 +125,14 @@ mod tests {
     #[test]
     fn the_aws_format_has_the_documented_structure() {
         let (bucket, change) = (bucket(), change(ChangeKind::Put, "a b/ü+\".jpg"));
+        let event = Event::of_change(&source(&bucket), &change, "thumbs", EventFormat::Aws).unwrap();
         let expected = json!({"Records": [{
             "eventVersion": "2.1",
             "eventSource": "aws:s3",
             "awsRegion": "eu-west-1",
             "eventTime": "1994-11-06T08:49:37.012Z",
             "eventName": "ObjectCreated:Put",
+            "eventId": event.id,
             "userIdentity": {"principalId": "ann"},
             "requestParameters": {"sourceIPAddress": "192.0.2.7"},
             "responseElements": {"x-amz-request-id": "00000000000000AB", "x-amz-id-2": ClusterId(9).to_string()},
@@ -137,7 +143,6 @@ mod tests {
                 "object": {"key": "a+b/%C3%BC%2B%22.jpg", "size": 3, "eTag": "e", "sequencer": "000000000000001F0002"},
             },
         }]});
-        let event = Event::of_change(&source(&bucket), &change, "thumbs", EventFormat::Aws).unwrap();
         assert_eq!(sent(event, EventFormat::Aws), expected);
     }
 
@@ -155,12 +160,17 @@ mod tests {
     #[test]
     fn only_repeats_share_an_id() {
         let bucket = bucket();
-        let id = |key, rule| {
-            Event::of_change(&source(&bucket), &change(ChangeKind::Put, key), rule, EventFormat::Aws).unwrap().id
+        let id = |source: EventSource<'_>, key, rule| {
+            Event::of_change(&source, &change(ChangeKind::Put, key), rule, EventFormat::Aws).unwrap().id
         };
-        assert_eq!(id("a. b", "r"), id("a. b", "r"));
-        assert!(!id("a. b", "r").contains(['.', ' ']));
-        assert!(id("a", "r") != id("b", "r") && id("a", "r") != id("a", "s"));
+        let (usual, first) = (source(&bucket), id(source(&bucket), "a. b", "r"));
+        assert!(!first.contains(['.', ' ']));
+        assert_eq!(first, id(usual, "a. b", "an edited rule"));
+        assert_eq!(first, id(EventSource { cluster: ClusterId(10), ..usual }, "a. b", "r"), "after a restore");
+        let successor = Bucket { created_ms: bucket.created_ms + 1, ..bucket.clone() };
+        assert_ne!(first, id(usual, "a", "r"));
+        assert_ne!(first, id(EventSource { target: "other", ..usual }, "a. b", "r"));
+        assert_ne!(first, id(source(&successor), "a. b", "r"));
     }
 
     #[test]
@@ -170,6 +180,7 @@ mod tests {
         let body = sent(Event::of_gap(&source(&bucket), GroupId(1), &gap, EventFormat::Aws), EventFormat::Aws);
         assert_eq!(body["Records"][0]["eventName"], "holdfast:ChangesLost");
         assert_eq!(body["Records"][0]["changesLost"], json!({"cause": "overflow", "count": 7}));
+        assert_eq!(body["Records"][0]["s3"]["object"], json!({"key": "", "size": 0, "eTag": ""}));
         let body = sent(Event::test(&source(&bucket), 0, RequestTag(1)), EventFormat::Aws);
         assert_eq!((&body["Event"], body.get("Records")), (&json!("s3:TestEvent"), None));
     }

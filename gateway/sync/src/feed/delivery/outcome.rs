@@ -1,5 +1,7 @@
 //! The result of a send, reduced to what the window needs to know. Pure.
 
+use holdfast_wire::id::ObjectKey;
+
 use crate::feed::targets::TargetError;
 
 pub type SendResult = Result<SendReceipt, SendError>;
@@ -33,6 +35,14 @@ pub struct SendError {
     pub fault: SendFault,
     /// The text for operators.
     pub message: String,
+    /// The keys of a batch that were confirmed nevertheless.
+    pub confirmed: Vec<ObjectKey>,
+}
+
+impl SendError {
+    pub fn new(fault: SendFault, message: String) -> Self {
+        Self { fault, message, confirmed: Vec::new() }
+    }
 }
 
 impl From<TargetError> for SendError {
@@ -41,7 +51,8 @@ impl From<TargetError> for SendError {
             TargetError::Unreachable(_) | TargetError::Unconfigured(_) => SendFault::Outage,
             TargetError::Rejected(_) => SendFault::Rejected,
             TargetError::TimedOut => SendFault::Unanswered,
+            TargetError::Partial { cause, .. } => return Self::from(*cause),
         };
-        Self { fault, message: error.to_string() }
+        Self::new(fault, error.to_string())
     }
 }

@@ -138,7 +138,13 @@ impl<'a, O: Outlet> Sender<'a, O> {
                 Wakeup::Replied(Reply::Parked { page, rules }) => {
                     self.window.accept_parked(page, |change| wants(&rules, change), now);
                 }
-                Wakeup::Sent(job, result) => self.settle(job, &result, now),
+                Wakeup::Sent(mut job, result) => {
+                    let confirmed = result.as_ref().err().and_then(|error| job.split_off(&error.confirmed));
+                    self.settle(job, &result, now);
+                    if let Some(confirmed) = confirmed {
+                        self.settle(confirmed, &Ok(SendReceipt::Confirmed), now);
+                    }
+                }
                 Wakeup::Admitted(class, slot) => sends.extend(self.start(class, slot, now)),
                 Wakeup::Limits(Some(limits)) if limits != self.limits => {
                     let bucket = leader.assignment.reader.bucket;
@@ -196,7 +202,7 @@ impl<'a, O: Outlet> Sender<'a, O> {
             let result = match (slot, &known.rules) {
                 (Some(_slot), Ok(rules)) => outlet.send(&job.load, &known.bucket, known.cluster, rules).await,
                 // The window has abandoned the change, and reads it again.
-                _ => Err(SendError { fault: SendFault::Change, message: "the rules have changed".to_owned() }),
+                _ => Err(SendError::new(SendFault::Change, "the rules have changed".to_owned())),
             };
             (job, result)
         }))

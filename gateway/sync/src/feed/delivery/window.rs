@@ -75,6 +75,15 @@ pub struct Job {
     probe: bool,
 }
 
+impl Job {
+    /// Moves the changes of these keys to a job of their own, which can then have another result.
+    pub fn split_off(&mut self, keys: &[ObjectKey]) -> Option<Self> {
+        let Load::Changes(changes) = &mut self.load else { return None };
+        let taken: Vec<_> = changes.extract_if(.., |change| keys.contains(&change.key)).collect();
+        (!taken.is_empty()).then_some(Self { load: Load::Changes(taken), probe: false })
+    }
+}
+
 /// The content of a call to the target.
 #[derive(Debug)]
 pub enum Load {

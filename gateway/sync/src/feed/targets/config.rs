@@ -12,7 +12,7 @@ use holdfast_wire::seam::{Random, Seams};
 use super::Target;
 use super::address::TargetAddress;
 use super::error::{TargetConfigError, TargetError};
-use super::kafka::{self, KafkaTarget};
+use super::kafka::{KafkaTarget, SaslMechanism};
 use super::nats::NatsProtocol;
 use super::redis::RedisProtocol;
 use super::secrets::{SigningSecret, TargetSecrets};
@@ -47,6 +47,8 @@ pub struct TargetInput {
     pub password: Option<String>,
     /// A webhook's bearer token, or a NATS token.
     pub token: Option<String>,
+    /// The content of a NATS credentials file, or an NKey seed.
+    pub credentials: Option<String>,
     /// Up to two `whsec_…` secrets. A webhook without any gets unsigned requests.
     pub signing_secrets: Vec<String>,
 }
@@ -116,9 +118,7 @@ impl TargetConfig {
                 let protocol = NatsProtocol::new(self, nets.plain(), tls()?, seams.random.clone());
                 Arc::new(SessionPool::new(protocol, servers, format))
             }
-            TargetKind::Kafka => {
-                Arc::new(KafkaTarget::new(self, nets.plain(), tls()?.map(|tls| tls.config()), seams.clock.clone()))
-            }
+            TargetKind::Kafka => Arc::new(KafkaTarget::new(self, nets.plain(), tls()?, seams)),
         };
         Ok(target)
     }
@@ -160,6 +160,7 @@ fn merge(in_url: TargetSecrets, input: &TargetInput) -> Result<TargetSecrets, Ta
         password: either("password", in_url.password, &input.password)?,
         token: either("token", in_url.token.clone(), &input.token)?,
         signing: input.signing_secrets.iter().map(|text| text.parse()).collect::<Result<_, _>>()?,
+        credentials: input.credentials.as_deref().map(str::parse).transpose()?,
     };
     // In `nats://ann@host` with a separate password, the name is a user and not a token.
     if in_url.token.is_some() && secrets.password.is_some() && secrets.user.is_none() {
@@ -228,11 +229,9 @@ fn sasl(kind: TargetKind, name: Option<&str>, secrets: &TargetSecrets) -> Result
         return Err(TargetConfigError::NotApplicable { kind, setting: "a SASL mechanism" });
     }
     let mechanism = name.to_ascii_lowercase();
-    if kafka::sasl_mechanism(&mechanism).is_none() {
-        return Err(TargetConfigError::Sasl(name.to_owned()));
-    }
+    let parsed = SaslMechanism::parse(&mechanism).ok_or_else(|| TargetConfigError::Sasl(name.to_owned()))?;
     if secrets.user.is_none() {
         return Err(TargetConfigError::IncompleteLogin);
     }
-    Ok(Some(mechanism).filter(|mechanism| mechanism != kafka::DEFAULT_SASL))
+    Ok((parsed != SaslMechanism::default()).then_some(mechanism))
 }

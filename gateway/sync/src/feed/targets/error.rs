@@ -20,9 +20,25 @@ pub enum TargetError {
     /// Nothing was sent, because the remote's settings are missing or unusable.
     #[error("the target cannot be used: {0}")]
     Unconfigured(String),
+    /// Some events were confirmed, but not all.
+    #[error("{cause}")]
+    Partial {
+        /// Their positions in the call.
+        confirmed: Vec<usize>,
+        cause: Box<TargetError>,
+    },
 }
 
 impl TargetError {
+    /// The positions of the events that need not be sent again.
+    pub fn confirmed(&self) -> &[usize] {
+        if let Self::Partial { confirmed, .. } = self { confirmed } else { &[] }
+    }
+
+    pub(super) fn broken(reason: impl Display) -> Self {
+        Self::Unreachable(format!("the connection failed: {reason}"))
+    }
+
     pub(super) fn cannot_connect(reason: impl Display) -> Self {
         Self::Unreachable(format!("cannot connect: {reason}"))
     }
@@ -63,6 +79,10 @@ pub enum TargetConfigError {
     Unprintable(&'static str),
     #[error("give either a token or a user and password, not both")]
     TokenAndPassword,
+    #[error("give only one of credentials, a token, and a user and password")]
+    CredentialsAndLogin,
+    #[error("the credentials must contain the seed of one NATS user (SU…), as a .creds or .nk file does")]
+    NatsCredentials,
     #[error("authentication needs both a user and a password")]
     IncompleteLogin,
     #[error("a signing secret must be whsec_ followed by 24 to 64 bytes in base64")]

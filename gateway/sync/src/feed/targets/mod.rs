@@ -4,7 +4,7 @@
 //! operator ─▶ TargetInput ─▶ TargetConfig ─ seal ─▶ Remote (root group) ─ unseal ─▶ TargetConfig ─ open ─▶ Target
 //! ```
 //!
-//! [`TargetRegistry`] keeps the open targets of a gateway. Each protocol has one file; Redis and NATS share `session`.
+//! [`TargetRegistry`] keeps the open targets of a gateway. Each protocol has one module; Redis and NATS share `session`.
 //!
 //! [`TargetKind`]: holdfast_wire::feed::target::TargetKind
 
@@ -13,6 +13,7 @@ mod config;
 mod error;
 mod kafka;
 mod nats;
+mod nkey;
 mod redis;
 mod registry;
 mod secrets;
@@ -25,6 +26,7 @@ use std::time::Duration;
 
 pub use self::config::{BATCH_MAX, TargetConfig, TargetInput};
 pub use self::error::{TargetConfigError, TargetError};
+pub use self::redis::PersistenceWarning;
 pub use self::registry::TargetRegistry;
 pub use self::secrets::SigningSecret;
 use super::event::{Event, EventFormat};
@@ -54,6 +56,12 @@ pub trait Target: Send + Sync {
     fn limits(&self) -> TargetLimits;
 
     /// Returns `Ok` once the target has confirmed all events, whose keys must be distinct. After an error, any of them
-    /// may have arrived. The call ends within [`SEND_TIMEOUT`], and may be cancelled.
+    /// may have arrived. The call ends within [`SEND_TIMEOUT`] of a short pause that the target has asked for, and
+    /// may be cancelled.
     async fn send(&self, events: &[Event]) -> Result<(), TargetError>;
+
+    /// Asks the server whether it keeps what it has confirmed, if its protocol leaves that open. It sends no event.
+    async fn inspect(&self, _within: Duration) -> Vec<PersistenceWarning> {
+        Vec::new()
+    }
 }

@@ -1,7 +1,7 @@
 //! Publishes events to a NATS JetStream stream, which must already exist.
 //!
 //! ```text
-//! ◀─ INFO                         in plain text; TLS starts after it
+//! ◀─ INFO                         TLS starts after it, or before it if the server has `handshake_first`
 //! ─▶ CONNECT, SUB inbox.*, PING
 //! ◀─ PONG, or -ERR
 //! ─▶ HPUB subject inbox.N         for each event, with Nats-Msg-Id, so that the stream drops repeats
@@ -11,22 +11,33 @@
 use std::collections::BTreeSet;
 use std::slice;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use holdfast_gateway_store::remote::TlsClient;
 use holdfast_wire::seam::{Net, Random};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::nkey::NatsCredentials;
 use super::session::{LineStream, Protocol};
 use super::{TargetConfig, TargetError};
 use crate::feed::event::{Event, EventFormat, message};
+
+/// A server that is silent for this long is taken to wait for a TLS handshake. It waits 2 s for that by default.
+const INFO_EXPECTED: Duration = Duration::from_millis(250);
+/// How long a server has to send `INFO` if it has not accepted the handshake either.
+const INFO_TIMEOUT: Duration = Duration::from_millis(1500);
 
 pub struct NatsProtocol {
     net: Arc<dyn Net>,
     tls: Option<Arc<dyn TlsClient>>,
     random: Arc<dyn Random>,
     /// The argument of `CONNECT`, which contains the credentials.
-    options: String,
+    options: Value,
+    credentials: Option<NatsCredentials>,
+    /// Whether the last connection began with TLS.
+    tls_first: AtomicBool,
     subject: String,
     format: EventFormat,
 }
@@ -48,6 +59,8 @@ struct ServerInfo {
     max_payload: usize,
     tls_required: bool,
     tls_available: bool,
+    /// What a client with an NKey signs.
+    nonce: String,
 }
 
 enum Incoming {
@@ -95,7 +108,47 @@ impl NatsProtocol {
             }
         }
         let net = tls.as_ref().map_or(plain, |tls| tls.transport());
-        Self { net, tls, random, options: options.to_string(), subject: config.topic(), format: config.format() }
+        let (credentials, tls_first) = (secrets.credentials.clone(), AtomicBool::new(false));
+        Self { net, tls, random, options, credentials, tls_first, subject: config.topic(), format: config.format() }
+    }
+
+    async fn open_plain(&self, server: &str) -> Result<(LineStream, ServerInfo), TargetError> {
+        let mut stream = LineStream::new(self.net.connect(server).await)?;
+        let info = read_info(&mut stream).await.map_err(|error| match error {
+            TargetError::Unreachable(reason) => unavailable(format!("{reason}; `handshake_first` needs a tls:// URL")),
+            other => other,
+        })?;
+        if info.tls_required {
+            Err(unavailable("the NATS server requires TLS; use a tls:// URL"))
+        } else {
+            Ok((stream, info))
+        }
+    }
+
+    /// Nothing but its silence shows that a server expects the handshake first.
+    async fn open_secure(&self, server: &str, tls: &dyn TlsClient) -> Result<(LineStream, ServerInfo), TargetError> {
+        let mut stream = LineStream::new(self.net.connect(server).await)?;
+        if self.tls_first.load(Ordering::Relaxed) || !stream.speaks_within(INFO_EXPECTED).await {
+            let upgraded = LineStream::new(tls.upgrade(server, stream.into_inner()).await);
+            self.tls_first.store(upgraded.is_ok(), Ordering::Relaxed);
+            let failure = match upgraded {
+                Ok(mut secure) => {
+                    let info = read_info(&mut secure).await?;
+                    return Ok((secure, info));
+                }
+                Err(failure) => failure,
+            };
+            // The server may only have been slow.
+            stream = LineStream::new(self.net.connect(server).await)?;
+            if !stream.speaks_within(INFO_TIMEOUT).await {
+                return Err(failure);
+            }
+        }
+        let info = read_info(&mut stream).await?;
+        if !info.tls_required && !info.tls_available {
+            return Err(unavailable("the NATS server does not offer TLS"));
+        }
+        Ok((LineStream::new(tls.upgrade(server, stream.into_inner()).await)?, info))
     }
 
     fn check_acknowledgement(&self, headers: &[u8], payload: &[u8]) -> Result<(), TargetError> {
@@ -119,23 +172,24 @@ impl Protocol for NatsProtocol {
     type Session = NatsSession;
 
     async fn connect(&self, server: &str) -> Result<NatsSession, TargetError> {
-        let mut stream = LineStream::new(self.net.connect(server).await)?;
-        let line = stream.line().await?;
-        let info = line.strip_prefix(b"INFO ").and_then(|json| serde_json::from_slice(json).ok());
-        let info: ServerInfo = info.ok_or_else(unexpected)?;
+        let (mut stream, info) = match &self.tls {
+            Some(tls) => self.open_secure(server, &**tls).await?,
+            None => self.open_plain(server).await?,
+        };
         if !info.headers {
             return Err(unavailable("the NATS server does not support headers; version 2.2 or later is needed"));
         }
-        match &self.tls {
-            None if info.tls_required => return Err(unavailable("the NATS server requires TLS; use a tls:// URL")),
-            None => {}
-            Some(tls) if info.tls_required || info.tls_available => {
-                stream = LineStream::new(tls.upgrade(server, stream.into_inner()).await)?;
+        let mut options = self.options.clone();
+        if let Some(credentials) = &self.credentials {
+            if info.nonce.is_empty() {
+                return Err(unavailable("the NATS server does not accept NKeys or credentials files"));
             }
-            Some(_) => return Err(unavailable("the NATS server does not offer TLS")),
+            for (name, value) in credentials.answer(&info.nonce) {
+                options[name] = value.into();
+            }
         }
         let inbox = format!("_INBOX.{:032x}", self.random.next_u128());
-        let greeting = format!("CONNECT {}\r\nSUB {inbox}.* 1\r\nPING\r\n", self.options);
+        let greeting = format!("CONNECT {options}\r\nSUB {inbox}.* 1\r\nPING\r\n");
         stream.write(greeting.as_bytes()).await?;
         match receive(&mut stream).await? {
             Incoming::Pong => Ok(NatsSession { stream, inbox, published: 0, max_payload: info.max_payload }),
@@ -171,6 +225,11 @@ impl Protocol for NatsProtocol {
         }
         Ok(())
     }
+}
+
+async fn read_info(stream: &mut LineStream) -> Result<ServerInfo, TargetError> {
+    let line = stream.line().await?;
+    line.strip_prefix(b"INFO ").and_then(|json| serde_json::from_slice(json).ok()).ok_or_else(unexpected)
 }
 
 /// Reads the next message or `PONG`, and answers the server's pings meanwhile.

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 
 use super::error::TargetConfigError;
+use super::nkey::NatsCredentials;
 
 const SIGNING_PREFIX: &str = "whsec_";
 /// The sizes in bytes that the Standard Webhooks specification allows.
@@ -28,6 +29,7 @@ pub struct TargetSecrets {
     pub password: Option<String>,
     pub token: Option<String>,
     pub signing: Vec<SigningSecret>,
+    pub credentials: Option<NatsCredentials>,
 }
 
 impl TargetSecrets {
@@ -44,6 +46,12 @@ impl TargetSecrets {
         }
         if !self.signing.is_empty() && kind != TargetKind::Webhook {
             return Err(TargetConfigError::NotApplicable { kind, setting: "a signing secret" });
+        }
+        if self.credentials.is_some() && kind != TargetKind::Nats {
+            return Err(TargetConfigError::NotApplicable { kind, setting: "NATS credentials" });
+        }
+        if self.credentials.is_some() && (user || password || token) {
+            return Err(TargetConfigError::CredentialsAndLogin);
         }
         if self.signing.len() > 2 {
             return Err(TargetConfigError::TooManySigningSecrets);

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::{CONNECT_TIMEOUT, QUEUE_LIMITS, SEND_TIMEOUT, Target, TargetError, TargetLimits};
+use super::{CONNECT_TIMEOUT, PersistenceWarning, QUEUE_LIMITS, SEND_TIMEOUT, Target, TargetError, TargetLimits};
 use crate::feed::event::{Event, EventFormat};
 
 /// A connection that was unused for longer is not reused, because a firewall may have dropped it silently.
@@ -31,6 +31,11 @@ pub trait Protocol: Send + Sync {
 
     /// Sends all events, and then waits for their confirmations.
     async fn publish(&self, session: &mut Self::Session, events: &[Event]) -> Result<(), TargetError>;
+
+    /// See [`Target::inspect`].
+    async fn inspect(&self, _server: &str, _within: Duration) -> Vec<PersistenceWarning> {
+        Vec::new()
+    }
 }
 
 pub struct SessionPool<P: Protocol> {
@@ -77,7 +82,7 @@ impl<P: Protocol> SessionPool<P> {
             Ok(()) => self.idle.lock().push((session, Instant::now())),
             // The other connections probably have the same problem.
             Err(TargetError::Unreachable(_) | TargetError::TimedOut) => self.idle.lock().clear(),
-            Err(TargetError::Rejected(_) | TargetError::Unconfigured(_)) => {}
+            Err(TargetError::Rejected(_) | TargetError::Unconfigured(_) | TargetError::Partial { .. }) => {}
         }
         published
     }
@@ -106,6 +111,11 @@ impl<P: Protocol> Target for SessionPool<P> {
         let session = timeout_at(deadline, self.connect()).await.map_err(|_| TargetError::connect_timeout())??;
         self.publish(session, events, deadline).await
     }
+
+    async fn inspect(&self, within: Duration) -> Vec<PersistenceWarning> {
+        let server = self.servers.lock().first().cloned().unwrap_or_default();
+        self.protocol.inspect(&server, within).await
+    }
 }
 
 /// A connection whose responses consist of lines, and are limited in size.
@@ -122,14 +132,19 @@ impl LineStream {
     }
 
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), TargetError> {
-        self.0.write_all(bytes).await.map_err(broken)?;
-        self.0.flush().await.map_err(broken)
+        self.0.write_all(bytes).await.map_err(TargetError::broken)?;
+        self.0.flush().await.map_err(TargetError::broken)
+    }
+
+    /// Waits until the server sends something or closes the connection, and consumes nothing.
+    pub async fn speaks_within(&mut self, time: Duration) -> bool {
+        timeout(time, self.0.fill_buf()).await.is_ok()
     }
 
     /// Reads a line, including its end.
     pub async fn line(&mut self) -> Result<Vec<u8>, TargetError> {
         let mut line = Vec::new();
-        (&mut self.0).take(RESPONSE_MAX as u64).read_until(b'\n', &mut line).await.map_err(broken)?;
+        (&mut self.0).take(RESPONSE_MAX as u64).read_until(b'\n', &mut line).await.map_err(TargetError::broken)?;
         match line.last() {
             Some(b'\n') => Ok(line),
             _ if line.len() == RESPONSE_MAX => Err(too_long()),
@@ -142,13 +157,9 @@ impl LineStream {
             return Err(too_long());
         }
         let mut bytes = vec![0; count];
-        self.0.read_exact(&mut bytes).await.map_err(broken)?;
+        self.0.read_exact(&mut bytes).await.map_err(TargetError::broken)?;
         Ok(bytes)
     }
-}
-
-fn broken(error: io::Error) -> TargetError {
-    TargetError::Unreachable(format!("the connection failed: {error}"))
 }
 
 fn too_long() -> TargetError {

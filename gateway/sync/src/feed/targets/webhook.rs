@@ -1,16 +1,17 @@
 //! Posts events to an HTTP endpoint, signed as the Standard Webhooks specification describes.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_gateway_store::outbound::{HttpClient, HttpError, OutboundBody, buffered};
 use holdfast_wire::remote::RemoteSetting;
 use holdfast_wire::seam::{Clock, Net, Seams};
-use http::{HeaderValue, Request, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderValue, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Limited};
-use tokio::time::{Instant, timeout_at};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::secrets::{SigningSecret, TargetSecrets};
@@ -21,6 +22,12 @@ const IN_FLIGHT: usize = 32;
 /// A response body is read only so that its connection can be reused. A larger or slower one closes the connection.
 const DRAIN_MAX: usize = 64 << 10;
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(250);
+/// The longest `Retry-After` that is obeyed.
+const PAUSE_MAX: Duration = Duration::from_secs(3600);
+/// The pause after 410. The endpoint is not disabled for good, because its events are kept for it.
+const GONE_PAUSE: Duration = Duration::from_secs(600);
+/// A send waits for a pause that ends within this time, instead of failing.
+const PAUSE_AWAITED: Duration = Duration::from_secs(3);
 const USER_AGENT: &str = concat!("holdfast/", env!("CARGO_PKG_VERSION"));
 
 pub struct WebhookTarget {
@@ -31,6 +38,15 @@ pub struct WebhookTarget {
     format: EventFormat,
     batch: usize,
     clock: Arc<dyn Clock>,
+    pause: Mutex<Option<Pause>>,
+}
+
+/// A time in which the endpoint has asked to get no requests.
+#[derive(Clone)]
+struct Pause {
+    until: Instant,
+    /// The error of the sends until then.
+    error: TargetError,
 }
 
 impl WebhookTarget {
@@ -50,7 +66,41 @@ impl WebhookTarget {
             format: config.format(),
             batch: config.setting(RemoteSetting::Batch).and_then(|batch| batch.parse().ok()).unwrap_or(1),
             clock: seams.clock.clone(),
+            pause: Mutex::default(),
         })
+    }
+
+    /// Fails if the endpoint gets no request for some time yet.
+    async fn await_pause(&self) -> Result<(), TargetError> {
+        let latest = Instant::now() + PAUSE_AWAITED;
+        loop {
+            let pause = self.pause.lock().clone();
+            match pause.filter(|pause| pause.until > Instant::now()) {
+                None => return Ok(()),
+                Some(pause) if pause.until > latest => return Err(pause.error),
+                Some(pause) => sleep_until(pause.until).await,
+            }
+        }
+    }
+
+    /// Begins the pause that a response asks for, if any, and returns its error.
+    fn begin_pause(&self, status: StatusCode, headers: &HeaderMap) -> Option<TargetError> {
+        let (length, reason) = match status {
+            StatusCode::GONE => {
+                (GONE_PAUSE, "it is tried again every 10 minutes until it is changed or removed".to_owned())
+            }
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+                let length = retry_after(headers, self.clock.unix_millis())?.min(PAUSE_MAX);
+                (length, format!("waiting {} s for its Retry-After", length.as_secs()))
+            }
+            _ => return None,
+        };
+        let (until, error) = (Instant::now() + length, TargetError::Unreachable(format!("status {status}; {reason}")));
+        let mut pause = self.pause.lock();
+        if pause.as_ref().is_none_or(|pause| pause.until < until) {
+            *pause = Some(Pause { until, error: error.clone() });
+        }
+        Some(error)
     }
 
     fn request(&self, events: &[Event]) -> Result<Request<OutboundBody>, http::Error> {
@@ -82,6 +132,7 @@ impl Target for WebhookTarget {
     }
 
     async fn send(&self, events: &[Event]) -> Result<(), TargetError> {
+        self.await_pause().await?;
         let deadline = Instant::now() + SEND_TIMEOUT;
         let request = self.request(events).map_err(|error| TargetError::Rejected(error.to_string()))?;
         let response = timeout_at(deadline, self.client.send(request)).await.map_err(|_| TargetError::TimedOut)?;
@@ -91,10 +142,21 @@ impl Target for WebhookTarget {
             HttpError::Broken(_) | HttpError::BodyAborted => TargetError::Rejected(format!("no response: {error}")),
         })?;
         let status = response.status();
+        let paused = self.begin_pause(status, response.headers());
         let drain = Limited::new(response.into_body(), DRAIN_MAX).collect();
         drop(timeout_at(deadline.min(Instant::now() + DRAIN_TIMEOUT), drain).await);
-        outcome(status)
+        paused.map_or_else(|| outcome(status), Err)
     }
+}
+
+/// The header is a number of seconds or a date (RFC 9110, 10.2.3).
+fn retry_after(headers: &HeaderMap, now_ms: u64) -> Option<Duration> {
+    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+    if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Some(text.parse().map_or(Duration::MAX, Duration::from_secs));
+    }
+    let time = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    time.checked_sub(Duration::from_millis(now_ms))
 }
 
 /// The body and `Location` are never reported, because they often repeat the secret path.

@@ -2,10 +2,10 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{Change, ReaderRef};
-use holdfast_wire::id::ClusterId;
+use holdfast_wire::id::{ClusterId, ObjectKey};
 
 use super::{Outlet, OutletLimits};
-use crate::feed::delivery::outcome::{SendReceipt, SendResult};
+use crate::feed::delivery::outcome::{SendError, SendReceipt, SendResult};
 use crate::feed::delivery::policy::SendPolicy;
 use crate::feed::delivery::window::Load;
 use crate::feed::event::{Event, EventSource};
@@ -39,17 +39,25 @@ impl Outlet for EventOutlet<'_> {
 
     async fn send(&self, load: &Load, bucket: &Bucket, cluster: ClusterId, rules: &NotificationRules) -> SendResult {
         let target = self.targets.get(&self.reader.name).await?;
-        let source = EventSource { bucket, region: self.region, cluster };
+        let source = EventSource { bucket, region: self.region, cluster, target: &self.reader.name };
+        if let Load::Gap(gap) = load {
+            target.send(&[Event::of_gap(&source, self.reader.group, gap, target.format())]).await?;
+            return Ok(SendReceipt::Confirmed);
+        }
         let event_of = |change: &Change| {
-            Event::of_change(&source, change, rules.matching(&self.reader.name, change)?, target.format())
+            let event = Event::of_change(&source, change, rules.matching(&self.reader.name, change)?, target.format());
+            Some((change.key.clone(), event?))
         };
-        let events: Vec<Event> = match load {
-            Load::Changes(_) | Load::Scouted(_) => load.changes().iter().filter_map(event_of).collect(),
-            Load::Gap(gap) => vec![Event::of_gap(&source, self.reader.group, gap, target.format())],
-        };
+        let (keys, events): (Vec<ObjectKey>, Vec<Event>) = load.changes().iter().filter_map(event_of).unzip();
+        let mut sent = 0;
         // An operator may have lowered the limit since the job was taken.
         for batch in events.chunks(target.limits().batch.max(1)) {
-            target.send(batch).await?;
+            if let Err(error) = target.send(batch).await {
+                let positions = (0..sent).chain(error.confirmed().iter().map(|position| sent + position));
+                let confirmed = positions.map(|position| keys[position].clone()).collect();
+                return Err(SendError { confirmed, ..SendError::from(error) });
+            }
+            sent += batch.len();
         }
         Ok(SendReceipt::Confirmed)
     }

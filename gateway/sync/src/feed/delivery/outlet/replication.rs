@@ -124,7 +124,7 @@ impl From<ReplicationError> for SendError {
                 message += &format!(" (the copy's metadata includes x-amz-meta-{SOURCE_MARK})");
             }
         }
-        Self { fault, message }
+        Self::new(fault, message)
     }
 }
 

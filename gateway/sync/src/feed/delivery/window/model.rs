@@ -139,7 +139,7 @@ impl Receiver {
         }
         let has = |prefix: &str| !self.mended && keys.iter().any(|key| key.starts_with(prefix));
         let result = match self.outage.clone() {
-            _ if has("sealed") => Err(SendError { fault: SendFault::Change, message: "unsendable".to_owned() }),
+            _ if has("sealed") => Err(SendError::new(SendFault::Change, "unsendable".to_owned())),
             _ if has("gone") => Ok(SendReceipt::Unneeded),
             Some(error) => Err(error.into()),
             None if has("slow") => Err(TargetError::TimedOut.into()),

@@ -1,6 +1,7 @@
 //! Targets against scripted servers on an in-memory network, with paused time.
 
 mod config;
+mod kafka;
 mod queues;
 mod registry;
 mod webhook;
@@ -31,7 +32,7 @@ fn input(kind: TargetKind, url: &str) -> TargetInput {
 
 fn events(keys: &[&str]) -> Vec<Event> {
     let bucket = bucket();
-    let source = EventSource { bucket: &bucket, region: "us-east-1", cluster: ClusterId(1) };
+    let source = EventSource { bucket: &bucket, region: "us-east-1", cluster: ClusterId(1), target: "queue" };
     keys.iter()
         .map(|key| Event::of_change(&source, &change(ChangeKind::Put, key), "r", EventFormat::Aws).unwrap())
         .collect()

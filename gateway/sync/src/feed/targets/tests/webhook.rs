@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use holdfast_wire::feed::target::TargetKind::Webhook;
 use holdfast_wire::seam::OsRandom;
 use tokio::time::Instant;
@@ -105,4 +107,34 @@ async fn only_a_2xx_in_time_confirms_and_no_error_names_the_path() {
     }
     let (target, _server) = open(Webhook, &input(Webhook, "http://server:2/hidden")).await;
     assert_eq!(target.send(&events(&["a"])).await, Err(TargetError::cannot_connect("connection refused")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endpoint_gets_no_request_while_it_has_asked_for_a_pause() {
+    for (status, seconds) in [
+        ("429 Wait\r\nretry-after: 120", 120),
+        ("503 Wait\r\nretry-after: 99999999999999999999999", 3600),
+        ("503 Wait\r\nretry-after: Fri, 31 Dec 2999 23:59:59 GMT", 3600),
+        ("410 Gone", 600),
+        ("429 Wait\r\nretry-after: 2", 2),
+        ("429 Wait\r\nretry-after: soon", 0),
+        ("500 Oops\r\nretry-after: 120", 0),
+    ] {
+        let (target, server) = open(Webhook, &input(Webhook, "http://server:1")).await;
+        let (events, start) = (events(&["a"]), Instant::now());
+        let sender = async {
+            while target.send(&events).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(500)).await;
+            }
+        };
+        let receiver = async {
+            let response = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+            serve(&mut server.accept().await, &events, &response).await;
+            let mut peer = server.accept().await;
+            serve(&mut peer, &events, OK).await;
+            (start.elapsed(), peer)
+        };
+        let ((), (waited, _peer)) = tokio::join!(sender, receiver);
+        assert_eq!(waited.as_secs(), seconds, "{status}");
+    }
 }

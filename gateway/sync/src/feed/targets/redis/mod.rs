@@ -1,11 +1,16 @@
 //! Appends events to a Redis stream. An entry has the fields `id`, `key` (`BUCKET/KEY`) and `event` (the JSON).
 
+mod persistence;
+
 use std::slice;
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_wire::seam::Net;
 use redis::{Value, cmd, parse_redis_value};
+use tokio::time::timeout;
 
+pub use self::persistence::PersistenceWarning;
 use super::session::{LineStream, Protocol};
 use super::{TargetConfig, TargetError};
 use crate::feed::event::{Event, EventFormat, message};
@@ -78,15 +83,37 @@ impl Protocol for RedisProtocol {
         }
         Ok(())
     }
+
+    async fn inspect(&self, server: &str, within: Duration) -> Vec<PersistenceWarning> {
+        let asked = timeout(within, async { persistence::inspect(&mut self.connect(server).await?).await });
+        match asked.await {
+            Ok(Ok(warnings)) => warnings,
+            Ok(Err(error)) => vec![PersistenceWarning::Unreachable(error.to_string())],
+            Err(_) => vec![PersistenceWarning::Unreachable(format!("no response within {within:?}"))],
+        }
+    }
 }
 
-/// Reads a status, an error or an entry ID. The parser only works on complete values, and these span at most two lines.
+/// Reads a status, an error, a string, or an array of two such values at most. The parser only works on complete values.
 async fn response(session: &mut LineStream) -> Result<Value, TargetError> {
-    let mut frame = session.line().await?;
-    if matches!(frame[..], [b'$', b'0'..=b'9', ..]) {
-        frame.extend(session.line().await?);
+    let mut frame = scalar(session).await?;
+    for _ in 0..length(&frame, '*').unwrap_or(0).min(2) {
+        frame.extend(scalar(session).await?);
     }
     parse_redis_value(&frame).map_err(|_| unexpected())
+}
+
+/// Reads a line, and the string that it announces.
+async fn scalar(session: &mut LineStream) -> Result<Vec<u8>, TargetError> {
+    let mut frame = session.line().await?;
+    if let Some(size) = length(&frame, '$') {
+        frame.extend(session.bytes(size.saturating_add(2)).await?);
+    }
+    Ok(frame)
+}
+
+fn length(line: &[u8], kind: char) -> Option<usize> {
+    std::str::from_utf8(line).ok()?.strip_prefix(kind)?.trim_end().parse().ok()
 }
 
 /// Redis never objects to the contents of an entry, so no error is the fault of an event.
