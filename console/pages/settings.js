@@ -69,6 +69,7 @@ function told(rule) {
   const what = [
     rule.expire_days && `objects expire ${days(rule.expire_days)} after creation`,
     rule.expire_at && `objects expire on ${exact(rule.expire_at)}`,
+    rule.noncurrent_days === 0 && `noncurrent versions expire except the newest ${count(rule.noncurrent_keep ?? 0)}`,
     rule.noncurrent_days && `noncurrent versions expire ${days(rule.noncurrent_days)} after being replaced${rule.noncurrent_keep ? `, except the newest ${count(rule.noncurrent_keep)}` : ""}`,
     rule.expired_markers && "expired delete markers are removed",
     rule.abort_uploads_days && `incomplete uploads are aborted after ${days(rule.abort_uploads_days)}`,

@@ -3,7 +3,8 @@
 //!
 //! Besides what its fields select, a gateway that has one accepts presigned URLs and forms with Signature Version 2,
 //! accepts canned ACLs without granting anything, reserves the bucket name `minio`, and makes the account the owner of
-//! every bucket, so that users get their rights only from policies.
+//! every bucket, so that users get their rights only from policies. It also reads lifecycle rules and bucket policies as
+//! MinIO does, and serves [its extensions](holdfast_gateway_protocol::minio_extension) in full.
 
 use std::fmt;
 use std::sync::Arc;

@@ -64,7 +64,11 @@ def buckets(root, ann):
 def acls_grant_nothing(root):
     root.create_bucket(Bucket="public", ACL="public-read", ObjectOwnership="ObjectWriter")
     root.put_object(Bucket="public", Key="a", Body=b"", ACL="public-read")
-    root.put_object_acl(Bucket="public", Key="a", ACL="public-read")
+    try:
+        root.put_object_acl(Bucket="public", Key="a", ACL="public-read")
+        raise AssertionError("a request whose only purpose is a public ACL succeeded")
+    except ClientError as error:
+        assert error.response["Error"]["Code"] == "NotImplemented", error
     expect(403, "GET", f"{ENDPOINT}/public/a")
     expect(403, "GET", f"{ENDPOINT}/public")
 

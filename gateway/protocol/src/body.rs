@@ -31,6 +31,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::checksum::ChecksumHasher;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
+use crate::refusal::GuardRefusal;
 
 /// The number of chunks queued for the hashing task. Together with the chunk being hashed, the latest chunk and the
 /// next one in the connection, they make up the memory that a body pins: at most
@@ -60,6 +61,9 @@ pub enum IntakeError {
     /// The body does not match a checksum in the headers or trailers.
     #[error(transparent)]
     Mismatch(#[from] ChecksumMismatch),
+    /// The file of a form is followed by a malformed part, or violates the form's policy.
+    #[error(transparent)]
+    Refused(Box<GuardRefusal>),
     /// The source of a copy could not be read to its end.
     #[error("failed to read the copy source: {0}")]
     Source(CallError),
@@ -89,6 +93,9 @@ impl IntakeError {
                     | AwsChunkedStreamError::TooManyTrailerHeaders(..) => return Self::Incomplete,
                     AwsChunkedStreamError::Underlying(_) => {}
                 }
+            }
+            if let Some(refusal) = error.downcast_ref::<GuardRefusal>() {
+                return Self::Refused(Box::new(refusal.clone()));
             }
             if error.is::<BodySizeLimitExceeded>() {
                 return Self::TooLarge;
@@ -189,6 +196,8 @@ pub struct Intake {
     pub bytes: BoxStream<'static, Result<Bytes, IntakeError>>,
     /// The declared length in bytes.
     pub len: u64,
+    /// Whether `len` is only an upper limit, as for a file that other fields of a form may follow.
+    pub may_be_shorter: bool,
     /// The checksums that the client declared.
     pub claim: ChecksumClaim,
     /// Holds the trailers once the body has been read.
@@ -204,20 +213,21 @@ impl Intake {
     {
         let bytes = body.map(|chunk| chunk.map_err(|error| IntakeError::of_stream(&*error.into())));
         let unheard = |chunk: &Result<_, IntakeError>| !matches!(chunk, Err(IntakeError::Signature));
-        match PlantedBug::TrailerUnsigned.is_planted() {
-            true => Self { bytes: bytes.filter(move |chunk| ready(unheard(chunk))).boxed(), len, claim, trailers },
-            false => Self { bytes: bytes.boxed(), len, claim, trailers },
-        }
+        let bytes = match PlantedBug::TrailerUnsigned.is_planted() {
+            true => bytes.filter(move |chunk| ready(unheard(chunk))).boxed(),
+            false => bytes.boxed(),
+        };
+        Self { bytes, len, may_be_shorter: false, claim, trailers }
     }
 
     /// Wraps the source object of a copy.
     pub fn of_source(body: BoxStream<'static, Result<Bytes, CallError>>, len: u64, claim: ChecksumClaim) -> Self {
         let bytes = body.map(|chunk| chunk.map_err(IntakeError::Source)).boxed();
-        Self { bytes, len, claim, trailers: None }
+        Self { bytes, len, may_be_shorter: false, claim, trailers: None }
     }
 
     fn verify_body(&self, len: u64, md5: &[u8], value: &[u8]) -> Result<ReceivedBody, IntakeError> {
-        if len != self.len {
+        if len != self.len && !self.may_be_shorter {
             return Err(IntakeError::Incomplete);
         }
         let trailers = self.trailers.as_ref().and_then(TrailingHeaders::take);

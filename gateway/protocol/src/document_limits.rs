@@ -130,8 +130,14 @@ limits! {
         // Session tokens are long.
         FORM_BYTES = 256 * KIB, "bytes before the file", aws 20 * KIB;
         FORM_FIELD_BYTES = 64 * KIB, "bytes of one field, such as the policy", aws 20 * KIB;
+        FORM_IGNORED_BYTES = 16 * MIB, "bytes after the file";
         FORM_FIELDS = 100, "fields";
         POST_POLICY_CONDITIONS = 1000, "conditions of the policy";
+    }
+    "Archive that is extracted" {
+        // It is held in memory until it has been verified.
+        ARCHIVE_VERIFIED_BYTES = 128 * MIB, "bytes, if only a checksum of the whole protects it";
+        ARCHIVE_HEADER_BYTES = 16 * KIB, "bytes of one extended header";
     }
     "User metadata" {
         METADATA_BYTES = 2 * KIB, "bytes", aws 2 * KIB;

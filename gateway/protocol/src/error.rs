@@ -14,6 +14,7 @@ use s3s::{S3Error, S3ErrorCode, s3_error};
 use crate::body::IntakeError;
 use crate::checksum::claim::{ChecksumClaimError, ChecksumMismatch};
 use crate::header::{SEQ, http_date};
+use crate::refusal::{GuardRefusal, SLOW_DOWN};
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
@@ -43,7 +44,7 @@ impl From<BadArgument> for S3Error {
 
 /// 503 `SlowDown` with `Retry-After`, which asks the client to retry shortly.
 pub fn slow_down() -> S3Error {
-    retry_later("Please try again.")
+    retry_later(SLOW_DOWN)
 }
 
 /// Like [`slow_down`], with a message that names the cause.
@@ -265,7 +266,10 @@ fn of_marker(summary: &Summary, named: bool) -> S3Error {
 }
 
 fn conflict() -> S3Error {
-    s3_error!(OperationAborted, "A conflicting conditional operation is currently in progress against this resource.")
+    s3_error!(
+        OperationAborted,
+        "A conflicting conditional operation is currently in progress against this resource. Please try again."
+    )
 }
 
 /// The headers that a 304 carries.
@@ -289,12 +293,19 @@ impl From<IntakeError> for S3Error {
             IntakeError::Mismatch(ChecksumMismatch::Trailer) => {
                 return custom("MalformedTrailerError", StatusCode::BAD_REQUEST, message);
             }
+            IntakeError::Refused(refusal) => return (*refusal).into(),
             IntakeError::Source(reason) => {
                 tracing::debug!(%reason, "failed to read the copy source; returned SlowDown");
                 return slow_down();
             }
         };
         Self::with_message(code, message)
+    }
+}
+
+impl From<GuardRefusal> for S3Error {
+    fn from(refusal: GuardRefusal) -> Self {
+        custom(refusal.code, refusal.status, refusal.message)
     }
 }
 

@@ -162,6 +162,17 @@ pub struct AdmissionPermit {
     bytes: u64,
 }
 
+impl AdmissionPermit {
+    /// Reserves `bytes` more for a body that is held in memory. Like large bodies, it leaves a quarter of the budget free.
+    pub fn grow(&mut self, bytes: u64) -> Result<(), GuardRefusal> {
+        if !take(&self.gate.bytes, bytes, self.gate.max_bytes / 4 * 3) {
+            return Err(GuardRefusal::slow_down(RefusalCause::InFlightBytes));
+        }
+        self.bytes += bytes;
+        Ok(())
+    }
+}
+
 impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         self.gate.bytes.fetch_sub(self.bytes, Ordering::Relaxed);

@@ -7,6 +7,9 @@ use http::StatusCode;
 
 use super::error_xml;
 
+/// The message of 503 `SlowDown`.
+pub const SLOW_DOWN: &str = "Please reduce your request rate.";
+
 macro_rules! causes {
     ($($(#[$doc:meta])* $name:ident = $label:literal),* $(,)?) => {
         /// The cause of a rejection, used as a metric label.
@@ -107,13 +110,16 @@ impl GuardRefusal {
 
     /// 501 `NotImplemented`.
     pub fn not_implemented(cause: RefusalCause) -> Self {
-        let message = "A header or query you provided implies functionality that is not implemented.";
+        let message = match cause {
+            RefusalCause::Head => "A header you provided implies functionality that is not implemented",
+            _ => "A header or query you provided implies functionality that is not implemented.",
+        };
         Self::new(StatusCode::NOT_IMPLEMENTED, "NotImplemented", message, cause)
     }
 
     /// 503 `SlowDown`.
     pub fn slow_down(cause: RefusalCause) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", "Please reduce your request rate.", cause)
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", SLOW_DOWN, cause)
     }
 
     /// 400 `RequestTimeout`: the client was too slow.

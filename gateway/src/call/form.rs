@@ -1,6 +1,13 @@
-//! The fields that precede the file in a form upload.
+//! The fields that precede the file in a form upload, and the file.
 
 use std::collections::BTreeMap;
+
+/// A file whose length is known only at its end, because other fields may follow it.
+pub struct LargeFormFile {
+    pub body: s3s::Body,
+    /// The length if it is the last field.
+    pub max_len: u64,
+}
 
 /// Form fields by lower-case name. A repeated field becomes a list, as in policy conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -21,6 +21,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use holdfast_gateway_protocol::error::BadArgument;
+use holdfast_gateway_protocol::minio_extension::MinioExtension;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::Seq;
@@ -29,7 +30,7 @@ use parking_lot::{Mutex, MutexGuard};
 use s3s::{S3Error, S3Result, s3_error};
 
 pub use self::caller::{ANONYMOUS, CallerIdentity, Federation, NamedPolicy, Policies, Provenance, named};
-pub use self::form::FormFields;
+pub use self::form::{FormFields, LargeFormFile};
 pub use self::head::SignedHead;
 pub use self::intent::{Intent, ObjectName, Params, Tags, source_name, timestamp};
 pub use self::invocation::Invocation;
@@ -71,7 +72,10 @@ pub struct Call {
     pub head: SignedHead,
     /// The headers that were lifted from the query.
     pub lifted: HoistedHeaders,
+    /// The extension of MinIO that the server carries out instead of the operation, once that is authorized.
+    pub extension: Option<MinioExtension>,
     form: OnceLock<FormFields>,
+    form_file: Mutex<Option<Box<LargeFormFile>>>,
     document: OnceLock<String>,
 
     who: OnceLock<CallerIdentity>,
@@ -92,7 +96,9 @@ impl Call {
             origin,
             head,
             lifted: HoistedHeaders::default(),
+            extension: None,
             form: OnceLock::new(),
+            form_file: Mutex::default(),
             document: OnceLock::new(),
 
             who: OnceLock::new(),
@@ -118,6 +124,15 @@ impl Call {
     pub fn read_form(&self, fields: FormFields) {
         // A request has only one form.
         let _ = self.form.set(fields);
+    }
+
+    /// Keeps the file of a form for the handler, because s3s would have to know its length.
+    pub fn set_form_file(&self, file: LargeFormFile) {
+        *self.form_file.lock() = Some(Box::new(file));
+    }
+
+    pub fn take_form_file(&self) -> Option<LargeFormFile> {
+        self.form_file.lock().take().map(|file| *file)
     }
 
     /// The XML body, normalized for s3s.

@@ -1,34 +1,16 @@
-//! Reads the fields of a form upload and the file that follows them.
+//! Reads the fields of a form upload up to its file.
 
-use std::pin::Pin;
-
-use bytes::Bytes;
-use futures::{Stream, StreamExt};
 use holdfast_gateway_protocol::document_limits::{FORM_BYTES, FORM_FIELD_BYTES, FORM_FIELDS};
-use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::refusal::GuardRefusal;
 use holdfast_wire::id::KEY_BYTES_MAX;
 use http::header;
 use http::request::Parts;
-use s3s::StdError;
-use s3s_multipart::{Boundary, Error, FinalPartDataStream, Multipart, parse_content_disposition};
+use s3s_multipart::{Boundary, Multipart, parse_content_disposition};
 
-use super::{bad, invalid, malformed};
+use super::file::{FormBody, FormFile};
+use super::{bad, broken, invalid, malformed, too_large};
 use crate::call::FormFields;
 use crate::guard::head;
-
-/// What follows the file's last byte besides the boundary: `\r\n--` before it and `--\r\n` after it.
-const AROUND_LAST_BOUNDARY: u64 = 8;
-
-pub type FormBody = Pin<Box<dyn Stream<Item = Result<Bytes, Error>> + Send + Sync>>;
-
-pub type FileStream = FinalPartDataStream<FormBody>;
-
-pub struct FormFile {
-    /// The file's bytes. The stream fails if the form does not end after the file.
-    pub stream: FileStream,
-    /// The file's size, derived from the request's content length.
-    pub len: u64,
-}
 
 /// Reads a form up to its file.
 pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFile), GuardRefusal> {
@@ -36,9 +18,8 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFil
     let boundary = kind.and_then(boundary).ok_or_else(malformed)?;
     let boundary = Boundary::new(boundary.as_bytes()).map_err(|_| malformed())?;
     let length = head::length(&parts.headers).ok_or_else(malformed)?;
-    let source: FormBody =
-        Box::pin(body.map(|piece: Result<Bytes, StdError>| piece.map_err(Error::stream_read_failed)));
-    let mut parser = Multipart::new(source, &boundary, FORM_FIELD_BYTES);
+    let body = FormBody::new(body);
+    let mut parser = Multipart::new(body.clone(), &boundary, FORM_FIELD_BYTES);
     let mut fields = FormFields::default();
     let (mut size, mut count) = (0, 0);
     while let Some(mut part) = parser.next_part().await.map_err(broken)? {
@@ -56,12 +37,9 @@ pub async fn read(parts: &Parts, body: s3s::Body) -> Result<(FormFields, FormFil
         at_most(count, FORM_FIELDS, "fields")?;
         at_most(size, FORM_BYTES, "bytes")?;
         if name.eq_ignore_ascii_case("file") {
-            let stream = part.take_data_stream().map_err(broken)?.into_final();
-            let behind = AROUND_LAST_BOUNDARY + boundary.len() as u64;
-            let len = length.checked_sub(stream.multipart_consumed()).and_then(|rest| rest.checked_sub(behind));
-            let len = len.ok_or_else(malformed)?;
+            let file = FormFile::new(part.take_data_stream().map_err(broken)?, body, &boundary, length);
             name_file(&mut fields, &file_name.unwrap_or_default())?;
-            return Ok((fields, FormFile { stream, len }));
+            return Ok((fields, file));
         }
         let mut value = Vec::new();
         while let Some(piece) = part.next_data().await.map_err(broken)? {
@@ -105,24 +83,6 @@ fn boundary(kind: &str) -> Option<&str> {
 
 fn at_most(count: usize, max: usize, what: &str) -> Result<(), GuardRefusal> {
     if count <= max { Ok(()) } else { Err(too_large(max, what)) }
-}
-
-fn too_large(max: usize, what: &str) -> GuardRefusal {
-    let message = "Your POST request fields preceding the upload file were too large.";
-    bad("MaxPostPreDataLengthExceededError", format!("{message} The limit is {max} {what}."))
-}
-
-fn broken(error: Error) -> GuardRefusal {
-    match error {
-        Error::StreamReadFailed(_) => GuardRefusal::new(
-            http::StatusCode::BAD_REQUEST,
-            "IncompleteBody",
-            "You did not provide the number of bytes specified by the Content-Length HTTP header.",
-            RefusalCause::BrokenBody,
-        ),
-        Error::HeaderSizeExceeded { .. } => too_large(FORM_FIELD_BYTES, "bytes in the headers of one field"),
-        _ => malformed(),
-    }
 }
 
 #[cfg(test)]

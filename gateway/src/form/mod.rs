@@ -1,12 +1,14 @@
 //! Form uploads (POST Object, "Browser-based uploads using POST" in the S3 user guide). A form is read up to its file,
 //! and its signature and policy are checked here, with the errors that S3 returns. s3s receives a new form that
-//! contains only the object and uses our own boundary, and the [`Call`] records who sent it.
+//! contains only the object and uses our own boundary, and the [`Call`] records who sent it. A large
+//! [file](mod@file) bypasses s3s.
 //!
 //! ```text
 //!  body ─▶ fields ─▶ signature ─▶ policy ─▶ plain form ─▶ s3s ─▶ access check ─▶ handler
 //! ```
 
 pub mod fields;
+pub mod file;
 pub mod plain;
 pub mod policy;
 pub mod signature;
@@ -14,12 +16,18 @@ pub mod version_2;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use holdfast_gateway_protocol::document_limits::FORM_FIELD_BYTES;
+use holdfast_gateway_protocol::minio_extension;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::seam::{Clock, Random};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use s3s::S3Error;
+use s3s_multipart::Error;
 
+use self::file::ReceivedFile;
+use self::policy::SizeRange;
 use crate::auth::{Keyring, slashes};
 use crate::call::{Call, FormFields};
 
@@ -61,6 +69,7 @@ impl FormValidator {
         body: s3s::Body,
     ) -> Result<s3s::Body, FormRejection> {
         let (fields, file) = fields::read(parts, body).await?;
+        fields.iter().try_for_each(|(name, value)| minio_extension::check_field(name, value))?;
         let now_ms = self.clock.unix_millis();
         // The policy applies to the original fields.
         let aliased = self.with_root_alias(&fields);
@@ -71,14 +80,26 @@ impl FormValidator {
         } else {
             None
         };
+        let mut sizes = SizeRange::ANY;
         if let Some((signer, policy)) = signed {
             call.identify(signer);
-            policy::PostPolicy::parse(policy)?.judge(&fields, bucket, file.len, now_ms)?;
+            let policy = policy::PostPolicy::parse(policy)?;
+            sizes = policy.sizes();
+            // Other fields may follow the file, so its size is checked again while it is read.
+            let size = if file.min_len() > sizes.most { file.max_len() } else { file.max_len().min(sizes.most) };
+            policy.judge(&fields, bucket, size, now_ms)?;
         }
-        let plain = plain::NormalizedForm::of(&fields, file.len, self.random.as_ref())?;
+        let plain = plain::NormalizedForm::of(&fields, self.random.as_ref())?;
+        let content = match file.receive(sizes).await? {
+            ReceivedFile::Whole(content) => content,
+            ReceivedFile::Large(file) => {
+                call.set_form_file(file);
+                Bytes::new()
+            }
+        };
         let text = |text: String| HeaderValue::try_from(text).map_err(|_| malformed());
         parts.headers.insert(header::CONTENT_TYPE, text(plain.content_type())?);
-        parts.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(plain.length()));
+        parts.headers.insert(header::CONTENT_LENGTH, HeaderValue::from(plain.length(&content)));
         // A form declares its checksums in fields, not in headers.
         for name in ["x-amz-trailer", "x-amz-sdk-checksum-algorithm", "content-encoding"] {
             parts.headers.remove(name);
@@ -88,7 +109,7 @@ impl FormValidator {
             parts.headers.insert(name, text(algorithm.to_owned())?);
         }
         call.read_form(fields);
-        Ok(plain.body(file.stream))
+        Ok(plain.body(content))
     }
 
     /// The fields with a credential that can be parsed, if the root access key has [slashes].
@@ -102,6 +123,24 @@ impl FormValidator {
 
 fn bad(code: &'static str, message: impl Into<std::borrow::Cow<'static, str>>) -> GuardRefusal {
     GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Form)
+}
+
+fn too_large(max: usize, what: &str) -> GuardRefusal {
+    let message = "Your POST request fields preceding the upload file were too large.";
+    bad("MaxPostPreDataLengthExceededError", format!("{message} The limit is {max} {what}."))
+}
+
+fn broken(error: Error) -> GuardRefusal {
+    match error {
+        Error::StreamReadFailed(_) => GuardRefusal::new(
+            StatusCode::BAD_REQUEST,
+            "IncompleteBody",
+            "You did not provide the number of bytes specified by the Content-Length HTTP header.",
+            RefusalCause::BrokenBody,
+        ),
+        Error::HeaderSizeExceeded { .. } => too_large(FORM_FIELD_BYTES, "bytes in the headers of one field"),
+        _ => malformed(),
+    }
 }
 
 /// 400 `MalformedPOSTRequest`

@@ -1,7 +1,8 @@
 //! The rewritten form that s3s receives: the object's fields, named like the equivalent headers, and the file.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_gateway_protocol::xml;
@@ -10,12 +11,11 @@ use http::HeaderValue;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use s3s::Body;
 use s3s::dto::{Tag, Tagging};
 use s3s::xml::{Deserialize, Deserializer};
-use s3s::{Body, StdError};
 use url::Url;
 
-use super::fields::FileStream;
 use super::{bad, missing};
 use crate::call::FormFields;
 use crate::guard::headers;
@@ -41,13 +41,12 @@ const CONSUMED_FIELDS: [&str; 5] =
 pub struct NormalizedForm {
     boundary: String,
     head: String,
-    file: u64,
 }
 
 impl NormalizedForm {
-    /// Builds the form for an object with these fields and a size of `file` bytes.
-    pub fn of(fields: &FormFields, file: u64, random: &dyn Random) -> Result<Self, GuardRefusal> {
-        let mut plain = Self { boundary: format!("{:032x}", random.next_u128()), head: String::new(), file };
+    /// Builds the form for an object with these fields.
+    pub fn of(fields: &FormFields, random: &dyn Random) -> Result<Self, GuardRefusal> {
+        let mut plain = Self { boundary: format!("{:032x}", random.next_u128()), head: String::new() };
         if fields.get("key").is_none() {
             return Err(missing("key"));
         }
@@ -102,17 +101,17 @@ impl NormalizedForm {
         format!("multipart/form-data; boundary={}", self.boundary)
     }
 
-    /// The form's length in bytes.
-    pub fn length(&self) -> u64 {
-        (self.head.len() + self.tail().len()) as u64 + self.file
+    /// The form's length in bytes, with this file.
+    pub fn length(&self, file: &[u8]) -> usize {
+        self.head.len() + file.len() + self.tail().len()
     }
 
     /// The form as a request body, with the file appended.
-    pub fn body(self, file: FileStream) -> Body {
-        let tail = self.tail();
-        let end = |text: String| futures::stream::once(async move { Ok(Bytes::from(text)) });
-        let whole = end(self.head).chain(file.map_err(StdError::from)).chain(end(tail));
-        Body::http_body_unsync(StreamBody::new(whole.map_ok(Frame::data)))
+    pub fn body(self, file: Bytes) -> Body {
+        let tail = Bytes::from(self.tail());
+        let chunks = [Bytes::from(self.head), file, tail].into_iter().filter(|chunk| !chunk.is_empty());
+        let frames = chunks.map(|chunk| Ok::<_, Infallible>(Frame::data(chunk)));
+        Body::http_body_unsync(StreamBody::new(futures::stream::iter(frames)))
     }
 }
 

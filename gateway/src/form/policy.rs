@@ -30,6 +30,29 @@ pub struct PostPolicy {
     conditions: Vec<PostCondition>,
 }
 
+/// The allowed sizes of a file in bytes, inclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SizeRange {
+    pub least: u64,
+    pub most: u64,
+}
+
+impl SizeRange {
+    pub const ANY: Self = Self { least: 0, most: u64::MAX };
+
+    pub fn check(self, file: u64) -> Result<(), GuardRefusal> {
+        if file < self.least {
+            let message = "Your proposed upload is smaller than the minimum allowed size";
+            return Err(of_size("EntityTooSmall", message, file).with("MinSizeAllowed", self.least.to_string()));
+        }
+        if file > self.most {
+            let message = "Your proposed upload exceeds the maximum allowed size";
+            return Err(of_size("EntityTooLarge", message, file).with("MaxSizeAllowed", self.most.to_string()));
+        }
+        Ok(())
+    }
+}
+
 impl PostPolicy {
     /// Parses the form's `policy` field.
     pub fn parse(text: &str) -> Result<Self, GuardRefusal> {
@@ -52,6 +75,16 @@ impl PostPolicy {
         }
         let conditions = conditions.iter().map(PostCondition::parse).collect::<Result<_, _>>()?;
         Ok(Self { until_ms: parsed.unix_timestamp_nanos() / 1_000_000, conditions })
+    }
+
+    /// The file sizes that all conditions allow.
+    pub fn sizes(&self) -> SizeRange {
+        self.conditions.iter().fold(SizeRange::ANY, |all, condition| match *condition {
+            PostCondition::Length { least, most } => {
+                SizeRange { least: all.least.max(least), most: all.most.min(most) }
+            }
+            PostCondition::Eq { .. } | PostCondition::StartsWith { .. } => all,
+        })
     }
 
     /// Checks whether the policy currently allows a form for `bucket` with a file of `file` bytes.
@@ -80,15 +113,7 @@ impl PostPolicy {
                     types_start.starts_with(value.as_bytes())
                 }
                 PostCondition::StartsWith { field, value } => said(field).starts_with(value.as_str()),
-                PostCondition::Length { least, .. } if file < *least => {
-                    let message = "Your proposed upload is smaller than the minimum allowed size";
-                    return Err(of_size("EntityTooSmall", message, file).with("MinSizeAllowed", least.to_string()));
-                }
-                PostCondition::Length { most, .. } if file > *most => {
-                    let message = "Your proposed upload exceeds the maximum allowed size";
-                    return Err(of_size("EntityTooLarge", message, file).with("MaxSizeAllowed", most.to_string()));
-                }
-                PostCondition::Length { .. } => true,
+                &PostCondition::Length { least, most } => SizeRange { least, most }.check(file).map(|()| true)?,
             };
             if !met {
                 return Err(violated(format!("Policy Condition failed: {condition}")));

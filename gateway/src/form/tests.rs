@@ -3,6 +3,7 @@ use holdfast_wire::seam::Random;
 use http_body_util::BodyExt as _;
 
 use super::fields::read;
+use super::file::FormFile;
 use super::plain::NormalizedForm;
 use super::*;
 use crate::call::FormFields;
@@ -56,18 +57,18 @@ async fn what_is_no_form_is_refused_as_what_it_is() {
 async fn plain(fields: &[(&str, &str)], file: &str) -> Result<(Vec<(String, String)>, String), GuardRefusal> {
     let body = form(fields, file);
     let (read_fields, found) = read(&head("edge", &body), s3s::Body::from(body.clone())).await?;
-    assert_eq!(found.len, file.len() as u64);
-    let plain = NormalizedForm::of(&read_fields, found.len, &ConstantRandom)?;
-    let (kind, len) = (plain.content_type(), plain.length());
-    let bytes = plain.body(found.stream).collect().await.unwrap().to_bytes();
-    assert_eq!(bytes.len() as u64, len, "the length that is declared");
+    assert_eq!(found.max_len(), file.len() as u64);
+    let plain = NormalizedForm::of(&read_fields, &ConstantRandom)?;
+    let whole = Bytes::from(content(found, SizeRange::ANY).await.unwrap());
+    let (kind, len) = (plain.content_type(), plain.length(&whole));
+    let bytes = plain.body(whole).collect().await.unwrap().to_bytes();
+    assert_eq!(bytes.len(), len, "the length that is declared");
     let mut parts = head("edge", "");
     parts.headers.insert(header::CONTENT_TYPE, kind.parse().unwrap());
     parts.headers.insert(header::CONTENT_LENGTH, len.into());
     let (fields, again) = read(&parts, s3s::Body::from(bytes)).await?;
-    let pieces: Vec<Bytes> = futures::TryStreamExt::try_collect(again.stream).await.unwrap();
     let fields = fields.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    Ok((fields, String::from_utf8(pieces.concat()).unwrap()))
+    Ok((fields, String::from_utf8(content(again, SizeRange::ANY).await.unwrap()).unwrap()))
 }
 
 #[tokio::test]
@@ -110,12 +111,53 @@ async fn what_goes_on_is_the_object_alone() {
     assert_eq!(plain(&[("key", "k"), ("tagging", "<a")], "").await.unwrap_err().code, "MalformedXML");
 }
 
+/// The content of a file, however it was received.
+async fn content(file: FormFile, sizes: SizeRange) -> Result<Vec<u8>, String> {
+    match file.receive(sizes).await.map_err(|refusal| refusal.code)? {
+        ReceivedFile::Whole(bytes) => Ok(bytes.to_vec()),
+        ReceivedFile::Large(file) => {
+            let whole = file.body.collect().await.map_err(|error| error.to_string())?;
+            Ok(whole.to_bytes().to_vec())
+        }
+    }
+}
+
+/// The key and the file of a form that arrives in chunks of `size` bytes.
+async fn in_chunks(body: &str, size: usize, sizes: SizeRange) -> Result<(String, Vec<u8>), String> {
+    let frame = |chunk: &[u8]| Ok::<_, std::io::Error>(http_body::Frame::data(Bytes::copy_from_slice(chunk)));
+    let frames: Vec<_> = body.as_bytes().chunks(size).map(frame).collect();
+    let chunked = s3s::Body::http_body_unsync(http_body_util::StreamBody::new(futures::stream::iter(frames)));
+    let (fields, file) = read(&head("edge", body), chunked).await.unwrap();
+    Ok((fields.get("key").unwrap().to_owned(), content(file, sizes).await?))
+}
+
 #[tokio::test]
-async fn nothing_may_stand_behind_the_file() {
-    let body = form(&[("key", "k")], "hello").replace("--edge--", "--edge") + &part("key", "other") + "--edge--\r\n";
-    let (_, found) = read(&head("edge", &body), s3s::Body::from(body)).await.unwrap();
-    let pieces: Result<Vec<Bytes>, _> = futures::TryStreamExt::try_collect(found.stream).await;
-    assert!(pieces.is_err());
+async fn what_follows_the_file_is_ignored() {
+    let later = format!("{}{}--edge--\r\n", part("key", "other"), part("file", "second"));
+    for (file, chunks) in
+        [(String::new(), 1..200), ("a\r\n--edg".to_owned(), 1..200), ("x".repeat(3 << 19), 9000..9001)]
+    {
+        let exact = SizeRange { least: file.len() as u64, most: file.len() as u64 };
+        for end in [later.as_str(), "--edge--\r\n", "--edge--", "--edge--\r\nepilogue"] {
+            let body = form(&[("key", "k")], &file).replace("--edge--\r\n", end);
+            for size in chunks.clone() {
+                let found = in_chunks(&body, size, exact).await;
+                assert!(found == Ok(("k".to_owned(), file.clone().into_bytes())), "{end:?} {size} {:?}", found.err());
+            }
+        }
+        let body = form(&[("key", "k")], &file).replace("--edge--\r\n", &later);
+        let larger = SizeRange { least: exact.least + 1, most: u64::MAX };
+        assert!(in_chunks(&body, 9000, larger).await.unwrap_err().contains("EntityTooSmall"));
+    }
+}
+
+#[tokio::test]
+async fn a_file_is_never_cut_short() {
+    let whole = form(&[("key", "k")], "hello");
+    let error = async |body: &str, sizes| in_chunks(body, 7, sizes).await.unwrap_err();
+    assert_eq!(error(&form(&[("key", "k")], "a\r\n--edges"), SizeRange::ANY).await, "MalformedPOSTRequest");
+    assert_eq!(error(&whole.replace("\r\n--edge--\r\n", ""), SizeRange::ANY).await, "MalformedPOSTRequest");
+    assert_eq!(error(&whole, SizeRange { least: 0, most: 4 }).await, "EntityTooLarge");
 }
 
 #[test]

@@ -91,6 +91,21 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
     in_header.map_or(Ok(()), authorization)
 }
 
+/// Checks that the signature, if there is one, lists the header `name`. Otherwise the holder of a presigned URL for one
+/// object could add a header that makes it reach others.
+pub fn check_signed(parts: &Parts, query: &str, name: &'static str) -> Result<(), GuardRefusal> {
+    let is_it = |signed: &str| signed.trim().eq_ignore_ascii_case(name);
+    let is_signed = match parts.headers.get(header::AUTHORIZATION) {
+        Some(value) => AuthorizationV4::parse(&String::from_utf8_lossy(value.as_bytes()))
+            .is_ok_and(|parsed| parsed.signed_headers.into_iter().any(is_it)),
+        None => {
+            let mut lists = query::pairs(query).filter(|pair| pair.name == "X-Amz-SignedHeaders");
+            !QueryCredentials::read(query).version_2 && lists.all(|list| list.value.split(';').any(is_it))
+        }
+    };
+    if is_signed { Ok(()) } else { Err(not_signed(name)) }
+}
+
 /// 400 `InvalidToken`, for a session token in any location.
 pub fn invalid_token() -> GuardRefusal {
     let message = "The provided token is malformed or otherwise invalid.";
@@ -110,7 +125,7 @@ fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
         return Err(GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Credentials));
     }
     if !found.signs_host {
-        return Err(host_not_signed());
+        return Err(not_signed("host"));
     }
     match &found.elsewhere {
         None => Ok(()),
@@ -152,7 +167,7 @@ fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
     match signed {
         // Without the list the header is malformed, which s3s reports.
         None => Ok(()),
-        Some(list) if !covers_host(list) => Err(host_not_signed()),
+        Some(list) if !covers_host(list) => Err(not_signed("host")),
         Some(_) => {
             let credential = text.split_once("Credential=").map(|(_, rest)| rest.split(',').next().unwrap_or(rest));
             match credential.and_then(|credential| foreign_service(credential.trim())) {
@@ -178,9 +193,9 @@ fn covers_host(list: &str) -> bool {
     list.split(';').any(|name| name.trim().eq_ignore_ascii_case("host"))
 }
 
-fn host_not_signed() -> GuardRefusal {
+fn not_signed(name: &str) -> GuardRefusal {
     let message = "There were headers present in the request which were not signed";
-    GuardRefusal::access_denied(message, RefusalCause::Credentials).with("HeadersNotSigned", "host")
+    GuardRefusal::access_denied(message, RefusalCause::Credentials).with("HeadersNotSigned", name)
 }
 
 /// 400 `InvalidRequest` for Signature Version 2. Some clients still default to it, so the message explains how to

@@ -20,6 +20,7 @@ pub mod selection;
 pub mod version_2;
 
 use holdfast_gateway_protocol::limits::Limits;
+use holdfast_gateway_protocol::minio_extension::{self, MinioExtension};
 use holdfast_gateway_protocol::operation::{Operation, PathKind};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
@@ -32,6 +33,7 @@ pub struct InspectedRequest {
     pub operation: Operation,
     /// The kind of resource that the path names.
     pub kind: PathKind,
+    pub extension: Option<MinioExtension>,
 }
 
 /// The kind of resource that a preflight is for, and the bucket if it names one.
@@ -91,11 +93,16 @@ pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<Insp
         return Err(GuardRefusal::method_not_allowed(RefusalCause::Cors));
     }
     let query = parts.uri.query().unwrap_or_default();
+    minio_extension::check_query(kind, query)?;
     let operation = selection::operation(&parts.method, kind, query, &parts.headers)?;
+    let extension = MinioExtension::of(operation, &parts.headers)?;
     headers::check(parts, operation)?;
     head::check_body(parts, operation)?;
     credentials::check(parts, operation, query)?;
-    Ok(InspectedRequest { operation, kind })
+    if let Some(extension) = extension {
+        credentials::check_signed(parts, query, extension.header())?;
+    }
+    Ok(InspectedRequest { operation, kind, extension })
 }
 
 #[cfg(test)]

@@ -62,6 +62,7 @@ impl S3sError<'_> {
             "SignatureDoesNotMatch" => ErrorDetails { message: None, elements: self.head.explain() },
             "AuthorizationHeaderMalformed" => self.region(),
             "RequestTimeTooSkewed" => self.skew(now_ms),
+            "AuthorizationQueryParametersError" => self.lifetime(),
             "MissingRequestBodyError" => "Request Body is empty".into(),
             "MalformedXML" => {
                 let element = document().and_then(|text| xml::malformed::element(xml::text(&text).as_bytes()));
@@ -84,6 +85,15 @@ impl S3sError<'_> {
         let mut elements = vec![("Region", expected.to_owned())];
         elements.extend(self.head.explain());
         ErrorDetails { message, elements }
+    }
+
+    fn lifetime(&self) -> ErrorDetails {
+        match parameter(&self.head.parts(), "X-Amz-Expires").map(|text| text.parse::<i64>()) {
+            Some(Ok(604_801..)) => "X-Amz-Expires must be less than a week (in seconds) that is 604800".into(),
+            Some(Ok(..0)) => "X-Amz-Expires must be non-negative".into(),
+            Some(Err(_)) => "X-Amz-Expires should be a number".into(),
+            Some(Ok(_)) | None => ErrorDetails::default(),
+        }
     }
 
     fn skew(&self, now_ms: u64) -> ErrorDetails {

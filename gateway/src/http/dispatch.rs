@@ -17,14 +17,21 @@ use super::failure::{RequestFailure, explained, refuse};
 use super::{GatewayShared, minio, partner, second_pass, watch};
 use crate::call::Call;
 use crate::form::FormRejection;
+use crate::front::Client;
 use crate::guard;
 use crate::guard::version_2::PresignedV2;
 use crate::s3::{ResponseDocument, ResponseStatus};
 use crate::s3s::outcome::Outcome;
 use crate::s3s::{reads, route, rules};
 
+/// A request extension: a missing key is 404 if the caller may read that key, even without the right to list the bucket.
+/// The website endpoints of S3 answer in this way.
+#[derive(Clone, Copy)]
+pub struct RevealsAbsence;
+
 pub async fn dispatch(
     shared: &GatewayShared,
+    client: &Client,
     call: &Arc<Call>,
     mut parts: Parts,
     upload: Option<RequestBody>,
@@ -40,6 +47,7 @@ pub async fn dispatch(
         Some(upload) => (None, s3s::Body::http_body(upload)),
     };
     parts.extensions.insert(call.clone());
+    let reveals_absence = parts.extensions.get::<RevealsAbsence>().is_some();
     let body = match check_form_upload(shared, call, &mut parts, body).await {
         Ok(body) => body,
         Err(failure) => return explained(failure, call, completion, report),
@@ -79,13 +87,22 @@ pub async fn dispatch(
     }
     match outcome {
         Ok(Outcome::Local(response)) if response.status().is_client_error() || response.status().is_server_error() => {
-            match Box::pin(mask_key_existence(shared, call, &response)).await {
+            let masked =
+                if reveals_absence { None } else { Box::pin(mask_key_existence(shared, call, &response)).await };
+            match masked {
                 Some(refusal) => refuse(&refusal, completion),
                 None => explained(RequestFailure::Error(Box::new(response)), call, completion, report),
             }
         }
         Ok(Outcome::Local(response)) => local_success(shared, call, response, completion).await,
-        Ok(Outcome::Proxied(response)) => proxied(shared, call, response, completion).await,
+        Ok(Outcome::Proxied(response)) => match call.extension {
+            None => proxied(shared, call, response, completion).await,
+            Some(extension) => {
+                let served = minio::extension::respond(extension, client, call, response, completion);
+                let responded = context::within(context, Box::pin(served)).await;
+                responded.unwrap_or_else(|error| explained(error.into(), call, completion, report))
+            }
+        },
         Err(error) => {
             tracing::error!(id = %completion.id, %error, "s3s failed to produce a response; returning InternalError");
             let (status, message) =
@@ -163,12 +180,7 @@ fn mask_key_existence<'a>(
         match if reveals { shared.access.may_learn_absence(call).await } else { Ok(true) } {
             Ok(true) => None,
             Ok(false) => Some(GuardRefusal::access_denied("Access Denied", RefusalCause::Credentials)),
-            Err(_) => Some(GuardRefusal::new(
-                StatusCode::SERVICE_UNAVAILABLE,
-                "SlowDown",
-                "Please try again.",
-                RefusalCause::Credentials,
-            )),
+            Err(_) => Some(GuardRefusal::slow_down(RefusalCause::Credentials)),
         }
     }
 }

@@ -26,7 +26,7 @@ use crate::call::{Call, CallerIdentity, SignedHead};
 use crate::front::body::LimitedBody;
 use crate::front::{Client, Handler, Sender, close_delimited};
 use crate::guard::hoisted::{self, HoistedHeaders};
-use crate::guard::{self, cors, document, head};
+use crate::guard::{self, InspectedRequest, cors, document, head};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -81,17 +81,18 @@ pub async fn answer(
         Box::pin(destination.answer(&client, Request::from_parts(parts, incoming), &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
-        let admitted = admit(&shared, &client, &mut parts, &mut completion).await.and_then(|(operation, lifted)| {
+        let admitted = admit(&shared, &client, &mut parts, &mut completion).await.and_then(|(inspected, lifted)| {
+            let operation = inspected.operation;
             let claim = match empty {
                 true => document::nothing(operation, &parts.headers).map(|()| None)?,
                 false => document::claim(operation, &parts.headers)?,
             };
-            Ok((operation, lifted, claim))
+            Ok((inspected, lifted, claim))
         });
         let mut answer = match admitted {
-            Ok((operation, lifted, claim)) => {
+            Ok((InspectedRequest { operation, extension, .. }, lifted, claim)) => {
                 let mut call = Call::new(completion.id, operation, completion.origin, SignedHead::of(&parts));
-                call.lifted = lifted;
+                (call.lifted, call.extension) = (lifted, extension);
                 let call = completion.call.insert(Arc::new(call)).clone();
                 let upload = incoming.map(|incoming| {
                     let max_bytes = (!operation.streams()).then(|| BodyLimit::of(operation).bytes);
@@ -100,7 +101,7 @@ pub async fn answer(
                     report = Some(body_report);
                     upload
                 });
-                dispatch(&shared, &call, parts, upload, &mut completion, report.as_ref()).await
+                dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await
             }
             Err(refusal) => {
                 shared.metrics.refused(refusal.cause);
@@ -181,7 +182,7 @@ async fn admit(
     client: &Client,
     parts: &mut Parts,
     completion: &mut Completion,
-) -> Result<(Operation, HoistedHeaders), GuardRefusal> {
+) -> Result<(InspectedRequest, HoistedHeaders), GuardRefusal> {
     // Even a refusal has to be in the format of STS.
     if guard::is_token_request(parts, &shared.domains) {
         completion.operation = Operation::SecurityToken;
@@ -202,7 +203,7 @@ async fn admit(
     head::hide_form(parts, inspected.operation);
     completion.permit = Some(client.admit(head::length(&parts.headers)).await?);
     minio::defaults::ensure_buckets(shared, parts, inspected.operation).await;
-    Ok((inspected.operation, lifted))
+    Ok((inspected, lifted))
 }
 
 /// Adds the headers that every response has.

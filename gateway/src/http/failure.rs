@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_gateway_protocol::xml::writing::finished;
-use holdfast_gateway_protocol::{error_xml, xml};
+use holdfast_gateway_protocol::{error_xml, wording, xml};
 use http::{HeaderValue, Method, Response, StatusCode, header};
 
 use super::body::{BodyProgress, BodyReport, ResponseContent};
@@ -120,6 +120,8 @@ fn complete(
     };
     let ErrorDetails { message, elements: details } =
         failed.details(|| report.and_then(BodyReport::document), shared.clock.unix_millis());
+    let message =
+        message.or_else(|| wording::reworded(failed.code, &xml::error_message(&text), shared.minio.is_some()));
     elements.extend(details.iter().map(|(name, value)| (*name, value.as_str())));
     parts.extensions.insert(ErrorCode(failed.code.to_owned().into()));
     let Some(xml) = error_xml::complete(&text, message.as_deref(), &elements) else {

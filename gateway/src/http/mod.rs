@@ -40,6 +40,7 @@ use s3s::service::S3Service as Protocol;
 use tokio_util::sync::CancellationToken;
 
 pub use self::completion::ErrorCode;
+pub(crate) use self::dispatch::RevealsAbsence;
 use self::frontend::FrontendHandler;
 pub use self::frontend::{Frontend, S3Channel};
 pub use self::minio::admin::{MetricsVersion, MinioAdmin};

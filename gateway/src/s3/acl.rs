@@ -50,7 +50,7 @@ pub async fn put_bucket(s3: &S3Service, req: S3Request<PutBucketAclInput>) -> S3
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let said = acl_request!(bucket input, input.access_control_policy.as_ref());
     if !Ownership::of(&bucket).lists_count() {
-        s3.check_disabled_acl(&said, &bucket.owner)?;
+        s3.check_disabled_acl_change(&said, &bucket.owner)?;
         return Ok(S3Response::new(PutBucketAclOutput {}));
     }
     let parties = AclOwners { owner: &bucket.owner, bucket: &bucket.owner, object: false };
@@ -73,7 +73,7 @@ pub async fn put_object(
     as_authorized(&req.extensions, &object)?;
     let said = acl_request!(bucket input, input.access_control_policy.as_ref());
     if !Ownership::of(&bucket).lists_count() {
-        s3.check_disabled_acl(&said, &bucket.owner)?;
+        s3.check_disabled_acl_change(&said, &bucket.owner)?;
         return Ok(S3Response::new(PutObjectAclOutput::default()));
     }
     let parties = AclOwners { owner: &object.summary.owner, bucket: &bucket.owner, object: true };

@@ -13,7 +13,7 @@ use holdfast_gateway_protocol::error::{not_implemented, of_route};
 use holdfast_gateway_protocol::header::PLACEMENT;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::{Bucket, BucketState};
-use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
@@ -214,6 +214,9 @@ pub async fn delete(s3: &S3Service, req: S3Request<DeleteBucketInput>) -> S3Resu
             return Err(s3_error!(NoSuchBucket));
         }
         deleted = s3.router.delete_bucket(bucket.name.clone()).await;
+    }
+    if matches!(deleted, Err(RouteError::Root(RootRefusal::BucketNotEmpty))) && bucket.versioning() != Versioning::Off {
+        return Err(s3_error!(BucketNotEmpty, "You must delete all versions in the bucket."));
     }
     deleted.map_err(of_route)?;
     Ok(S3Response::new(DeleteBucketOutput {}))

@@ -3,6 +3,7 @@
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::document_limits::DELETE_KEYS;
 use holdfast_gateway_protocol::error::of_route;
+use holdfast_gateway_protocol::wording;
 use holdfast_gateway_store::ObjectIndex;
 use holdfast_gateway_store::local::unexpected;
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, Write, WriteOutcome};
@@ -139,9 +140,10 @@ pub async fn objects(
                 delete_marker_version_id: deleted.version.filter(|_| deleted.marker).map(|version| version.to_string()),
             }),
             Err(error) => {
+                let reworded = wording::reworded(error.code().as_str(), error.message().unwrap_or_default(), false);
                 output.errors.get_or_insert_default().push(Error {
                     code: Some(error.code().as_str().to_owned()),
-                    message: error.message().map(str::to_owned),
+                    message: reworded.as_deref().or(error.message()).map(str::to_owned),
                     key: Some(object.key),
                     version_id: object.version_id,
                 });

@@ -26,13 +26,16 @@ use crate::call::{Call, CallerIdentity, ObjectName};
 pub(crate) enum Dispatched {
     /// The request is ready for its local handler.
     Local,
-    /// A remote has executed the request.
+    /// A remote has executed the request, or the server executes its extension and gets back its body.
     Proxied(Response<s3s::Body>),
 }
 
 impl S3Service {
     pub(crate) async fn dispatch(&self, call: &Arc<Call>, mut request: RoutedRequest<'_>) -> S3Result<Dispatched> {
         let ObjectName { bucket: name, key, .. } = &call.permit()?.intent().target;
+        if call.extension.is_some() {
+            return Ok(Dispatched::Proxied(request.take_body().handed_back()));
+        }
         // The response to a form is built locally, so its handler calls `post_remote` instead.
         if call.operation == Operation::PostObject || OperationSite::of(call.operation) == OperationSite::Local {
             return Ok(Dispatched::Local);

@@ -10,7 +10,7 @@ use holdfast_wire::acl::{Acl, Grant, Grantee, Permission};
 use holdfast_wire::bucket::Bucket;
 use http::StatusCode;
 use s3s::dto::{self, AccessControlPolicy, Type};
-use s3s::{S3Error, S3Result, s3_error};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::S3Service;
 use crate::call::ANONYMOUS;
@@ -218,7 +218,10 @@ pub fn shown(list: &Acl) -> Vec<dto::Grant> {
 /// Rejects a public ACL if the bucket's public access block forbids it.
 pub fn allowed(bucket: &Bucket, list: &Acl) -> S3Result<()> {
     match list.is_public() && PublicAccess::of(bucket).block_public_acls {
-        true => Err(s3_error!(AccessDenied, "The public access block of the bucket does not allow public ACLs")),
+        true => Err(s3_error!(
+            AccessDenied,
+            "Access Denied because public ACLs are blocked by the BlockPublicAcls block public access setting."
+        )),
         false => Ok(()),
     }
 }
@@ -228,6 +231,17 @@ impl S3Service {
     pub(super) fn check_disabled_acl(&self, request: &AclRequest<'_>, owner: &str) -> S3Result<()> {
         let ignored = |name: &&str| self.config.minio.is_some() && CANNED.contains(name);
         AclRequest { canned: request.canned.filter(|name| !ignored(name)), ..*request }.changes_nothing(owner)
+    }
+
+    /// The same for a request whose only purpose is the ACL, which must not succeed without granting anything.
+    pub(super) fn check_disabled_acl_change(&self, request: &AclRequest<'_>, owner: &str) -> S3Result<()> {
+        request.changes_nothing(owner).map_err(|error| match error.code() {
+            S3ErrorCode::AccessControlListNotSupported if self.config.minio.is_some() => s3_error!(
+                NotImplemented,
+                "ACLs other than private are not implemented. Use a bucket policy, for example with `mc anonymous set`."
+            ),
+            _ => error,
+        })
     }
 
     /// Fails unless each id in the list is the canonical id of a user or role that exists.
@@ -287,8 +301,6 @@ impl S3Service {
 
 #[cfg(test)]
 mod tests {
-    use s3s::S3ErrorCode;
-
     use super::*;
 
     const OURS: AclOwners<'_> = AclOwners { owner: "bob", bucket: "ann", object: true };

@@ -1,6 +1,6 @@
 //! The parts of a parsed request that [dispatching](super::dispatch) reads or changes.
 
-use http::{Extensions, HeaderMap, HeaderName, header};
+use http::{Extensions, HeaderMap, HeaderName, Response, header};
 use s3s::TrailingHeaders;
 use s3s::dto::{
     CompleteMultipartUploadInput, CopyObjectInput, CreateMultipartUploadInput, DeleteObjectsInput, PutObjectInput,
@@ -45,6 +45,25 @@ pub struct ClientBody {
     /// The declared length in bytes.
     pub len: Option<i64>,
     pub trailers: Option<TrailingHeaders>,
+}
+
+/// A response extension with the rest of a [`ClientBody`] that is handed back.
+#[derive(Clone)]
+struct BodyFraming(Option<i64>, Option<TrailingHeaders>);
+
+impl ClientBody {
+    /// Wraps the body, with its signature checks, in a response for the server.
+    pub fn handed_back(self) -> Response<s3s::Body> {
+        let mut response = Response::new(self.body.map(s3s::Body::from).unwrap_or_default());
+        response.extensions_mut().insert(BodyFraming(self.len, self.trailers));
+        response
+    }
+
+    /// The inverse of [`handed_back`](Self::handed_back).
+    pub fn of(mut response: Response<s3s::Body>) -> Self {
+        let BodyFraming(len, trailers) = response.extensions_mut().remove().unwrap_or(BodyFraming(None, None));
+        Self { body: Some(response.into_body().into()), len, trailers }
+    }
 }
 
 impl<'a> RoutedRequest<'a> {

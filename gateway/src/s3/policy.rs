@@ -2,8 +2,10 @@
 
 use holdfast_gateway_iam::ownership;
 use holdfast_gateway_iam::ownership::Ownership;
-use holdfast_gateway_iam::policy::{Policy, PolicyKind, public, within_limit};
+use holdfast_gateway_iam::policy::minio::MinioBucketPolicy;
+use holdfast_gateway_iam::policy::{MalformedPolicy, Policy, PolicyKind, public, within_limit};
 use holdfast_gateway_iam::public_access::PublicAccess;
+use holdfast_gateway_protocol::document_limits::POLICY_BYTES;
 use holdfast_gateway_protocol::error::custom;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::Document;
@@ -33,18 +35,38 @@ fn done<T: Default>() -> S3Response<T> {
 pub async fn put(s3: &S3Service, req: S3Request<PutBucketPolicyInput>) -> S3Result<S3Response<PutBucketPolicyOutput>> {
     let input = req.input;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
-    let text = within_limit(input.policy);
-    let policy =
-        Policy::parse_replacing(&text, PolicyKind::Bucket, bucket.name.as_str(), bucket.document(Document::Policy))
-            .map_err(|error| custom("MalformedPolicy", StatusCode::BAD_REQUEST, error.to_string()))?;
+    let parse = |text: &str| {
+        Policy::parse_replacing(text, PolicyKind::Bucket, bucket.name.as_str(), bucket.document(Document::Policy))
+    };
+    let mut text = within_limit(input.policy);
+    let mut parsed = parse(&text);
+    if parsed.is_err() && s3.config.minio.is_some() && text.len() <= POLICY_BYTES {
+        match MinioBucketPolicy::of(&text) {
+            Some(MinioBucketPolicy::Empty) => {
+                s3.store_document(&bucket, Document::Policy, None).await?;
+                return Ok(done());
+            }
+            Some(MinioBucketPolicy::Rewritten(rewritten)) => {
+                // A position in the rewritten text would mean nothing to the client.
+                parsed = parse(&rewritten).map_err(|error| MalformedPolicy { place: None, ..error });
+                text = rewritten;
+            }
+            None => {}
+        }
+    }
+    let policy = parsed.map_err(|error| custom("MalformedPolicy", StatusCode::BAD_REQUEST, error.to_string()))?;
     if public::is_public(&policy) && PublicAccess::of(&bucket).block_public_policy {
-        return Err(s3_error!(AccessDenied, "The public access block of the bucket does not allow public policies"));
+        return Err(s3_error!(
+            AccessDenied,
+            "Access Denied because public policies are blocked by the BlockPublicPolicy block public access setting."
+        ));
     }
     s3.store_document(&bucket, Document::Policy, Some(text)).await?;
     Ok(done())
 }
 
-/// Returns the policy exactly as it was uploaded, unless it fitted only without its whitespace.
+/// Returns the policy exactly as it was uploaded, unless it fitted only without its whitespace, or was valid only in
+/// MinIO.
 pub async fn get(s3: &S3Service, req: S3Request<GetBucketPolicyInput>) -> S3Result<S3Response<GetBucketPolicyOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
     let policy = bucket.document(Document::Policy).ok_or_else(|| MissingConfiguration::Policy.error())?.to_owned();
@@ -60,13 +82,14 @@ pub async fn delete(
     Ok(S3Response::new(DeleteBucketPolicyOutput::default()))
 }
 
-/// Reports whether the bucket policy is public.
+/// Reports whether the bucket policy is public. MinIO's answer for a bucket without one is that it is not.
 pub async fn status(
     s3: &S3Service,
     req: S3Request<GetBucketPolicyStatusInput>,
 ) -> S3Result<S3Response<GetBucketPolicyStatusOutput>> {
     let bucket = s3.bucket_now(&req.input.bucket, req.input.expected_bucket_owner.as_deref()).await?;
-    let text = bucket.document(Document::Policy).ok_or_else(|| MissingConfiguration::Policy.error())?;
+    let text = bucket.document(Document::Policy).or(s3.config.minio.as_ref().map(|_| ""));
+    let text = text.ok_or_else(|| MissingConfiguration::Policy.error())?;
     // A policy that cannot be parsed grants no access.
     let is_public = Policy::bucket(text, bucket.name.as_str()).is_ok_and(|policy| public::is_public(&policy));
     let policy_status = Some(PolicyStatus { is_public: Some(is_public) });

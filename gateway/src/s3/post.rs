@@ -6,10 +6,10 @@ use holdfast_gateway_protocol::error_xml::element;
 use holdfast_gateway_protocol::xml::writing;
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{ETag, PostObjectInput, PostObjectOutput, PutObjectInput, PutObjectOutput};
-use s3s::{S3Request, S3Response, S3Result};
+use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result};
 
 use super::{ResponseDocument, ResponseStatus, S3Service, complete, put};
-use crate::call::Call;
+use crate::call::{Call, LargeFormFile};
 
 /// Moves the listed fields of a form upload into a `PutObjectInput`.
 macro_rules! without_form {
@@ -86,7 +86,19 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PostObjectInput>) -> S3Re
     let redirects = req.input.success_action_redirect.is_some();
     let created = asks_for_document(&req) && !redirects;
     let names = created.then(|| (req.input.bucket.clone(), req.input.key.clone()));
-    let put = match s3.post_remote(&mut req).await? {
+    if let Some(LargeFormFile { body, max_len }) = Call::of(&req.extensions).and_then(|call| call.take_form_file()) {
+        (req.input.body, req.input.content_length) = (Some(body.into()), i64::try_from(max_len).ok());
+        req.extensions.insert(put::MayBeShorter);
+    }
+    let is_large = req.extensions.get::<put::MayBeShorter>().is_some();
+    let advise = |mut error: S3Error| {
+        // A remote store must be told the length before the first byte.
+        if is_large && *error.code() == S3ErrorCode::IncompleteBody {
+            error.set_message("In a remote bucket, a file of more than 1 MiB must be the last field of its form.");
+        }
+        error
+    };
+    let put = match s3.post_remote(&mut req).await.map_err(advise)? {
         Some(put) => put,
         None => put::object(s3, req.map_input(put_input)).await?,
     };

@@ -2,7 +2,6 @@
 
 use holdfast_gateway_protocol::body::{Intake, IntakeError};
 use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
-use holdfast_gateway_protocol::error::not_implemented;
 use holdfast_gateway_store::BYTES_MAX;
 use holdfast_gateway_store::local::{NewObject, unexpected};
 use holdfast_wire::request::WriteOutcome;
@@ -18,12 +17,16 @@ use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
 use crate::auth::key_use::key_user;
 
+/// A request extension: the content length is only an upper limit.
+#[derive(Clone, Copy)]
+pub struct MayBeShorter;
+
 pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Result<S3Response<PutObjectOutput>> {
     let input = &mut req.input;
     let modes = modes(&req.headers)?;
     let key = key(std::mem::take(&mut input.key))?;
     if input.write_offset_bytes.is_some() {
-        return Err(not_implemented("Appending to objects"));
+        return Err(s3_error!(NotImplemented, "Appending to objects is not implemented. Upload the whole object."));
     }
     let mut attributes = raw_attributes!(input).check()?;
     let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
@@ -35,7 +38,8 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PutObjectInput>) -> S3Res
     attributes.acl = acl;
 
     let claim = ChecksumClaim::new(input.content_md5.as_deref(), &claimed_checksums!(input), &req.headers)?;
-    let intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
+    let mut intake = client_body(input.body.take(), input.content_length, claim, req.trailing_headers.take())?;
+    intake.may_be_shorter = req.extensions.get::<MayBeShorter>().is_some();
     let expires = ExpiryInputs::of(&bucket, intake.len, &attributes.tags);
     let new = NewObject { key: &key, condition, owner, attributes };
     let wanted = wanted.with_bucket_key(&bucket, input.bucket_key_enabled)?;

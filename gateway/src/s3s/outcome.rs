@@ -15,7 +15,7 @@ use crate::call::Call;
 pub enum Outcome {
     /// s3s has written the response, which may be an error.
     Local(Response<Body>),
-    /// A remote has executed the request.
+    /// A remote has executed the request, or the request has an extension of MinIO and this is its body.
     Proxied(Response<Body>),
 }
 

@@ -24,7 +24,8 @@ pub struct Routes {
     pub domains: Domains,
 }
 
-fn non_ascii<'a>(headers: &'a HeaderMap, name: &http::HeaderName) -> Option<&'a str> {
+/// The value of a header, if it is UTF-8 that s3s cannot parse.
+pub fn non_ascii<'a>(headers: &'a HeaderMap, name: &http::HeaderName) -> Option<&'a str> {
     std::str::from_utf8(headers.get(name)?.as_bytes()).ok().filter(|text| !text.is_ascii())
 }
 

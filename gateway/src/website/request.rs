@@ -5,6 +5,7 @@ use holdfast_gateway_protocol::document::website::location;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Uri, header};
 
+use crate::http::RevealsAbsence;
 use crate::minio::RESERVED_BUCKET;
 
 /// The headers that describe the visitor to policies, CORS rules and traces.
@@ -33,6 +34,7 @@ pub fn head(visitor: &Parts, method: Method, uri: Uri, further: &[&'static str])
     let (mut parts, ()) = Request::new(()).into_parts();
     (parts.method, parts.uri, parts.version) = (method, uri, visitor.version);
     parts.headers.insert(header::HOST, HOST);
+    parts.extensions.insert(RevealsAbsence);
     for &name in VISITOR.iter().chain(further) {
         for value in visitor.headers.get_all(name) {
             parts.headers.append(name, value.clone());

@@ -6,6 +6,7 @@ use futures::stream::BoxStream;
 use holdfast_cluster::router::RequestModes;
 use holdfast_gateway_protocol::body::Intake;
 use holdfast_gateway_protocol::checksum;
+use holdfast_gateway_protocol::minio_extension::{EXTRACT_ARCHIVE, extracts};
 use holdfast_wire::encryption::{KmsChoice, SealedBy};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{ObjectKey, VersionId};
@@ -272,7 +273,8 @@ pub fn tagging_header(tags: &[(String, String)]) -> String {
     tags.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value))).collect::<Vec<_>>().join("&")
 }
 
-/// The request headers that set an object's system headers, metadata, tags and storage class.
+/// The request headers that set an object's system headers, metadata, tags and storage class. The mark of an archive is
+/// left out, because MinIO would extract the object instead of storing it.
 pub fn request_headers(attributes: &Attributes) -> Vec<(String, String)> {
     let Attributes { headers, metadata, tags, storage_class, .. } = attributes;
     let tagging = (!tags.is_empty()).then(|| tagging_header(tags));
@@ -288,5 +290,6 @@ pub fn request_headers(attributes: &Attributes) -> Vec<(String, String)> {
         ("x-amz-tagging", &tagging),
     ];
     let system = system.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value.clone()?)));
-    system.chain(metadata.iter().map(|(name, value)| (format!("x-amz-meta-{name}"), value.clone()))).collect()
+    let metadata = metadata.iter().map(|(name, value)| (format!("x-amz-meta-{name}"), value.clone()));
+    system.chain(metadata.filter(|(name, value)| name != EXTRACT_ARCHIVE || !extracts(value))).collect()
 }

@@ -67,6 +67,28 @@ fn header<'a>(answer: &'a Response<String>, name: &str) -> Option<&'a str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fields_after_the_file_change_nothing() {
+    let env = vec![("HOLDFAST_ENCRYPTION_KEYS".to_owned(), format!("now:{}", STANDARD.encode([7; 32])))];
+    on_cluster(Options { env, ..Options::default() }, async |cluster| {
+        done(cluster, Call::bucket(Method::PUT, BUCKET)).await?;
+        let field = |name| format!("\r\n--edge\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\nlate");
+        let later = ["key", "acl", "policy", "x-amz-meta-late"].map(field).concat();
+        let encrypted = [("key", "k"), ("x-amz-server-side-encryption", "AES256")];
+        // A small file is read whole. A large one is streamed, and may end where a chunk of the encryption ends.
+        for (len, fields) in
+            [(5, &encrypted[..1]), (1_500_000, &encrypted[..1]), (1_500_001, &encrypted[..]), (2 << 20, &encrypted[..])]
+        {
+            let file = "f".repeat(len);
+            is(&post(cluster, Some(cluster.keys()), fields, &format!("{file}{later}")).await?, 204, "")?;
+            let stored = done(cluster, get("k")).await?;
+            must(stored.body == file && stored.header("x-amz-meta-late").is_none(), format!("{:?}", stored.headers))?;
+        }
+        must(call(cluster, cluster.keys(), get("late")).await?.status == 404, "a later field named the key")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn form_fields_support_the_same_options_as_headers() {
     let ring = format!("now:{}", STANDARD.encode([7; 32]));
     let env = vec![

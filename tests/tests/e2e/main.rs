@@ -39,6 +39,7 @@ mod machines;
 mod mc_admin;
 mod members;
 mod migrate;
+mod minio_extensions;
 mod minio_mode;
 mod network;
 mod object_store;

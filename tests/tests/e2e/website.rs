@@ -17,7 +17,7 @@ const WEBSITE: &str = "<WebsiteConfiguration><IndexDocument><Suffix>index.html</
     <RoutingRule><Condition><KeyPrefixEquals>old/</KeyPrefixEquals></Condition>\
     <Redirect><ReplaceKeyPrefixWith>docs/</ReplaceKeyPrefixWith></Redirect></RoutingRule>\
     <RoutingRule><Condition><KeyPrefixEquals>img/</KeyPrefixEquals>\
-    <HttpErrorCodeReturnedEquals>403</HttpErrorCodeReturnedEquals></Condition>\
+    <HttpErrorCodeReturnedEquals>404</HttpErrorCodeReturnedEquals></Condition>\
     <Redirect><HostName>origin.test</HostName><HttpRedirectCode>307</HttpRedirectCode></Redirect></RoutingRule>\
     </RoutingRules></WebsiteConfiguration>";
 const CORS: &str = "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod>\
@@ -119,7 +119,7 @@ async fn pages_and_redirects(web: &mut Raw) -> Test {
         (get("/moved").header("if-none-match", "*"), 301, "/docs/"),
         (get("/old/a%20b"), 301, "http://site.localhost/docs/a%20b"),
         (get("/img/a"), 307, "http://origin.test/img/a"),
-        (get("/missing").header("range", "bytes=0-1"), 403, "page error.html"),
+        (get("/missing").header("range", "bytes=0-1"), 404, "page error.html"),
         (visit(Method::GET, "www.example.test", "/%3Cb%3E"), 403, "Key: &lt;b&gt;"),
         (visit(Method::GET, "plain.localhost", "/"), 404, "NoSuchWebsiteConfiguration"),
         (visit(Method::GET, "absent.localhost", "/"), 404, "NoSuchBucket"),
@@ -133,7 +133,8 @@ async fn only_anonymous_reads(web: &mut Raw) -> Test {
     let as_root = |call| Call { signing: Signing::Header, ..call };
     for (call, status, text) in [
         (get("/private/"), 403, "page error.html"),
-        (get("/private"), 403, "page error.html"),
+        (get("/private/missing"), 403, "page error.html"),
+        (get("/private"), 404, "page error.html"),
         (get("/private/").header("referer", "http://friend.test/"), 200, "page private/index.html"),
         (as_root(visit(Method::GET, "www.example.test", "/")), 403, "AccessDenied"),
         (as_root(visit(Method::DELETE, HOST, "/index.html")), 405, "MethodNotAllowed"),

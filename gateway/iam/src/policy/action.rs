@@ -5,6 +5,9 @@
 /// use: none applies to a new bucket, and older gateways could not load it.
 pub const TAG_RESOURCE: &str = "s3:TagResource";
 
+/// MinIO's action for deleting a bucket with its contents. Bucket policies cannot name it either.
+pub const FORCE_DELETE_BUCKET: &str = "s3:ForceDeleteBucket";
+
 /// The kind of resource that an action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActionLevel {

@@ -18,6 +18,7 @@ pub mod evaluate;
 mod json;
 pub mod keys;
 pub mod kms;
+pub mod minio;
 mod parse;
 pub mod pattern;
 pub mod position;

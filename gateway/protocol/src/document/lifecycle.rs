@@ -14,19 +14,24 @@ use time::OffsetDateTime;
 use crate::document::tags;
 use crate::document_limits::{RULE_ID_CHARS, RULE_PREFIX_BYTES, RULES};
 use crate::error::not_implemented;
+use crate::xml::malformed_because as malformed;
 
 /// Maximum value of `NewerNoncurrentVersions`.
 const NEWER_MAX: i32 = 100;
 
-fn malformed() -> S3Error {
-    s3_error!(MalformedXML)
+/// Whose rules for a valid configuration apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LifecycleDialect {
+    Aws,
+    /// A rule needs no filter or may have a prefix beside it, and may keep the newest versions whatever their age.
+    Minio,
 }
 
 /// Validates a number of days, which must be at least 1.
 fn days(days: i32, what: &str) -> S3Result<u32> {
     match u32::try_from(days) {
         Ok(days @ 1..) => Ok(days),
-        _ => Err(s3_error!(InvalidArgument, "'{what}' must be a positive integer")),
+        _ => Err(s3_error!(InvalidArgument, "{what} action must be a positive integer")),
     }
 }
 
@@ -35,15 +40,26 @@ fn size(bytes: Option<i64>) -> S3Result<Option<u64>> {
     bytes.map_err(|_| s3_error!(InvalidArgument, "The object size must not be negative"))
 }
 
-fn filter(rule: &mut LifecycleRule) -> S3Result<(RuleFilter, FilterForm)> {
+fn filter(rule: &mut LifecycleRule, dialect: LifecycleDialect) -> S3Result<(RuleFilter, FilterForm)> {
+    let both = || s3_error!(InvalidRequest, "Filter and Prefix cannot both be used in a rule");
     match (rule.prefix.take(), rule.filter.take()) {
+        (None, None) if dialect == LifecycleDialect::Minio => Ok((RuleFilter::default(), FilterForm::Filter)),
+        (Some(prefix), Some(filter)) if dialect == LifecycleDialect::Minio => {
+            let mut filter = of_filter(filter)?;
+            match filter.prefix.take().filter(|own| !own.is_empty()) {
+                Some(_) if !prefix.is_empty() => return Err(both()),
+                own => filter.prefix = own.or(Some(prefix)),
+            }
+            let is_alone = filter.tags.is_empty() && filter.greater_than.or(filter.less_than).is_none();
+            Ok((filter, if is_alone { FilterForm::Filter } else { FilterForm::And }))
+        }
         (prefix @ Some(_), None) => Ok((RuleFilter { prefix, ..RuleFilter::default() }, FilterForm::Prefix)),
         (None, Some(filter)) => {
             let form = if filter.and.is_some() { FilterForm::And } else { FilterForm::Filter };
             Ok((of_filter(filter)?, form))
         }
-        (None, None) => Err(malformed()),
-        (Some(_), Some(_)) => Err(s3_error!(InvalidRequest, "Filter and Prefix cannot both be used in a rule")),
+        (None, None) => Err(malformed("a rule needs a Filter, which is empty for the whole bucket")),
+        (Some(_), Some(_)) => Err(both()),
     }
 }
 
@@ -56,7 +72,7 @@ fn of_filter(filter: LifecycleRuleFilter) -> S3Result<RuleFilter> {
         filter.and.is_some(),
     ];
     if count.into_iter().filter(|there| *there).count() > 1 {
-        return Err(malformed());
+        return Err(malformed("several conditions of a Filter must be inside And"));
     }
     let and = filter.and.unwrap_or_default();
     let tags = tags::of_object(and.tags.unwrap_or_default().into_iter().chain(filter.tag).collect())?;
@@ -81,28 +97,37 @@ fn midnight(date: Timestamp) -> S3Result<u64> {
 fn of_expiration(expiration: Option<LifecycleExpiration>) -> S3Result<(Option<Expiration>, bool)> {
     let Some(expiration) = expiration else { return Ok((None, false)) };
     match (expiration.days, expiration.date, expiration.expired_object_delete_marker) {
-        (Some(count), None, None) => Ok((Some(Expiration::Days(days(count, "Days")?)), false)),
+        (Some(count), None, None) => Ok((Some(Expiration::Days(days(count, "'Days' for Expiration")?)), false)),
         (None, Some(date), None) => Ok((Some(Expiration::At(midnight(date)?)), false)),
         (None, None, Some(markers)) => Ok((None, markers)),
-        _ => Err(malformed()),
+        _ => Err(malformed("Expiration needs exactly one of Days, Date and ExpiredObjectDeleteMarker")),
     }
 }
 
-fn of_noncurrent(expiration: Option<NoncurrentVersionExpiration>) -> S3Result<Option<Noncurrent>> {
+fn of_noncurrent(
+    expiration: Option<NoncurrentVersionExpiration>,
+    dialect: LifecycleDialect,
+) -> S3Result<Option<Noncurrent>> {
     let Some(expiration) = expiration else { return Ok(None) };
-    let count = expiration.noncurrent_days.ok_or_else(malformed)?;
+    let is_minio = dialect == LifecycleDialect::Minio;
     let newer = match expiration.newer_noncurrent_versions {
         None => 0,
+        Some(0) if is_minio => 0,
         Some(newer @ 1..=NEWER_MAX) => newer.unsigned_abs(),
         Some(_) => {
             let message = "'NewerNoncurrentVersions' must be between 1 and 100";
             return Err(S3Error::with_message(s3s::S3ErrorCode::InvalidArgument, message));
         }
     };
-    Ok(Some(Noncurrent { days: days(count, "NoncurrentDays")?, newer }))
+    let days = match expiration.noncurrent_days {
+        Some(count) => days(count, "'NoncurrentDays' for NoncurrentVersionExpiration")?,
+        None if is_minio && newer > 0 => 0,
+        None => return Err(malformed("NoncurrentVersionExpiration needs NoncurrentDays")),
+    };
+    Ok(Some(Noncurrent { days, newer }))
 }
 
-fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
+fn of_rule(mut rule: LifecycleRule, number: usize, dialect: LifecycleDialect) -> S3Result<Rule> {
     // Report invalid input before unsupported features.
     for date in rule.transitions.iter().flatten().filter_map(|transition| transition.date.clone()) {
         midnight(date)?;
@@ -115,20 +140,21 @@ fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
     let enabled = match rule.status.as_str() {
         ExpirationStatus::ENABLED => true,
         ExpirationStatus::DISABLED => false,
-        _ => return Err(malformed()),
+        _ => return Err(malformed("the Status of a rule must be Enabled or Disabled")),
     };
-    let (filter, form) = filter(&mut rule)?;
+    let (filter, form) = filter(&mut rule, dialect)?;
     if filter.prefix.as_ref().is_some_and(|prefix| prefix.len() > RULE_PREFIX_BYTES) {
         return Err(s3_error!(InvalidRequest, "A prefix can have at most {RULE_PREFIX_BYTES} bytes"));
     }
     let (expiration, expired_markers) = of_expiration(rule.expiration.take())?;
-    let noncurrent = of_noncurrent(rule.noncurrent_version_expiration.take())?;
+    let noncurrent = of_noncurrent(rule.noncurrent_version_expiration.take(), dialect)?;
     let abort = rule.abort_incomplete_multipart_upload.take();
     let abort_uploads = match abort {
         None => None,
         Some(abort) => {
-            let count = abort.days_after_initiation.ok_or_else(malformed)?;
-            Some(days(count, "DaysAfterInitiation")?)
+            let count = abort.days_after_initiation;
+            let count = count.ok_or_else(|| malformed("AbortIncompleteMultipartUpload needs DaysAfterInitiation"))?;
+            Some(days(count, "'DaysAfterInitiation' for AbortIncompleteMultipartUpload")?)
         }
     };
     if expiration.is_none() && !expired_markers && noncurrent.is_none() && abort_uploads.is_none() {
@@ -155,13 +181,27 @@ fn of_rule(mut rule: LifecycleRule, number: usize) -> S3Result<Rule> {
 
 /// Validates a configuration and converts it to the form that shards execute.
 pub fn of_rules(rules: Vec<LifecycleRule>, day_ms: u64, size_varies: bool) -> S3Result<Lifecycle> {
+    of_rules_in(LifecycleDialect::Aws, rules, day_ms, size_varies)
+}
+
+/// Like [`of_rules`], in either dialect.
+pub fn of_rules_in(
+    dialect: LifecycleDialect,
+    rules: Vec<LifecycleRule>,
+    day_ms: u64,
+    size_varies: bool,
+) -> S3Result<Lifecycle> {
     if rules.len() > RULES {
         return Err(crate::xml::too_many(RULES, "rules"));
     }
     if rules.is_empty() {
-        return Err(malformed());
+        return Err(malformed("the configuration needs at least one Rule"));
     }
-    let rules = rules.into_iter().zip(1..).map(|(rule, number)| of_rule(rule, number)).collect::<S3Result<Vec<_>>>()?;
+    let rules = rules
+        .into_iter()
+        .zip(1..)
+        .map(|(rule, number)| of_rule(rule, number, dialect))
+        .collect::<S3Result<Vec<_>>>()?;
     let mut ids = BTreeSet::new();
     if !rules.iter().all(|rule| ids.insert(rule.id.as_str())) {
         return Err(s3_error!(InvalidArgument, "Rule ID must be unique. Found same ID for more than one rule"));
@@ -216,7 +256,7 @@ pub fn shown(rule: &Rule) -> LifecycleRule {
         id: Some(rule.id.clone()),
         noncurrent_version_expiration: rule.noncurrent.map(|noncurrent| NoncurrentVersionExpiration {
             newer_noncurrent_versions: Some(noncurrent.newer).filter(|newer| *newer > 0).and_then(count),
-            noncurrent_days: count(noncurrent.days),
+            noncurrent_days: Some(noncurrent.days).filter(|days| *days > 0).and_then(count),
         }),
         noncurrent_version_transitions: None,
         prefix: rule.filter.prefix.clone().filter(|_| rule.form == FilterForm::Prefix),
@@ -304,6 +344,25 @@ mod tests {
         ];
         let lifecycle = of_rules(all.clone(), DAY_MS, false).unwrap();
         assert_eq!(lifecycle.rules.iter().map(shown).collect::<Vec<_>>(), all);
+    }
+
+    #[test]
+    fn minio_needs_neither_a_filter_nor_an_age() {
+        let keep = NoncurrentVersionExpiration { newer_noncurrent_versions: Some(3), noncurrent_days: None };
+        let by_count = LifecycleRule { noncurrent_version_expiration: Some(keep), ..rule("a") };
+        let unfiltered = LifecycleRule { filter: None, ..rule("a") };
+        let of = |dialect, rule: &LifecycleRule| of_rules_in(dialect, vec![rule.clone()], DAY_MS, false);
+        for (rule, missing) in [(&by_count, "needs NoncurrentDays"), (&unfiltered, "needs a Filter")] {
+            assert!(of(LifecycleDialect::Aws, rule).unwrap_err().message().unwrap().contains(missing));
+        }
+        let read = |rule: &LifecycleRule| of(LifecycleDialect::Minio, rule).map(|all| all.rules[0].clone());
+        assert_eq!(read(&by_count).unwrap().noncurrent, Some(Noncurrent { days: 0, newer: 3 }));
+        assert_eq!(shown(&read(&by_count).unwrap()), by_count);
+        assert_eq!(read(&unfiltered).unwrap().filter, RuleFilter::default());
+        let beside = LifecycleRule { prefix: Some("b/".to_owned()), ..rule("a") };
+        assert!(read(&beside).is_err());
+        let beside_empty = LifecycleRule { filter: Some(LifecycleRuleFilter::default()), ..beside };
+        assert_eq!(read(&beside_empty).unwrap().filter.prefix.as_deref(), Some("b/"));
     }
 
     #[test]

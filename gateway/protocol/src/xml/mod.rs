@@ -23,6 +23,7 @@ use s3s::{S3Error, s3_error};
 use self::schema::Schema;
 use crate::document_limits::{BodyLimit, COMPLETION_PARTS};
 use crate::error_xml;
+use crate::minio_extension::{self, Place};
 use crate::operation::Operation;
 use crate::refusal::{GuardRefusal, RefusalCause};
 
@@ -33,6 +34,11 @@ pub const MALFORMED: &str = "The XML you provided was not well-formed or did not
 pub fn too_many(max: usize, what: &'static str) -> S3Error {
     let limit = shape::XmlLimitExceeded { max, what };
     s3_error!(MalformedXML, "{MALFORMED}: {limit}")
+}
+
+/// The error for a document that S3 calls malformed, followed by the reason.
+pub fn malformed_because(reason: &str) -> S3Error {
+    s3_error!(MalformedXML, "{MALFORMED}: {reason}")
 }
 
 /// Normalizes the document of `operation` for s3s, or rejects it.
@@ -105,6 +111,9 @@ fn refused(text: &str, error: reading::XmlReadError) -> GuardRefusal {
             }
         }
         reading::XmlReadError::Unknown(element) => {
+            if let Err(with_advice) = minio_extension::check(Place::Element, &element, "true") {
+                return with_advice;
+            }
             let message = format!("The element {element} implies functionality that is not implemented.");
             GuardRefusal { message: message.into(), ..GuardRefusal::not_implemented(RefusalCause::Document) }
                 .with("Element", element)

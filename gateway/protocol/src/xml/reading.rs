@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use roxmltree::{Document, Node, NodeType, ParsingOptions};
 
 use super::schema::SchemaElement;
+use crate::minio_extension::{self, Place};
 
 /// The namespace of `xsi:type`, the only attribute in S3 documents.
 const INSTANCE: &str = "http://www.w3.org/2001/XMLSchema-instance";
@@ -30,10 +31,12 @@ pub fn plain(text: &str, known: &'static [SchemaElement]) -> Result<String, XmlR
     let mut node = root;
     // Iterative rather than recursive, because deep documents could overflow the stack.
     loop {
-        writer.enter(&node)?;
-        let mut next = node.first_child();
+        let mut is_kept = writer.enter(&node)?;
+        let mut next = node.first_child().filter(|_| is_kept);
         while next.is_none() {
-            writer.leave(&node);
+            if std::mem::replace(&mut is_kept, true) {
+                writer.leave(&node);
+            }
             next = node.next_sibling().filter(|_| node != root);
             match (next, node.parent().filter(|_| node != root)) {
                 (None, Some(parent)) => node = parent,
@@ -64,14 +67,23 @@ struct NormalizedXmlWriter<'a> {
 }
 
 impl<'a> NormalizedXmlWriter<'a> {
-    fn enter(&mut self, node: &Node<'a, '_>) -> Result<(), XmlReadError> {
+    /// Returns `false` for an element of MinIO that has no effect, which is left out with its content.
+    fn enter(&mut self, node: &Node<'a, '_>) -> Result<bool, XmlReadError> {
         match node.node_type() {
             NodeType::Element => {
                 let name = node.tag_name().name();
                 let within = match self.open.last() {
                     None => self.known,
-                    Some((these, _)) => SchemaElement::within(these, name)
-                        .ok_or_else(|| XmlReadError::Unknown(path(&self.open, name)))?,
+                    Some((these, _)) => match SchemaElement::within(these, name) {
+                        Some(within) => within,
+                        None => {
+                            let path = path(&self.open, name);
+                            let text: String =
+                                node.descendants().filter(Node::is_text).filter_map(|it| it.text()).collect();
+                            let is_idle = minio_extension::check(Place::Element, &path, &text) == Ok(true);
+                            return if is_idle { Ok(false) } else { Err(XmlReadError::Unknown(path)) };
+                        }
+                    },
                 };
                 self.open.push((within, name));
                 start(&mut self.xml, node);
@@ -79,7 +91,7 @@ impl<'a> NormalizedXmlWriter<'a> {
             NodeType::Text => escape(&mut self.xml, node.text().unwrap_or_default()),
             NodeType::Root | NodeType::PI | NodeType::Comment => {}
         }
-        Ok(())
+        Ok(true)
     }
 
     fn leave(&mut self, node: &Node<'a, '_>) {

@@ -115,7 +115,16 @@ async fn elements(
     let needs_key = object.detail.seal.as_ref().is_some_and(|seal| seal.by == SealedBy::Customer);
     if read && !needs_key {
         xml.push_str("<UserMetadata>");
-        object.detail.headers.content_type.iter().for_each(|kind| element(&mut xml, "content-type", kind));
+        let headers = &object.detail.headers;
+        for (name, value) in [
+            ("cache-control", &headers.cache_control),
+            ("content-disposition", &headers.content_disposition),
+            ("content-encoding", &headers.content_encoding),
+            ("content-language", &headers.content_language),
+            ("content-type", &headers.content_type),
+        ] {
+            value.iter().for_each(|value| element(&mut xml, name, value));
+        }
         if let Some(method) = object.detail.seal.as_ref().and_then(|seal| encryption::method(&seal.by)) {
             element(&mut xml, "X-Amz-Server-Side-Encryption", method.as_str());
         }

@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod defaults;
+pub mod extension;
 pub mod health;
 pub mod listing;
 pub mod replication;

@@ -5,6 +5,17 @@ use holdfast_wire::configuration::Document;
 use super::*;
 
 #[tokio::test]
+async fn the_holder_of_a_presigned_url_cannot_make_its_delete_a_forced_one() {
+    let harness = Harness::plain().await;
+    let request = || harness.request("DELETE", "/bucket/dir");
+    for signed in [request().presign(60), request().sign()] {
+        let answer = harness.send(&signed.header("x-minio-force-delete", "true")).await;
+        assert_eq!((answer.status, answer.element("HeadersNotSigned").as_deref()), (403, Some("x-minio-force-delete")));
+    }
+    assert_eq!(harness.fake.calls(), 0);
+}
+
+#[tokio::test]
 async fn every_response_carries_the_ids_and_every_error_names_them() {
     let harness = Harness::plain().await;
     harness.fake.put("key", "value");

@@ -1,6 +1,6 @@
 //! Lifecycle configuration operations and the `x-amz-expiration` header.
 
-use holdfast_gateway_protocol::document::lifecycle::{of_rules, shown, size_varies, smallest};
+use holdfast_gateway_protocol::document::lifecycle::{LifecycleDialect, of_rules_in, shown, size_varies, smallest};
 use holdfast_gateway_protocol::error::of_route;
 use holdfast_gateway_protocol::header::http_date;
 use holdfast_wire::bucket::Bucket;
@@ -53,7 +53,8 @@ pub async fn put(
     let input = req.input;
     let rules = input.lifecycle_configuration.map(|configuration| configuration.rules).unwrap_or_default();
     let size_varies = size_varies(input.transition_default_minimum_object_size.as_ref())?;
-    let lifecycle = of_rules(rules, s3.config.lifecycle_day_ms, size_varies)?;
+    let dialect = if s3.config.minio.is_some() { LifecycleDialect::Minio } else { LifecycleDialect::Aws };
+    let lifecycle = of_rules_in(dialect, rules, s3.config.lifecycle_day_ms, size_varies)?;
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     s3.router.change_bucket(bucket.name.clone(), BucketChange::Lifecycle(Some(lifecycle))).await.map_err(of_route)?;
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput {

@@ -55,7 +55,7 @@ pub fn folder(
     url: RequestedUrl<'_>,
     status: StatusCode,
 ) -> Option<(String, Redirection)> {
-    // A missing key is 403 for a visitor who may not list the bucket.
+    // A missing key is 403 if only ACLs, or a policy for the keys below it, make the folder public.
     if is_folder(url.key) || !matches!(status, StatusCode::FORBIDDEN | StatusCode::NOT_FOUND) {
         return None;
     }

@@ -31,4 +31,4 @@ pub use key_id::key_name;
 pub use key_use::{KeyAction, KeyUse};
 pub use master_keys::{KeyRing, KeyRingError};
 pub use provider::{KeyProvider, KeyProviderError};
-pub use stream::{open, seal, seal_stream};
+pub use stream::{open, seal, seal_stream, seal_to_end};

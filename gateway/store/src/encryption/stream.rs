@@ -36,6 +36,32 @@ pub fn seal_stream(
     stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|chunk| (chunk, state))) }).boxed()
 }
 
+/// Encrypts a segment of unknown length as it is streamed. A chunk waits for the next byte, because the last is marked.
+pub fn seal_to_end(
+    key: SegmentKey,
+    plain: BoxStream<'static, Result<Bytes, CallError>>,
+) -> BoxStream<'static, Result<Bytes, CallError>> {
+    stream::try_unfold((key, plain.fuse(), Bytes::new(), 0), |(key, mut plain, mut waiting, number)| async move {
+        let mut chunk = empty_chunk();
+        let is_last = loop {
+            chunk.extend_from_slice(&waiting.split_to(waiting.len().min(CHUNK_LEN - chunk.len())));
+            if !waiting.is_empty() {
+                break false;
+            }
+            match plain.next().await {
+                Some(bytes) => waiting = bytes?,
+                None => break true,
+            }
+        };
+        if chunk.is_empty() {
+            return Ok::<_, CallError>(None);
+        }
+        key.seal(number, is_last, &mut chunk);
+        Ok(Some((chunk.freeze(), (key, plain, waiting, number + 1))))
+    })
+    .boxed()
+}
+
 fn empty_chunk() -> BytesMut {
     BytesMut::with_capacity(CHUNK_LEN + TAG_LEN)
 }

@@ -145,17 +145,22 @@ impl LocalStore {
             return Ok(IngestedBody { body: NewBody::Inline(bytes), received, name_by: None });
         }
         scheduler::heavy();
-        let plain = intake.len;
+        let plain = (!intake.may_be_shorter).then_some(intake.len);
         let (mut stream, verification) = intake.stream();
         if let Some(key) = encryption {
-            stream = encryption::seal_stream(key.segment(), plain, stream);
+            stream = match plain {
+                Some(len) => encryption::seal_stream(key.segment(), len, stream),
+                None => encryption::seal_to_end(key.segment(), stream),
+            };
         }
-        let len = if encryption.is_some() { stored_len(plain) } else { plain };
-        let uploaded = self.router.upload(bucket, key, Body { len: Some(len), stream }).await;
+        let stored = |plain: u64| if encryption.is_some() { stored_len(plain) } else { plain };
+        let uploaded = self.router.upload(bucket, key, Body { len: plain.map(stored), stream }).await;
         match (uploaded, verification.take()) {
-            (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => {
-                Ok(IngestedBody { body: NewBody::Blob { id, len }, received, name_by: Some(name_by) })
-            }
+            (Ok(UploadedBlob { id, name_by }), Some(Ok(received))) => Ok(IngestedBody {
+                body: NewBody::Blob { id, len: stored(received.len) },
+                received,
+                name_by: Some(name_by),
+            }),
             (Ok(UploadedBlob { id, .. }), Some(Err(error))) => {
                 self.reclaim(bucket, key, id);
                 Err(error.into())

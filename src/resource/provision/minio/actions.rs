@@ -1,7 +1,7 @@
 //! Which of MinIO's actions decide each of Holdfast's. The source is the handlers of MinIO RELEASE.2025-01-20.
 
 use holdfast_gateway_iam::policy::action;
-use holdfast_gateway_iam::policy::action::ActionLevel;
+use holdfast_gateway_iam::policy::action::{ActionLevel, FORCE_DELETE_BUCKET};
 use holdfast_gateway_iam::policy::pattern::Pattern;
 use holdfast_gateway_iam::policy::review::enforced_actions;
 
@@ -106,6 +106,12 @@ impl Actions {
         enforced_actions().into_iter().filter_map(named).collect()
     }
 
+    /// The action for a forced delete of a bucket, if the statement lists it. No operation of S3 requires it.
+    pub fn force_delete(&self) -> Option<(&'static str, MinioTarget)> {
+        let is_listed = !self.negated && self.patterns.iter().any(|pattern| pattern == FORCE_DELETE_BUCKET);
+        is_listed.then_some((FORCE_DELETE_BUCKET, MinioTarget::Bucket))
+    }
+
     /// How the statement covers `action` of a service other than S3, if it does.
     pub fn coverage(&self, action: &str) -> Option<Coverage> {
         let (action, patterns) = (action.to_ascii_lowercase(), self.patterns.iter().map(|it| it.to_ascii_lowercase()));
@@ -125,8 +131,11 @@ impl Actions {
 
     /// The listed actions that have no effect in Holdfast, such as those of MinIO's admin API.
     pub fn without_effect(&self) -> impl Iterator<Item = &str> {
-        let is_known =
-            |pattern: &str| action::all().any(|(name, _)| matches(pattern, name)) || pattern.ends_with("BucketCors");
+        let is_known = |pattern: &str| {
+            action::all().any(|(name, _)| matches(pattern, name))
+                || pattern.ends_with("BucketCors")
+                || pattern == FORCE_DELETE_BUCKET
+        };
         self.patterns.iter().map(String::as_str).filter(move |pattern| !self.negated && !is_known(pattern))
     }
 }

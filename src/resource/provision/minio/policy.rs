@@ -133,6 +133,7 @@ impl Output {
             self.deny_services(services::denied(&actions, &arns, negated)?, conditions)?;
         }
         let mut named = if denies { actions.named() } else { Vec::new() };
+        named.extend(actions.force_delete().filter(|_| self.bucket.is_none()));
         if decided.is_empty() && named.is_empty() && !actions.covers("ListAllMyBuckets") {
             return Ok(());
         }
