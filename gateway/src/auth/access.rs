@@ -8,6 +8,7 @@
 
 mod every_key;
 mod inherited_tags;
+mod standby;
 mod standing;
 
 use std::sync::Arc;
@@ -66,6 +67,9 @@ impl AccessChecker {
     /// Identifies the caller of a request whose signature by `access_key` is valid. Refuses it early, before its
     /// document is read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
+        if self.needs_current_rules(call, access_key, bucket) {
+            Box::pin(self.refresh_rules(call, access_key)).await?;
+        }
         let (operation, who) = (call.operation, self.identify(call, access_key).await?);
         let refused = operation.row().support == OperationSupport::Refused;
         if !who.is_root() && (refused || (!call.head.method.is_safe() && is_decided_by_path(operation))) {
@@ -180,7 +184,7 @@ impl AccessChecker {
             None => BucketLookup::Unknown,
         };
         match found {
-            BucketLookup::Found(bucket) => Ok(Some(bucket)),
+            BucketLookup::Found(bucket) => standby::check_not_fenced(who, &bucket).map(|()| Some(bucket)),
             BucketLookup::Missing => Err(S3Error::new(S3ErrorCode::NoSuchBucket)),
             // Without the bucket's policy nothing allows an anonymous request.
             BucketLookup::Unknown if matches!(who, CallerIdentity::Anonymous) => Ok(None),

@@ -4,11 +4,13 @@
 //! not found in it. A revoked key stops working within a second while the root group is reachable. If the copy could
 //! not be refreshed for [`STALE_AFTER`], only the root key has access and everybody else gets a 503. That is therefore
 //! the longest time for which a revoked key can work.
+//!
+//! A fenced site does not learn of revocations, so only the root key and its local identities work there.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_gateway_iam::records;
@@ -17,7 +19,9 @@ use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::Identities;
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::seam::Clock;
+use holdfast_wire::site::SiteLink;
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Error, S3ErrorCode, S3Result};
@@ -44,6 +48,15 @@ pub trait IdentitySource: Send + Sync + 'static {
     /// The identities, if there are newer ones than `known`.
     async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError>;
 
+    /// Like [`newer`](Self::newer), with the link to another site. `site` is the link that the caller has.
+    async fn poll(
+        &self,
+        known: u64,
+        _site: Option<&SiteLink>,
+    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+        Ok((self.newer(known).await?, None))
+    }
+
     /// The cluster that the identities belong to.
     fn cluster(&self) -> Option<ClusterId> {
         None
@@ -53,12 +66,21 @@ pub trait IdentitySource: Send + Sync + 'static {
 #[async_trait::async_trait]
 impl IdentitySource for Router {
     async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        let newer = self.identities(known).await?;
+        self.identities(known).await
+    }
+
+    async fn poll(
+        &self,
+        known: u64,
+        site: Option<&SiteLink>,
+    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+        let (newer, link) = self.identities_and_site(known).await?;
         // A cached bucket policy may still grant something to the removed name, which somebody else can now take.
-        if newer.as_ref().is_some_and(|newer| records::any_removed_since(newer, known)) {
+        let has_removals = newer.as_ref().is_some_and(|newer| records::any_removed_since(newer, known));
+        if has_removals || link.as_ref().map(|link| link.changed) != site.map(|link| link.changed) {
             self.forget_buckets();
         }
-        Ok(newer)
+        Ok((newer, link))
     }
 
     fn cluster(&self) -> Option<ClusterId> {
@@ -74,6 +96,8 @@ pub struct Keyring {
     clock: Arc<dyn Clock>,
     source: Option<Arc<dyn IdentitySource>>,
     directory: ArcSwap<IdentityDirectory>,
+    /// It is stored last, so the directory and the cached buckets are at least as new.
+    site: ArcSwapOption<SiteLink>,
     /// When the copy was last confirmed.
     confirmed: Mutex<Option<Instant>>,
     refreshing: tokio::sync::Mutex<()>,
@@ -122,6 +146,7 @@ impl Keyring {
             clock,
             source,
             directory: ArcSwap::default(),
+            site: ArcSwapOption::empty(),
             confirmed: Mutex::new(None),
             refreshing: tokio::sync::Mutex::new(()),
         }
@@ -142,6 +167,11 @@ impl Keyring {
         self.confirm(Instant::now()).await;
     }
 
+    /// Like [`refresh`](Self::refresh), on behalf of a request. Returns whether the copy is current.
+    pub async fn confirm_now(&self) -> bool {
+        matches!(tokio::time::timeout(REQUEST_TIMEOUT, self.confirm(Instant::now())).await, Ok(None))
+    }
+
     /// Queries the root group for newer identities, unless that has been done since `moment`. Returns the
     /// error of a failed query, after logging it.
     async fn confirm(&self, moment: Instant) -> Option<RouteError> {
@@ -150,9 +180,9 @@ impl Keyring {
         if self.confirmed.lock().is_some_and(|confirmed| confirmed > moment) {
             return None;
         }
-        let asked = Instant::now();
-        match source.newer(self.directory.load().version).await {
-            Ok(newer) => {
+        let (asked, known, site) = (Instant::now(), self.directory.load().version, self.site());
+        match source.poll(known, site.as_deref()).await {
+            Ok((newer, site)) => {
                 if let Some(identities) = newer {
                     let directory = IdentityDirectory {
                         cluster: source.cluster(),
@@ -165,6 +195,7 @@ impl Keyring {
                     );
                     self.directory.store(Arc::new(directory));
                 }
+                self.site.store(site.map(Arc::new));
                 *self.confirmed.lock() = Some(asked);
                 None
             }
@@ -178,6 +209,11 @@ impl Keyring {
     /// The current copy, however old it is.
     pub fn directory(&self) -> Arc<IdentityDirectory> {
         self.directory.load_full()
+    }
+
+    /// The link to another site, as of the last refresh.
+    pub fn site(&self) -> Option<Arc<SiteLink>> {
+        self.site.load_full()
     }
 
     pub fn root(&self) -> &RootKey {
@@ -228,6 +264,17 @@ impl Keyring {
 
     /// Identifies the owner of a verified access key. `token` is the session token that was sent with it.
     pub async fn identify(&self, access_key: &str, token: Option<&str>) -> S3Result<CallerIdentity> {
+        let who = self.owner_of(access_key, token).await?;
+        match self.site.load().as_deref() {
+            Some(site) if site.role == SiteRole::Fenced && is_replicated(site, &who) => Err(S3Error::with_message(
+                S3ErrorCode::AccessDenied,
+                "This site is fenced, so it accepts only the root key and its local identities. Use the other site.",
+            )),
+            _ => Ok(who),
+        }
+    }
+
+    async fn owner_of(&self, access_key: &str, token: Option<&str>) -> S3Result<CallerIdentity> {
         if self.root.is(access_key) {
             no_token(token)?;
             return Ok(CallerIdentity::Root { access_key: self.root.access_key().into() });
@@ -272,6 +319,18 @@ impl Keyring {
 
     fn works(&self, enabled: bool, expires_ms: Option<u64>) -> bool {
         enabled && expires_ms.is_none_or(|at| self.now_ms() < at)
+    }
+}
+
+/// Whether the other site can revoke the caller's access.
+fn is_replicated(site: &SiteLink, who: &CallerIdentity) -> bool {
+    match who {
+        CallerIdentity::Anonymous | CallerIdentity::Root { .. } => false,
+        CallerIdentity::User { name, .. } => !site.scope.is_local(name),
+        CallerIdentity::Session { role, provenance, .. } => {
+            let mut ancestors = provenance.user.iter().chain(&provenance.roles);
+            !site.scope.is_local(role) || ancestors.any(|name| !site.scope.is_local(name))
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use holdfast_gateway_iam::policy::Decision;
 use holdfast_gateway_protocol::error::BadArgument;
+use holdfast_wire::site::SettingsVersion;
 
 use super::ObjectName;
 
@@ -17,6 +18,8 @@ pub struct CallNotes {
     pub source: Option<ObjectName>,
     /// The argument that the operation rejected.
     pub argument: Option<BadArgument>,
+    /// The settings under which a read at a standby site was authorized.
+    pub settings: Option<SettingsVersion>,
 }
 
 /// One action that was denied.

@@ -85,6 +85,10 @@ pub async fn dispatch(
         Ok(None) => {}
         Err(refusal) => return explained(RequestFailure::Refusal(refusal), call, completion, report),
     }
+    let has_read_standby = call.permit().is_ok() && call.notes().settings.is_some();
+    if has_read_standby && !Box::pin(shared.access.rules_have_lasted(call)).await {
+        return refuse(&GuardRefusal::slow_down(RefusalCause::Credentials), completion);
+    }
     match outcome {
         Ok(Outcome::Local(response)) if response.status().is_client_error() || response.status().is_server_error() => {
             let masked =

@@ -1,0 +1,54 @@
+//! Keeps a standby site from serving an object under rules that are older than the object.
+//!
+//! The primary sends an object only after the standby's root group has the settings that preceded it. A gateway caches
+//! those, so it refreshes them before a read, and checks afterwards that they have not changed in between.
+
+use holdfast_gateway_protocol::error::slow_down;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::replication::SiteRole;
+use s3s::S3Result;
+
+use super::{AccessChecker, denied};
+use crate::call::{Call, CallerIdentity};
+
+impl AccessChecker {
+    /// Whether the request may read a bucket that follows another site.
+    pub(super) fn needs_current_rules(&self, call: &Call, access_key: Option<&str>, bucket: &str) -> bool {
+        let Some(site) = self.keyring.site() else { return false };
+        let is_replicated = !bucket.is_empty() && !site.scope.excludes(bucket);
+        site.role == SiteRole::Standby
+            && !site.is_waiting()
+            && (is_replicated || call.head.headers.contains_key("x-amz-copy-source"))
+            && call.operation != Operation::Replicate
+            && !access_key.is_some_and(|key| self.keyring.root().is(key))
+    }
+
+    /// Refreshes the cached rules, and notes their version if the request is a read.
+    pub(super) async fn refresh_rules(&self, call: &Call, access_key: Option<&str>) -> S3Result<()> {
+        let secret = || access_key.and_then(|key| self.keyring.mark(key));
+        let verified_with = secret();
+        // The signature was verified before the refresh. A key that no longer exists is refused later.
+        if !self.keyring.confirm_now().await || secret().is_some_and(|now| Some(now) != verified_with) {
+            return Err(slow_down());
+        }
+        let site = self.keyring.site().filter(|site| site.role == SiteRole::Standby && call.head.method.is_safe());
+        call.notes().settings = site.and_then(|site| site.adopted);
+        Ok(())
+    }
+
+    /// Whether the rules that authorized a read at a standby site were still current after it.
+    pub async fn rules_have_lasted(&self, call: &Call) -> bool {
+        let used = call.notes().settings;
+        self.keyring.confirm_now().await && self.keyring.site().is_none_or(|site| site.adopted == used)
+    }
+}
+
+/// The policy of a fenced copy may have been tightened at the other site.
+pub(super) fn check_not_fenced(who: &CallerIdentity, bucket: &Bucket) -> S3Result<()> {
+    let is_fenced = bucket.configuration.relations.site.is_some() && SiteRole::of(bucket) == Some(SiteRole::Fenced);
+    if is_fenced && !who.is_root() {
+        return Err(denied("This copy of the bucket is fenced, and only the root key has access. Use the other site."));
+    }
+    Ok(())
+}
