@@ -166,11 +166,15 @@ pub enum PlantedBug {
     RejoinKeepsKeys,
     /// A standby site lets its replicated identities and bucket settings be changed.
     StandbyChanges,
+    /// An object is sent to a standby site without waiting for the settings that preceded it.
+    ObjectOvertakes,
+    /// A gateway of a standby site authorizes reads with its cached rules.
+    StandbyCached,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 81] = [
+    pub const ALL: [(&'static str, Self); 83] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -252,6 +256,8 @@ impl PlantedBug {
         ("recreation-missed", Self::RecreationMissed),
         ("rejoin-keeps-keys", Self::RejoinKeepsKeys),
         ("standby-changes", Self::StandbyChanges),
+        ("object-overtakes", Self::ObjectOvertakes),
+        ("standby-cached", Self::StandbyCached),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -119,6 +119,8 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::RecreationMissed
         | PlantedBug::RejoinKeepsKeys
         | PlantedBug::StandbyChanges
+        | PlantedBug::ObjectOvertakes
+        | PlantedBug::StandbyCached
         | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts

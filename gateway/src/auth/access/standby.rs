@@ -6,6 +6,7 @@
 use holdfast_gateway_protocol::error::slow_down;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
 use s3s::S3Result;
 
@@ -19,6 +20,7 @@ impl AccessChecker {
         let is_replicated = !bucket.is_empty() && !site.scope.excludes(bucket);
         site.role == SiteRole::Standby
             && !site.is_waiting()
+            && !PlantedBug::StandbyCached.is_planted()
             && (is_replicated || call.head.headers.contains_key("x-amz-copy-source"))
             && call.operation != Operation::Replicate
             && !access_key.is_some_and(|key| self.keyring.root().is(key))

@@ -108,13 +108,13 @@ impl LinkedBucket {
 
     pub(super) fn meet(&mut self, report: SiteReport) -> Decision {
         self.require(&[SiteRole::Primary, SiteRole::Demoting, SiteRole::Fenced])?;
+        // Only its site knows which bucket is the copy of a member. The era of any other means nothing.
+        if self.is_member() && self.link.partner != Some(report.id) {
+            return Ok(());
+        }
         self.notice(report.era);
         if self.link.role == SiteRole::Fenced {
             self.progress.partner = Some(report);
-            return Ok(());
-        }
-        // Only its site knows whether the other bucket is the copy of a member, and which key may call.
-        if self.is_member() {
             return Ok(());
         }
         if self.link.partner != Some(report.id) {
@@ -123,7 +123,7 @@ impl LinkedBucket {
             self.start_over();
             self.begin_round(PassCause::Gap);
         }
-        if report.partner == Some(self.id) && !report.calls_with.is_empty() {
+        if report.partner == Some(self.id) && !report.calls_with.is_empty() && !self.is_member() {
             self.link.key = report.calls_with;
         }
         Ok(())
