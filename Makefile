@@ -9,6 +9,7 @@
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
 # make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage, Vault and OpenBao (requires micromamba)
 #                        ARGS=outage counts the events that MinIO and Holdfast deliver after crashes
+#                        ARGS=failover switches 100 buckets between two sites of each, and times the pause and a revocation
 # make fix               format the code and apply clippy's fixes
 # make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
 # make manifests-check   validate the rendered manifests: schemas, restricted-v2, references

@@ -55,6 +55,14 @@ def file_with(text):
     return file.name
 
 
+def keep_logs():
+    """Copies the servers' logs to a directory that outlives the run, and returns it."""
+    logs = tempfile.mkdtemp(prefix="holdfast-interop-logs-")
+    for log in HOME.glob("*.log"):
+        shutil.copy(log, logs)
+    return logs
+
+
 def run(*command, status=0, **variables):
     """Checks the exit status of a command. Returns its output, which includes stderr if it has failed."""
     done = subprocess.run(command, env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=TIMEOUT)
@@ -133,12 +141,21 @@ class Holdfast(Store):
         super().__init__(name)
         self.admin, self.ops, self.console, self.peer = free_ports(4)
         self.gateway_of, self.variables = gateway_of, variables
+        self.node, self.peers = "n1", gateway_of.peers if gateway_of else f"n1=127.0.0.1:{self.peer}"
+
+    @classmethod
+    def cluster(cls, name, size, **variables):
+        """Returns the nodes of one cluster."""
+        nodes = {f"n{number}": cls(f"{name}-{number}", **variables) for number in range(1, size + 1)}
+        for node, store in nodes.items():
+            store.node, store.peers = node, ",".join(f"{node}=127.0.0.1:{it.peer}" for node, it in nodes.items())
+        return list(nodes.values())
 
     def start(self):
-        peer = f"127.0.0.1:{(self.gateway_of or self).peer}"
-        server = "server", "--name=n1", "--data=data", f"--peer-address={peer}", f"--peer-listen={peer}"
+        peer = f"127.0.0.1:{self.peer}"
+        server = "server", f"--name={self.node}", "--data=data", f"--peer-address={peer}", f"--peer-listen={peer}"
         self.serve(
-            *("holdfast", *(["gateway"] if self.gateway_of else server), f"--peers=n1={peer}"),
+            *("holdfast", *(["gateway"] if self.gateway_of else server), f"--peers={self.peers}"),
             *(f"--s3-listen=127.0.0.1:{self.port}", f"--admin-listen=127.0.0.1:{self.admin}"),
             *(f"--ops-listen=127.0.0.1:{self.ops}", f"--console-listen=127.0.0.1:{self.console}"),
             HOLDFAST_CLUSTER_SECRET=CLUSTER_SECRET,

@@ -1,24 +1,24 @@
 """Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, `mc`, `aws` and `openssl`, which must all be in PATH.
 
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
-The argument `outage` runs the comparison in outage.py instead of the tests, and `differential` shows how
-Holdfast differs from MinIO.
+The arguments `outage` and `failover` run the comparisons in outage.py and failover.py instead of the tests, and
+`differential` shows how Holdfast differs from MinIO.
 """
 
-import shutil
 import sys
-import tempfile
 import unittest
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
 import differential
+import failover
 import fixtures
 import outage
-from stores import HOME
+from stores import keep_logs
 from test_backup import Backup  # noqa: F401
 from test_clients import Clients  # noqa: F401
 from test_differential import Differential  # noqa: F401
 from test_events import Events  # noqa: F401
+from test_failover import Failover  # noqa: F401
 from test_import import Import  # noqa: F401
 from test_kms import Kms, KmsOpenBao  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
@@ -57,10 +57,7 @@ class ConcurrentRunner(unittest.TextTestRunner):
 
         result = super().run(run_all)
         if not result.wasSuccessful():
-            logs = tempfile.mkdtemp(prefix="holdfast-interop-logs-")
-            for log in HOME.glob("*.log"):
-                shutil.copy(log, logs)
-            self.stream.writeln(f"The servers' logs are in {logs}")
+            self.stream.writeln(f"The servers' logs are in {keep_logs()}")
         return result
 
 
@@ -69,4 +66,6 @@ if __name__ == "__main__":
         sys.exit(outage.main())
     if sys.argv[1:2] == ["differential"]:
         sys.exit(differential.main(sys.argv[2:]))
+    if sys.argv[1:2] == ["failover"]:
+        sys.exit(failover.main(sys.argv[2:]))
     unittest.main(testRunner=ConcurrentRunner, verbosity=2)
