@@ -40,6 +40,13 @@ pub struct Site {
 impl Sites {
     /// Starts both clusters. They do not know each other until [`connect`](Self::connect).
     pub async fn start(east: Options, west: Options) -> Result<Self, Failure> {
+        let mut sites = Self::start_empty(east, west).await?;
+        tokio::try_join!(sites.east.add_partner_user(), sites.west.add_partner_user())?;
+        Ok(sites)
+    }
+
+    /// Starts two clusters that have no users. Their `partner_keys` are the root keys.
+    pub async fn start_empty(east: Options, west: Options) -> Result<Self, Failure> {
         let (east, west) = tokio::try_join!(Site::start("east", east), Site::start("west", west))?;
         Ok(Self { east, west })
     }
@@ -79,17 +86,21 @@ impl Sites {
 }
 
 impl Site {
-    async fn start(name: &'static str, options: Options) -> Result<Self, Failure> {
+    /// Starts an empty cluster.
+    pub async fn start(name: &'static str, options: Options) -> Result<Self, Failure> {
         let cluster = Cluster::start_with(options).await?;
         let relay = Relay::start(cluster.gateways()).await?;
-        let mut site = Self { name, relay, partner_keys: cluster.keys().clone(), cluster };
+        Ok(Self { name, relay, partner_keys: cluster.keys().clone(), cluster })
+    }
+
+    async fn add_partner_user(&mut self) -> Result<(), Failure> {
         let statement = json!({ "Effect": "Allow", "Action": "s3:*", "Resource": "*" });
         let policy = json!({ "Version": "2012-10-17", "Statement": [statement] });
-        std::fs::write(site.cluster.dir().join("partner.json"), policy.to_string())?;
-        site.run(&format!("policy set {PARTNER_USER} partner.json")).await?;
-        site.run(&format!("user set {PARTNER_USER} --policies {PARTNER_USER}")).await?;
-        site.partner_keys = site.create_key(PARTNER_USER).await?;
-        Ok(site)
+        std::fs::write(self.cluster.dir().join("partner.json"), policy.to_string())?;
+        self.run(&format!("policy set {PARTNER_USER} partner.json")).await?;
+        self.run(&format!("user set {PARTNER_USER} --policies {PARTNER_USER}")).await?;
+        self.partner_keys = self.create_key(PARTNER_USER).await?;
+        Ok(())
     }
 
     /// Creates an access key, and waits until every gateway knows it.
@@ -150,12 +161,18 @@ impl Site {
 
     /// The replication status of a bucket. It comes from the admin API, which is cheaper to poll than the command.
     pub async fn replication(&self, bucket: &str) -> Result<Value, String> {
+        let statuses = self.admin("/v1/replication").await?;
+        let found = statuses.as_array().into_iter().flatten().find(|status| status["bucket"] == bucket);
+        found.cloned().ok_or_else(|| statuses.to_string())
+    }
+
+    /// Reads a path of the first node's admin API.
+    pub async fn admin(&self, path: &str) -> Result<Value, String> {
         let node = self.cluster.nodes().next().ok_or("the cluster has no node")?;
         let token = node.env.iter().find(|(name, _)| name == "HOLDFAST_ADMIN_TOKEN").map(|(_, token)| token.as_str());
-        let response = plain::get(&node.at(node.ports.admin), "/v1/replication", token).await;
+        let response = plain::get(&node.at(node.ports.admin), path, token).await;
         let (_, body) = response.map_err(|error| error.to_string())?;
-        let statuses: Vec<Value> = serde_json::from_str(&body).map_err(|_| body.clone())?;
-        statuses.into_iter().find(|status| status["bucket"] == bucket).ok_or(body)
+        serde_json::from_str(&body).map_err(|_| body)
     }
 
     /// Waits until the replication status of a bucket satisfies `holds`, and returns it.

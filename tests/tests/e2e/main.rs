@@ -59,6 +59,7 @@ mod s3;
 mod salvage;
 mod scrub;
 mod secrets;
+mod site;
 mod split;
 mod start;
 mod sts;

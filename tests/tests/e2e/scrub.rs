@@ -14,13 +14,13 @@ type Test = Result<(), Failure>;
 
 const OBJECTS: u64 = 12;
 
-fn blobs(cluster: &mut Cluster, at: usize) -> Vec<PathBuf> {
+pub fn blobs(cluster: &mut Cluster, at: usize) -> Vec<PathBuf> {
     let files = cluster.node(at).files();
     let blob = |path: &Path| path.iter().any(|part| part == "blobs") && path.extension().is_none();
     files.into_iter().map(|(path, _)| path).filter(|path| blob(path)).collect()
 }
 
-fn flip(path: &Path, at: u64) -> Result<(), Failure> {
+pub fn flip(path: &Path, at: u64) -> Result<(), Failure> {
     let mut bytes = std::fs::read(path)?;
     let at = (at % bytes.len() as u64) as usize;
     bytes[at] ^= 1 << (at % 8);

@@ -7,7 +7,7 @@ mod forced;
 pub mod kms;
 mod locked;
 mod outage;
-mod page;
+pub mod page;
 mod provision;
 mod rehearsal;
 mod restore;
@@ -45,19 +45,19 @@ async fn on_sites(east: Options, west: Options, test: impl AsyncFnOnce(&mut Site
     }
 }
 
-fn small() -> Options {
+pub fn small() -> Options {
     single(1, &[])
 }
 
-fn put(bucket: &str, key: &str, body: impl Into<Bytes>) -> Call {
+pub fn put(bucket: &str, key: &str, body: impl Into<Bytes>) -> Call {
     Call::object(Method::PUT, bucket, key).body(body)
 }
 
-fn get(bucket: &str, key: &str) -> Call {
+pub fn get(bucket: &str, key: &str) -> Call {
     Call::object(Method::GET, bucket, key)
 }
 
-fn delete(bucket: &str, key: &str) -> Call {
+pub fn delete(bucket: &str, key: &str) -> Call {
     Call::object(Method::DELETE, bucket, key)
 }
 
@@ -92,13 +92,13 @@ fn configuration(bucket: &str, rules: &str) -> Call {
     checked::document(Method::PUT, bucket, "replication", document)
 }
 
-async fn create_versioned(s3: &mut Raw, bucket: &str) -> Test {
+pub async fn create_versioned(s3: &mut Raw, bucket: &str) -> Test {
     done(s3, Call::bucket(Method::PUT, bucket)).await?;
     done(s3, versioning(bucket, "Enabled")).await.map(drop)
 }
 
 /// Sends a write to a versioned bucket, and returns the ID of the version or delete marker.
-async fn write(s3: &mut Raw, call: Call) -> Result<String, Failure> {
+pub async fn write(s3: &mut Raw, call: Call) -> Result<String, Failure> {
     let reply = done(s3, call).await?;
     reply.header("x-amz-version-id").map(str::to_owned).ok_or_else(|| Failure::new("the response has no version ID"))
 }
@@ -111,7 +111,7 @@ async fn replication_status(s3: &mut Raw, mut read: Call) -> Result<String, Fail
 
 /// A version or a delete marker in a listing. A marker has no ETag.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct ListedEntry {
+pub struct ListedEntry {
     key: String,
     id: String,
     is_latest: bool,
@@ -122,7 +122,7 @@ struct ListedEntry {
 }
 
 /// All versions of a bucket in the order of the listing, followed by its delete markers.
-async fn versions(s3: &mut Raw, bucket: &str) -> Result<Vec<ListedEntry>, Failure> {
+pub async fn versions(s3: &mut Raw, bucket: &str) -> Result<Vec<ListedEntry>, Failure> {
     let listing = pages(s3, Call::bucket(Method::GET, bucket).query("versions", "")).await?;
     let entry = |element: &str| {
         let text = |name| xml::text(element, name);
@@ -140,7 +140,7 @@ async fn versions(s3: &mut Raw, bucket: &str) -> Result<Vec<ListedEntry>, Failur
 }
 
 /// Checks that a bucket at east and one at west list the same versions, and returns them.
-async fn equal_versions(sites: &Sites, at_east: &str, at_west: &str) -> Result<Vec<ListedEntry>, Failure> {
+pub async fn equal_versions(sites: &Sites, at_east: &str, at_west: &str) -> Result<Vec<ListedEntry>, Failure> {
     let east = versions(&mut sites.east.client(), at_east).await?;
     let west = versions(&mut sites.west.client(), at_west).await?;
     let first = east.iter().zip(&west).take_while(|(east, west)| east == west).count();
@@ -149,7 +149,7 @@ async fn equal_versions(sites: &Sites, at_east: &str, at_west: &str) -> Result<V
     Ok(east)
 }
 
-async fn reads(s3: &mut Raw, call: Call, expected: &str) -> Test {
+pub async fn reads(s3: &mut Raw, call: Call, expected: &str) -> Test {
     let what = format!("{} {:?}", call.path, call.query);
     let found = done(s3, call).await?.text();
     must(found == expected, format!("{what} is {found:?}, not {expected:?}"))
