@@ -5,9 +5,12 @@ use std::sync::Arc;
 use holdfast_cluster::router::Router;
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::remote::{PlainNets, RemoteRegistry, RemoteShared};
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::Seams;
 
+use crate::auth::directory::KEYS;
+use crate::auth::superseded::CheckedSource;
 use crate::auth::{IdentitySource, Keyring};
 use crate::http::{Gateway, GatewayConfig, GatewayError, Readiness};
 use crate::metrics::GatewayMetrics;
@@ -65,14 +68,18 @@ pub async fn assemble(
     seams: Seams,
 ) -> Result<AssembledGateway, GatewayError> {
     let GatewaySettings { listener, s3, secret, session_secret, identities, remotes, cache, readiness } = settings;
+    let remotes = Arc::new(RemoteRegistry::new(Arc::new(router.clone()), &secret, remotes));
+    let service = S3Service::new(router, seams.random.clone(), s3).with_key_seal(Seal::new(&secret, KEYS));
+    let service = service.with_remotes(remotes.clone(), &seams).with_cache(cache);
+    let identities: Option<Arc<dyn IdentitySource>> = match (identities, service.site_replicator()) {
+        (Some(source), Some(site)) => Some(Arc::new(CheckedSource::new(source, site))),
+        (identities, _) => identities,
+    };
     let mut keyring = Keyring::new(listener.root.clone(), &secret, seams.clock.clone(), identities);
     if let Some(secret) = &session_secret {
         keyring = keyring.with_session_secret(secret);
     }
     let keyring = Arc::new(keyring);
-    let remotes = Arc::new(RemoteRegistry::new(Arc::new(router.clone()), &secret, remotes));
-    let service = S3Service::new(router, seams.random.clone(), s3);
-    let service = service.with_remotes(remotes.clone(), &seams).with_cache(cache);
     let metrics = Arc::new(GatewayMetrics::default());
     let listener = GatewayConfig { keyring: Some(keyring.clone()), ..listener };
     let buckets = Arc::new(service.clone());

@@ -1,5 +1,6 @@
 //! Audit records. The audit log receives every denial (one for each key of a bulk delete), every change to a bucket or
-//! its configuration, and every delete that bypasses a retention.
+//! its configuration, every delete that bypasses a retention, and every call with which another site changes or reads
+//! settings.
 
 use std::net::IpAddr;
 

@@ -18,6 +18,7 @@ use holdfast_gateway_store::remote::RemoteShared;
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
+use holdfast_gateway_sync::site::SiteJob;
 use holdfast_replica::file::Files;
 use holdfast_replica::node::format::{self};
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
@@ -211,6 +212,9 @@ impl Process {
             let migrations = MigrationJob::new(service.stores().clone(), seams.clock.clone(), config.lifecycle_day_ms);
             if config.background {
                 workers.spawn(migrations.clone().worker(seams.clone()));
+                if let Some(site) = service.site_replicator() {
+                    workers.spawn(SiteJob::new(site).worker(seams.clone()));
+                }
                 if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
                     workers.spawn(ReplicationJob::new(replicator.clone()).worker(seams.clone()));
                     let (region, counters) = (config.region.clone(), counters.clone());

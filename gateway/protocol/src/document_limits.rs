@@ -149,6 +149,10 @@ limits! {
         // The record of an object with 10,000 parts takes about a third of it.
         REPLICA_HEAD_BYTES = 4 * MIB, "bytes before the object's data";
     }
+    "Message between paired sites" {
+        // A snapshot has all replicated identities, and the settings of all buckets.
+        SITE_BYTES = 64 * MIB, "bytes";
+    }
     "Admin API request" {
         ADMIN_BYTES = 64 * KIB, "bytes";
     }

@@ -13,6 +13,7 @@ use holdfast_gateway_iam::policy::{AccessQuery, Decision, Policy, PolicySet, acl
 use holdfast_gateway_iam::public_access::PublicAccess;
 use holdfast_gateway_sync::feed::FeedSource;
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
@@ -67,6 +68,11 @@ pub trait BucketSource: Send + Sync + 'static {
 
     /// The replication of these buckets. Without it, the requests of a paired bucket return 501.
     fn replication(&self) -> Option<Replicator> {
+        None
+    }
+
+    /// The replication of the whole site. Without it, the requests of another site are denied.
+    fn site(&self) -> Option<SiteReplicator> {
         None
     }
 }

@@ -17,6 +17,7 @@ pub mod root_signature;
 pub mod session;
 pub mod sign;
 pub(crate) mod slashes;
+pub(crate) mod superseded;
 mod upload;
 
 pub use self::access::{AccessChecker, FeedGrant, StandingAccess};

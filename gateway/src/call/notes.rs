@@ -16,6 +16,8 @@ pub struct CallNotes {
     pub bypassed_keys: Vec<String>,
     /// The source of a copy or rename, even if the request was denied.
     pub source: Option<ObjectName>,
+    /// The call of the other site that belongs in the audit log, and whether its response carries a refusal.
+    pub site_call: Option<(&'static str, bool)>,
     /// The argument that the operation rejected.
     pub argument: Option<BadArgument>,
     /// The settings under which a read at a standby site was authorized.

@@ -65,6 +65,9 @@ pub fn operation(method: &Method, kind: PathKind, query: &str, headers: &HeaderM
     if kind == PathKind::Service && is_token_request(method, query, headers) {
         return Ok(Op::SecurityToken);
     }
+    if kind == PathKind::Service && *method == Method::POST && query::pairs(query).any(|pair| pair.name == "site") {
+        return Ok(Op::ReplicateSite);
+    }
     let Some(group) = OperationGroup::of(method.as_str(), kind) else {
         return Err(method_not_allowed(method));
     };

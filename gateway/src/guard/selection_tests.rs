@@ -62,6 +62,7 @@ fn what_is_allowed_is_named() {
         ("GET", Bucket, "events=a&events=b&ping=10&prefix=&suffix=", &[], Op::ListenBucketNotification),
         ("POST", Bucket, "changes&prefix=&wait=20", &[], Op::PullChanges),
         ("POST", Bucket, "replica", &[], Op::Replicate),
+        ("POST", Service, "site=", &[], Op::ReplicateSite),
         ("GET", Object, "replica=2", &[], Op::GetObject),
         ("GET", Object, "changes=1", &[], Op::GetObject),
         ("POST", Bucket, "delete", &[], Op::DeleteObjects),

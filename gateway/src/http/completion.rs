@@ -129,6 +129,14 @@ impl Completion {
         if let Some(notes) = &notes {
             keys(&notes.refused_keys, StatusCode::FORBIDDEN);
             keys(&notes.bypassed_keys, self.status);
+            if let Some((name, is_refused)) = notes.site_call {
+                record(
+                    &format!("/?site={name}"),
+                    if is_refused { StatusCode::CONFLICT } else { self.status },
+                    None,
+                    None,
+                );
+            }
         }
         if audit::concerns(self.operation, self.bypasses, self.status) {
             let (why, needed) = (notes.as_deref().and_then(audit::why), notes.as_deref().and_then(audit::needed));

@@ -69,7 +69,7 @@ pub async fn dispatch(
         let responded = Box::pin(minio::replication::respond(shared, call)).await;
         return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
     }
-    if call.operation == Operation::Replicate
+    if call.operation.is_of_partner()
         && call.is_admitted()
         && let Ok(Outcome::Local(response)) = &mut outcome
     {

@@ -33,6 +33,7 @@ use holdfast_gateway_iam::policy::value::IpNetwork;
 use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
 use holdfast_gateway_protocol::xml::stored::ParsedDocuments;
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Clock, Listener, Seams};
 use http::HeaderValue;
@@ -166,6 +167,7 @@ struct GatewayShared {
     watchers: Arc<AdmissionGate>,
     watches: Option<Arc<WatchService>>,
     replicator: Option<Replicator>,
+    site: Option<SiteReplicator>,
     ids: Arc<RequestIds>,
     forms: form::FormValidator,
     cors: ParsedDocuments<s3s::dto::CORSConfiguration>,
@@ -246,6 +248,7 @@ impl Gateway {
             access,
             domains,
             replicator: buckets.as_ref().and_then(|buckets| buckets.replication()),
+            site: buckets.as_ref().and_then(|buckets| buckets.site()),
             buckets,
             watchers: Arc::new(AdmissionGate::new(&watchers)),
             watches,

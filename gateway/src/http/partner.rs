@@ -1,6 +1,7 @@
-//! Authorizes and runs a request of a paired bucket at another site, after s3s has verified its signature.
+//! Authorizes and runs a request of another site, or of a paired bucket there, after s3s has verified its signature.
 
 use holdfast_gateway_protocol::error::not_implemented;
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_sync::replication::server;
 use holdfast_gateway_sync::replication::server::PartnerCaller;
 use holdfast_wire::bucket::Bucket;
@@ -21,8 +22,21 @@ pub async fn respond(
     call: &Call,
     body: Body,
 ) -> Result<Response<ResponseContent>, RequestFailure> {
+    if call.operation == Operation::ReplicateSite {
+        return Ok(run_for_site(shared, call, body).await?.map(ResponseContent::Streamed));
+    }
     let bucket = guard::bucket(&call.head.parts(), &shared.domains).unwrap_or_default();
     Ok(authorize_and_run(shared, call, &bucket, body).await?.map(ResponseContent::Streamed))
+}
+
+/// No policy can allow this request: only being the site key does.
+async fn run_for_site(shared: &GatewayShared, call: &Call, body: Body) -> S3Result<Response<Body>> {
+    let (Some(site), Some(key)) = (&shared.site, call.who().and_then(permanent_key)) else {
+        return Err(s3_error!(AccessDenied));
+    };
+    let served = site.serve(key, body).await?;
+    call.notes().site_call = served.audited.map(|name| (name, served.is_refused));
+    served.response
 }
 
 async fn authorize_and_run(shared: &GatewayShared, call: &Call, bucket: &str, body: Body) -> S3Result<Response<Body>> {

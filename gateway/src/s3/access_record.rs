@@ -9,6 +9,7 @@ use holdfast_gateway_store::migration::{MigratingBucket, MigrationError, Version
 use holdfast_gateway_store::{Location, StoreError};
 use holdfast_gateway_sync::feed::FeedSource;
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::{Object, Upload};
@@ -31,6 +32,10 @@ impl BucketSource for S3Service {
 
     fn replication(&self) -> Option<Replicator> {
         self.replicator()
+    }
+
+    fn site(&self) -> Option<SiteReplicator> {
+        self.site_replicator()
     }
 
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable> {

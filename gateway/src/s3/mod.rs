@@ -55,6 +55,8 @@ use holdfast_gateway_store::local::LocalStore;
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_gateway_sync::feed::targets::TargetRegistry;
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::site::SiteReplicator;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::seam::{Clock, Random, Seams};
 use http::StatusCode;
 #[cfg(feature = "fuzzing")]
@@ -120,6 +122,8 @@ pub struct S3Service {
     targets: Option<(Arc<TargetRegistry>, Arc<dyn Clock>)>,
     /// Set together with the remotes.
     replicator: Option<Replicator>,
+    /// Decrypts the secret keys of identities, which a pair of sites shares.
+    key_seal: Option<Arc<Seal>>,
     replication_rules: Arc<ReplicationRulesCache>,
     checked_primaries: Arc<CheckedPrimaries>,
 }
@@ -132,7 +136,16 @@ impl S3Service {
             LocalStore { router: router.clone(), random, keys, inline_max, cache: None, tasks: TaskTracker::new() };
         let (stores, replication_rules) = (Stores::new(local), Arc::new(ReplicationRulesCache::new()));
         let (config, checked_primaries) = (Arc::new(config), Arc::new(CheckedPrimaries::new()));
-        Self { router, config, stores, targets: None, replicator: None, replication_rules, checked_primaries }
+        Self {
+            router,
+            config,
+            stores,
+            targets: None,
+            replicator: None,
+            key_seal: None,
+            replication_rules,
+            checked_primaries,
+        }
     }
 
     /// Adds the remotes. Remote buckets and notifications cannot be used without them.
@@ -150,6 +163,11 @@ impl S3Service {
         self
     }
 
+    /// Adds the key with which secret keys are encrypted. The site cannot be paired with another without it.
+    pub fn with_key_seal(self, seal: Seal) -> Self {
+        Self { key_seal: Some(Arc::new(seal)), ..self }
+    }
+
     pub fn stores(&self) -> &Stores {
         &self.stores
     }
@@ -162,6 +180,12 @@ impl S3Service {
     /// Replication; `None` without [remotes](Self::with_remotes).
     pub fn replicator(&self) -> Option<Replicator> {
         self.replicator.clone()
+    }
+
+    /// The replication of the whole site; `None` without remotes or the [key](Self::with_key_seal).
+    pub fn site_replicator(&self) -> Option<SiteReplicator> {
+        let seal = Seal::clone(self.key_seal.as_deref()?);
+        Some(SiteReplicator::new(self.replicator()?, seal, self.config.root_access_key.clone()))
     }
 
     /// The tasks that outlive their requests. Close and await the tracker before the process exits.

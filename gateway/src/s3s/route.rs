@@ -1,6 +1,6 @@
 //! The requests that bypass the operations of s3s after it has verified their signature: those for STS, those for
-//! the change feed, those of a paired bucket, and those with UTF-8 in a system header. A request for the feed is only
-//! authorized here, and that of a paired bucket only hands back its body; the server then runs them.
+//! the change feed, those of another site, and those with UTF-8 in a system header. A request for the feed is only
+//! authorized here, and that of another site only hands back its body; the server then runs them.
 //!
 //! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, wrapped in
 //! its signature checks, and is then called again without the header.
@@ -31,7 +31,7 @@ pub fn non_ascii<'a>(headers: &'a HeaderMap, name: &http::HeaderName) -> Option<
 
 /// Whether s3s returns the request's body, which may be of any size, as that of its response.
 pub fn hands_back_body(call: &Call) -> bool {
-    call.operation == Operation::Replicate || has_utf8_header(call)
+    call.operation.is_of_partner() || has_utf8_header(call)
 }
 
 /// Whether a request needs the first of those two passes.
@@ -89,7 +89,7 @@ impl S3Route for Routes {
             self.access.authorize(&call, intent).await?;
             return Ok(S3Response::new(Body::empty()));
         }
-        if call.operation == Operation::Replicate {
+        if call.operation.is_of_partner() {
             return Ok(S3Response::new(req.input));
         }
         let texts = TEXT_HEADERS.map(|name| non_ascii(&head.headers, &name).map(str::to_owned));

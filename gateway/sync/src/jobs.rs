@@ -20,9 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A worker saves its record at least this often.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
-/// Another gateway takes over a job whose record has not been saved for this long.
-const TAKEOVER_AFTER: Duration = Duration::from_secs(10);
-
 /// The fields of a record that the runner maintains.
 pub struct Lease<'a> {
     pub revision: &'a mut u64,
@@ -39,6 +36,8 @@ pub trait Job: Clone + Send + Sync + 'static {
     const KIND: &'static str;
     /// Bits that are set in the otherwise random ID of each worker.
     const WORKER_MARK: u64 = 0;
+    /// Another gateway takes over a job whose record has not been saved for this long.
+    const TAKEOVER_AFTER: Duration = Duration::from_secs(10);
 
     /// The stored state and progress of one job.
     type Record: Clone + Send + Sync + 'static;
@@ -101,7 +100,7 @@ impl<J: Job> Worker for JobRunner<J> {
             // The root group is down, or runs a release without this kind of job.
             Err(error) => {
                 activity.failed(error);
-                return Next::After(TAKEOVER_AFTER + POLL_INTERVAL);
+                return Next::After(J::TAKEOVER_AFTER + POLL_INTERVAL);
             }
         };
         while self.running.try_join_next().is_some() {}
@@ -111,7 +110,7 @@ impl<J: Job> Worker for JobRunner<J> {
             let revision = (name, *lease.revision);
             let since = before.get(&revision).copied().unwrap_or_else(Instant::now);
             self.seen.insert(revision, since);
-            if lease.worker.is_none() || since.elapsed() > TAKEOVER_AFTER {
+            if lease.worker.is_none() || since.elapsed() > J::TAKEOVER_AFTER {
                 self.start(record, activity);
             }
         }

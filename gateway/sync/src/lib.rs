@@ -1,7 +1,8 @@
 //! The work that gateways do in the background on top of the object layer: they deliver events, replicate buckets and
-//! migrate them.
+//! whole sites, and migrate buckets.
 
 pub mod feed;
 mod jobs;
 pub mod migration;
 pub mod replication;
+pub mod site;

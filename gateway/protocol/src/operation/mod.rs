@@ -35,7 +35,13 @@ impl PathKind {
 impl Operation {
     /// Whether the body is an object's content, streamed; every other body is a small document.
     pub fn streams(self) -> bool {
-        matches!(self, Self::PutObject | Self::UploadPart | Self::PostObject | Self::Replicate)
+        matches!(self, Self::PutObject | Self::UploadPart | Self::PostObject) || self.is_of_partner()
+    }
+
+    /// Whether another site sends it, for a paired bucket or for the site itself. The gateway reads the body only for
+    /// that site's key.
+    pub fn is_of_partner(self) -> bool {
+        matches!(self, Self::Replicate | Self::ReplicateSite)
     }
 
     /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. The body of an STS request is a

@@ -285,6 +285,7 @@ operations! {
         PutObjectConfiguration { None }
         DeleteObjectConfiguration { None }
         SecurityToken { None }
+        ReplicateSite { None }
         Preflight { None }
         Health { None }
         Unknown { None }

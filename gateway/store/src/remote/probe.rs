@@ -24,20 +24,29 @@ const RESPONSE_MAX: usize = 64 << 10;
 impl RemoteStore {
     /// Returns the body of the response; `None` if the remote rejects the request without an S3 error.
     pub async fn probe(&self, outgoing: &OutgoingRequest, body: Bytes) -> Result<Option<Bytes>, RemoteRequestError> {
+        self.probe_within(outgoing, body, PROBE_TIMEOUT, RESPONSE_MAX).await
+    }
+
+    /// Like [`probe`](Self::probe), with another timeout, and another maximum size of the response in bytes.
+    pub async fn probe_within(
+        &self,
+        outgoing: &OutgoingRequest,
+        body: Bytes,
+        limit: Duration,
+        response_max: usize,
+    ) -> Result<Option<Bytes>, RemoteRequestError> {
         let mut region: Option<String> = None;
         loop {
             let payload = RequestPayload::Whole(body.clone());
-            let (head, document) =
-                match self.transport.exchange(outgoing, region.as_deref(), payload, PROBE_TIMEOUT).await? {
-                    RawResponse::Failure(head, document) => (head, document),
-                    RawResponse::Success(response) => {
-                        self.breaker.reset();
-                        let read =
-                            timeout(PROBE_TIMEOUT, Limited::new(response.into_body(), RESPONSE_MAX).collect()).await;
-                        let read = read.map_err(|_| RemoteError::Timeout)?;
-                        return Ok(Some(read.map_err(|error| RemoteError::Broken(error.to_string()))?.to_bytes()));
-                    }
-                };
+            let (head, document) = match self.transport.exchange(outgoing, region.as_deref(), payload, limit).await? {
+                RawResponse::Failure(head, document) => (head, document),
+                RawResponse::Success(response) => {
+                    self.breaker.reset();
+                    let read = timeout(limit, Limited::new(response.into_body(), response_max).collect()).await;
+                    let read = read.map_err(|_| RemoteError::Timeout)?;
+                    return Ok(Some(read.map_err(|error| RemoteError::Broken(error.to_string()))?.to_bytes()));
+                }
+            };
             let signed_for = region.as_deref().unwrap_or(self.transport.signer.region());
             return match response::classify(outgoing, signed_for, &head, &document) {
                 RemoteErrorResponse::Failed(RemoteError::Region(named)) if region.is_none() => {

@@ -21,6 +21,8 @@ pub enum ReplicationError {
     Partner(#[from] PartnerRefusal),
     #[error("the standby is ahead of this bucket, which has gone back to an older state; both are now fenced")]
     PartnerAhead,
+    #[error("objects wait until the other site has the current settings and this bucket; see `holdfast site status`")]
+    AwaitsSettings,
     /// This object cannot be sent to this destination. The text says why.
     #[error("{0}")]
     Unsendable(&'static str),

@@ -5,6 +5,7 @@
 //! feed::delivery ─▶ one change ─┬─▶ store    ─▶ transfer ═▶ any S3
 //!                               └─▶ standby  ─▶ partner  ═▶ POST /BUCKET?replica ─▶ server ─▶ the standby's shards
 //! gate     ─▶ demands a proof for whatever either way would destroy
+//! settings ─▶ holds back the objects of a site until the standby has its settings
 //! job      ─▶ announces this site, records up to when the other is complete, and runs the pass
 //! control  ─▶ start, stop, verify, demote and promote
 //! trial    ─▶ reads objects and uses master keys at a standby, without changing anything
@@ -19,6 +20,7 @@ mod partner;
 pub mod protocol;
 pub mod rules;
 pub mod server;
+mod settings;
 mod standby;
 mod store;
 mod stored;
@@ -35,6 +37,7 @@ use holdfast_wire::seam::Seams;
 pub use self::error::ReplicationError;
 use self::gate::history::HistoryChecks;
 pub use self::partner::PartnerRefusal;
+use self::settings::SiteLinkReads;
 
 /// A gateway's access to both sides of replication. Cheap to clone.
 #[derive(Clone)]
@@ -42,11 +45,12 @@ pub struct Replicator {
     stores: Stores,
     seams: Seams,
     history_checks: Arc<HistoryChecks>,
+    site_reads: Arc<SiteLinkReads>,
 }
 
 impl Replicator {
     pub fn new(stores: Stores, seams: Seams) -> Self {
-        Self { stores, seams, history_checks: Arc::default() }
+        Self { stores, seams, history_checks: Arc::default(), site_reads: Arc::default() }
     }
 
     /// Replaces the stores, and keeps what is known about the standbys.
@@ -54,12 +58,20 @@ impl Replicator {
         Self { stores, ..self }
     }
 
-    fn router(&self) -> &Router {
+    pub(crate) fn stores(&self) -> &Stores {
+        &self.stores
+    }
+
+    pub(crate) fn seams(&self) -> &Seams {
+        &self.seams
+    }
+
+    pub(crate) fn router(&self) -> &Router {
         &self.stores.local.router
     }
 
     /// The current time in Unix milliseconds.
-    fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.seams.clock.unix_millis()
     }
 

@@ -15,6 +15,7 @@ use holdfast_wire::replication::{
     SiteReport,
 };
 use holdfast_wire::seam::scheduler;
+use holdfast_wire::site::SettingsVersion;
 use http::{HeaderValue, Method};
 
 use super::gate::history::StandbyMemory;
@@ -22,6 +23,7 @@ use super::gate::stamp::AnnouncementStamp;
 pub use super::protocol::PartnerRefusal;
 use super::protocol::frame::{self, HEAD_DIGEST, OutgoingFrame, PartnerFrameError};
 use super::protocol::{DENIED, NOT_PAIRED, PartnerCall, PartnerRequest, PartnerResponse, UNREADABLE};
+use super::settings::NEEDS_SETTINGS;
 use super::{ReplicationError, Replicator, stored};
 
 /// Data up to this many bytes is buffered. A streamed body waits for `100 Continue`, which costs a round trip.
@@ -35,6 +37,8 @@ pub struct Partner {
     from: SiteId,
     to: Option<SiteId>,
     era: Era,
+    /// The settings that the other site must have before it applies a step.
+    pub(super) needs: Option<SettingsVersion>,
 }
 
 impl Replicator {
@@ -45,6 +49,7 @@ impl Replicator {
             from: self.site_id(bucket)?,
             to: ReplicationLink::of(bucket).and_then(|link| link.partner),
             era: Era::of(bucket),
+            needs: None,
         })
     }
 
@@ -219,7 +224,12 @@ impl Partner {
 
     fn request(&self, frame: &OutgoingFrame) -> OutgoingRequest {
         let digest = HeaderValue::try_from(&frame.digest).expect("hexadecimal digits make a header");
-        OutgoingRequest::new(Method::POST, &self.bucket, "").with("replica", "").header(HEAD_DIGEST, digest)
+        let request =
+            OutgoingRequest::new(Method::POST, &self.bucket, "").with("replica", "").header(HEAD_DIGEST, digest);
+        match self.needs.map(|needs| HeaderValue::try_from(needs.to_string()).expect("numbers make a header")) {
+            Some(needs) => request.header(NEEDS_SETTINGS, needs),
+            None => request,
+        }
     }
 }
 

@@ -77,10 +77,13 @@ impl Replicator {
         Ok(self.router().ensure_bucket(name, None).await?)
     }
 
-    /// Reads a paired bucket from the root group.
+    /// Reads a paired bucket that switches roles on its own from the root group.
     async fn paired_now(&self, name: &BucketName) -> Result<(Arc<Bucket>, ReplicationLink), ControlError> {
         let bucket = self.router().bucket_now(name).await?;
         let link = link_of(&bucket)?;
+        if bucket.configuration.relations.site.is_some() {
+            return Err(ReplicationRefusal::SiteMember.into());
+        }
         if link.role.is_paired() { Ok((bucket, link)) } else { Err(ControlError::NotPaired) }
     }
 

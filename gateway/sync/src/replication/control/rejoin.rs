@@ -28,6 +28,23 @@ impl Replicator {
     ) -> Result<Demotion, ControlError> {
         // The comparison would miss a write to a shard that is not fenced yet.
         self.confirm_role(&bucket.name).await?;
+        let (demotion, primary) = self.compare_fenced(bucket.clone(), divergence, named).await?;
+        if demotion.outcome == DemotionOutcome::Rejoined {
+            self.follow(&bucket, &link_of(&bucket)?, &primary).await?;
+            let named = demotion.totals.named;
+            tracing::info!(bucket = %bucket.name, named, "the bucket has rejoined as a standby");
+        }
+        Ok(demotion)
+    }
+
+    /// Names, and keeps if asked to, what a bucket that every shard has fenced loses by following the primary whose
+    /// report is returned. The outcome says whether it may follow, which is left to the caller.
+    pub(crate) async fn compare_fenced(
+        &self,
+        bucket: Arc<Bucket>,
+        divergence: OnDivergence,
+        named: mpsc::Sender<DivergentVersion>,
+    ) -> Result<(Demotion, SiteReport), ControlError> {
         let link = link_of(&bucket)?;
         let primary = self.new_primary(&bucket, &link).await?;
         let mut keeper = match &divergence {
@@ -42,14 +59,10 @@ impl Replicator {
             (OnDivergence::Accept, Some((key, version))) => {
                 return Err(ControlError::Locked { count: totals.locked, key: key.clone(), version: *version });
             }
-            _ => {
-                self.follow(&bucket, &link, &primary).await?;
-                tracing::info!(bucket = %bucket.name, named = totals.named, "the bucket has rejoined as a standby");
-                DemotionOutcome::Rejoined
-            }
+            _ => DemotionOutcome::Rejoined,
         };
         let (kept, moved) = keeper.map_or((0, 0), |keeper| (keeper.kept(), keeper.moved()));
-        Ok(Demotion { totals, kept, moved, complete_ms, ..outcome.into() })
+        Ok((Demotion { totals, kept, moved, complete_ms, ..outcome.into() }, primary))
     }
 
     /// Whether a standby is to rejoin again, because it still has versions that its primary cannot remove and

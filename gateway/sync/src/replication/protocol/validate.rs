@@ -15,7 +15,7 @@ use s3s::dto::ServerSideEncryptionConfiguration;
 use super::{ATTACHED_MAX, PartnerCall, PartnerRequest, STORED_MAX, SentContent, SentVersion, StepRequest};
 
 /// The end of the year 9999 in Unix milliseconds. Later times could overflow when a period is added.
-const TIME_MAX_MS: u64 = 253_402_300_799_999;
+pub(crate) const TIME_MAX_MS: u64 = 253_402_300_799_999;
 
 /// The rule that a request breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -64,6 +64,11 @@ pub async fn respond(
     Ok(response)
 }
 
+/// The site key needs no permission on the buckets of its site, or a replicated policy could stop their replication.
+fn is_of_site(bucket: &Bucket) -> bool {
+    bucket.configuration.relations.site.is_some()
+}
+
 /// One request of a caller that has signed it.
 struct PartnerServer<'a> {
     replicator: &'a Replicator,
@@ -121,7 +126,7 @@ impl PartnerServer<'_> {
     /// Fails unless the bucket is paired and accepts the caller's key.
     fn site(&self, bucket: &Bucket) -> Result<PairedSite, PartnerCallError> {
         let site = PairedSite::of(self.replicator.site_id(bucket)?, bucket).ok_or(PartnerRefusal::NotPaired)?;
-        if self.authorized && site.names(self.caller.permanent_key()) {
+        if (self.authorized || is_of_site(bucket)) && site.names(self.caller.permanent_key()) {
             Ok(site)
         } else {
             Err(PartnerRefusal::Denied.into())
@@ -139,8 +144,14 @@ impl PartnerServer<'_> {
             .map_err(|rule| PartnerRefusal::Other(format!("the request is invalid: {rule}")))?;
         if let Some(key) = request.call.key() {
             // A policy may deny a prefix although it allows the bucket's objects as a whole.
-            if !self.caller.may_replicate(self.name.as_str(), key.as_str()).await {
+            if !is_of_site(&cached) && !self.caller.may_replicate(self.name.as_str(), key.as_str()).await {
                 return Err(PartnerRefusal::Denied.into());
+            }
+            if is_of_site(&cached)
+                && matches!(request.call, PartnerCall::Apply(_) | PartnerCall::ApplyIfProven(..))
+                && let Some(refusal) = Box::pin(self.replicator.missing_settings(self.headers)).await?
+            {
+                return Err(refusal.into());
             }
             if let Ok(from) = self.site(&cached)?.admit(request) {
                 return Ok((cached, from));
@@ -207,7 +218,7 @@ impl PartnerServer<'_> {
 
     /// Checks what only a version would otherwise reveal: a policy that denies some keys, and a missing master key.
     async fn check_access(&self, bucket: &Bucket) -> Result<PartnerResponse, PartnerCallError> {
-        let denied = self.caller.denied_key(bucket).await;
+        let denied = if is_of_site(bucket) { Ok(None) } else { self.caller.denied_key(bucket).await };
         let fault = match denied.map_err(PartnerCallError::Failed)? {
             Some(key) => format!("a policy denies the remote's access key s3:ReplicateObject on keys such as {key:?}"),
             None => match self.replicator.try_default_encryption(bucket).await {

@@ -16,7 +16,9 @@ use holdfast_wire::encryption::SealedBy;
 use holdfast_wire::feed::Change;
 use holdfast_wire::id::{ObjectKey, VersionId};
 use holdfast_wire::object::Object;
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{ProgressSelection, ReplicaRefusal, ReplicationLink, ReplicationRefusal};
+use holdfast_wire::site::SiteMember;
 
 use self::staging::StagedUpload;
 use super::partner::{Partner, PartnerRefusal, done, is_unknown_call};
@@ -57,6 +59,11 @@ impl Replicator {
         link: &ReplicationLink,
         change: &Change,
     ) -> Result<u64, ReplicationError> {
+        let confirmed = match SiteMember::of(bucket) {
+            Some(_) if link.partner.is_none() => Some(Box::pin(self.await_copy(bucket)).await?),
+            _ => None,
+        };
+        let (bucket, link) = confirmed.as_ref().map_or((bucket, link), |(bucket, link)| (&**bucket, link));
         if !link.role.sends() {
             return Err(ReplicationRefusal::Role(link.role).into());
         }
@@ -125,6 +132,9 @@ impl KeySender<'_> {
         ids.extend(self.uploads.iter().map(|upload| upload.id).filter(|id| *id != named));
         let read_ms = self.replicator.now_ms();
         let view = self.replicator.router().key_view(self.bucket, self.key(), &ids).await?;
+        if SiteMember::of(self.bucket).is_some() && !PlantedBug::ObjectOvertakes.is_planted() {
+            self.partner.needs = Some(Box::pin(self.replicator.await_settings()).await?);
+        }
         self.abort_obsolete(&view).await;
         for step in plan::steps(&view, named, self.change.kind) {
             let request = StepRequest { key: self.key().clone(), as_of: view.as_of, read_ms, step };

@@ -113,7 +113,9 @@ impl From<ReplicationError> for SendError {
     fn from(error: ReplicationError) -> Self {
         let fault = match &error {
             ReplicationError::Unsendable(_) => SendFault::Change,
-            ReplicationError::Refused(_) | ReplicationError::PartnerAhead => SendFault::Outage,
+            ReplicationError::Refused(_) | ReplicationError::PartnerAhead | ReplicationError::AwaitsSettings => {
+                SendFault::Outage
+            }
             ReplicationError::Partner(refusal) => partner_fault(refusal),
             ReplicationError::Store(error) => store_fault(error),
         };
@@ -210,6 +212,7 @@ mod tests {
             (PartnerRefusal::Replica(ReplicaRefusal::Unannounced).into(), SendFault::Outage),
             (RemoteError::Status(StatusCode::INSUFFICIENT_STORAGE).into(), SendFault::Outage),
             (RemoteError::BreakerOpen.into(), SendFault::Outage),
+            (ReplicationError::AwaitsSettings, SendFault::Outage),
         ] {
             let error = SendError::from(error);
             assert_eq!(error.fault, fault, "{error}");

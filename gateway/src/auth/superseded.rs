@@ -1,0 +1,53 @@
+//! A primary site that was down may have been superseded, and may have keys that the other site has revoked since. A
+//! gateway therefore asks the other site before it uses its first copy of the identities.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use holdfast_cluster::router::RouteError;
+use holdfast_gateway_sync::site::SiteReplicator;
+use holdfast_wire::id::ClusterId;
+use holdfast_wire::identity::Identities;
+use holdfast_wire::site::SiteLink;
+
+use super::IdentitySource;
+
+/// A source whose first response follows that check.
+pub struct CheckedSource {
+    source: Arc<dyn IdentitySource>,
+    site: SiteReplicator,
+    is_checked: AtomicBool,
+}
+
+impl CheckedSource {
+    pub fn new(source: Arc<dyn IdentitySource>, site: SiteReplicator) -> Self {
+        Self { source, site, is_checked: AtomicBool::new(false) }
+    }
+}
+
+#[async_trait::async_trait]
+impl IdentitySource for CheckedSource {
+    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
+        self.source.newer(known).await
+    }
+
+    async fn poll(
+        &self,
+        known: u64,
+        site: Option<&SiteLink>,
+    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+        let mut polled = self.source.poll(known, site).await?;
+        if let Some(link) = polled.1.as_ref().filter(|link| link.role.sends())
+            && !self.is_checked.load(Ordering::Relaxed)
+        {
+            self.site.fence_if_superseded(link).await;
+            polled = self.source.poll(known, site).await?;
+        }
+        self.is_checked.store(true, Ordering::Relaxed);
+        Ok(polled)
+    }
+
+    fn cluster(&self) -> Option<ClusterId> {
+        self.source.cluster()
+    }
+}

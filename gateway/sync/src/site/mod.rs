@@ -1,0 +1,85 @@
+//! Replicates a whole site, and switches the roles of two sites. The records and their transitions are in
+//! [`holdfast_wire::site`], and the objects travel by the [replication](crate::replication) of each bucket.
+//!
+//! ```text
+//! job ─▶ send ─▶ partner ═▶ POST /?site ─▶ server ─▶ receive ─▶ the standby's root group
+//!
+//! start    pairs two sites, or changes what they share, unless there are conflicts
+//! demote   a primary has its standby try the way back (rehearsal), pauses writes and sends the rest ─▶ standby
+//! rejoin   a fenced site is compared with the new primary ─▶ standby
+//! promote  a standby or a fenced site ─▶ primary
+//! ```
+//!
+//! The root group decides every transition, for the site and all its buckets at once. Each operation can be repeated
+//! after any failure.
+
+mod conflicts;
+mod demote;
+mod error;
+mod job;
+mod partner;
+mod promote;
+mod protocol;
+mod receive;
+mod rehearsal;
+mod rejoin;
+mod secrets;
+mod send;
+mod server;
+mod start;
+mod status;
+
+use std::sync::Arc;
+
+use holdfast_cluster::router::{RouteError, Router};
+use holdfast_wire::encryption::secrets::Seal;
+use holdfast_wire::id::ClusterId;
+use holdfast_wire::site::{SiteChange, SiteLink};
+
+pub use self::demote::SiteDemotion;
+pub use self::error::SiteError;
+pub use self::job::SiteJob;
+pub use self::promote::{SitePromotion, SitePromotionFacts};
+pub use self::server::ServedCall;
+pub use self::start::{ScopeChange, ScopeOutcome, SiteStart};
+pub use self::status::{MemberStatus, SiteStatus, status};
+use crate::replication::Replicator;
+
+/// A gateway's access to both sides of a pair of sites. Cheap to clone.
+#[derive(Clone)]
+pub struct SiteReplicator {
+    replicator: Replicator,
+    seal: Arc<Seal>,
+    /// The root access key ID, which owns buckets and objects, and so must be the same at both sites.
+    root_key: String,
+}
+
+impl SiteReplicator {
+    /// `seal` is the key with which this cluster encrypts secret keys.
+    pub fn new(replicator: Replicator, seal: Seal, root_key: String) -> Self {
+        Self { replicator, seal: Arc::new(seal), root_key }
+    }
+
+    fn router(&self) -> &Router {
+        self.replicator.router()
+    }
+
+    /// The current time in Unix milliseconds.
+    fn now_ms(&self) -> u64 {
+        self.replicator.now_ms()
+    }
+
+    fn cluster(&self) -> Result<ClusterId, RouteError> {
+        self.router().cluster().ok_or_else(|| RouteError::SlowDown("the cluster's ID is not known yet".to_owned()))
+    }
+
+    /// Reads the link from the root group.
+    async fn link(&self) -> Result<SiteLink, SiteError> {
+        self.router().site().await?.ok_or(SiteError::NotPaired)
+    }
+
+    /// Returns the link once every shard enforces it.
+    async fn transition(&self, change: SiteChange) -> Result<SiteLink, SiteError> {
+        self.router().change_site(change).await?.ok_or(SiteError::NotPaired)
+    }
+}

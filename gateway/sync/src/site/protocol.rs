@@ -1,0 +1,176 @@
+//! What two sites send each other in `POST /?site`.
+//!
+//! ```text
+//! request, response   | "HFS" | version | message |
+//! ```
+//!
+//! The message is postcard, and the signature covers the whole body. A caller without the site key gets an S3 error,
+//! and so does a request that may succeed later. Everything else is a [`SiteResponse`] with status 200.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use holdfast_wire::id::{BucketId, BucketName, ClusterId};
+use holdfast_wire::replication::{Era, SiteId};
+use holdfast_wire::site::{SettingsVersion, SitePeer, SiteSnapshot};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::secrets::PlainSnapshot;
+use crate::replication::protocol::validate::TIME_MAX_MS;
+
+const MAGIC: &[u8] = b"HFS";
+const VERSION: u8 = 1;
+
+/// The S3 error code for a body that is damaged, or of another version of the protocol.
+pub const UNREADABLE: &str = "InvalidSiteRequest";
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SiteRequest {
+    pub from: ClusterId,
+    /// The caller's root access key ID.
+    pub root_key: String,
+    pub call: SiteCall,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum SiteCall {
+    /// Asks only for the report.
+    Probe,
+    /// A primary had this version at this time, in Unix milliseconds.
+    Heartbeat {
+        version: SettingsVersion,
+        read_ms: u64,
+    },
+    /// Asks what keeps the standby from taking this snapshot.
+    Preview(Box<PlainSnapshot>),
+    Adopt(Box<PlainSnapshot>),
+    /// Has the standby try what it needs as a primary, which includes a call of its own.
+    Rehearse,
+    /// Asks for this era.
+    Grant(Era),
+    /// A fenced site describes itself, and asks for the primary's snapshot.
+    Pull(SitePeer),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SiteResponse {
+    /// The state of the called site after the call.
+    pub report: SitePeer,
+    /// A refusal is a text for the caller's operator.
+    pub answer: Result<SiteAnswer, String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum SiteAnswer {
+    Done,
+    Previewed {
+        conflicts: Vec<String>,
+        /// The standbys of existing pairs that would become members.
+        pairs: Vec<BucketName>,
+    },
+    /// See [`SiteSettings::standbys`](holdfast_wire::site::SiteSettings::standbys).
+    Adopted(Vec<(SiteId, BucketId)>),
+    /// Another sender has delivered a later snapshot.
+    Outdated,
+    /// What the standby lacks in order to take over.
+    Rehearsed(Vec<String>),
+    Snapshot(Box<PlainSnapshot>),
+}
+
+/// The reason why a message is not used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidSiteMessage {
+    #[error("the body is not a message of a Holdfast site")]
+    Foreign,
+    #[error("the message has version {0} of the site protocol, and this site supports version {VERSION}")]
+    Version(u8),
+    #[error("the message cannot be decoded")]
+    Undecodable,
+    #[error("the body was interrupted, does not match its signature, or is too large")]
+    Body,
+    #[error("an era or a time is out of range")]
+    Range,
+    #[error("the message describes another cluster than its sender")]
+    Sender,
+    #[error("the snapshot has two buckets of the same name")]
+    Duplicate,
+}
+
+pub fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_extend(message, [MAGIC, &[VERSION][..]].concat()).expect("a message is always encodable").into()
+}
+
+pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, InvalidSiteMessage> {
+    match body.strip_prefix(MAGIC).and_then(<[u8]>::split_first) {
+        Some((&VERSION, rest)) => match postcard::take_from_bytes(rest) {
+            Ok((message, [])) => Ok(message),
+            Ok(_) | Err(_) => Err(InvalidSiteMessage::Undecodable),
+        },
+        Some((&version, _)) => Err(InvalidSiteMessage::Version(version)),
+        None => Err(InvalidSiteMessage::Foreign),
+    }
+}
+
+impl SiteRequest {
+    /// The root group trusts what a gateway proposes, so a faulty partner must be stopped here.
+    pub fn validate(&self) -> Result<(), InvalidSiteMessage> {
+        match &self.call {
+            SiteCall::Probe | SiteCall::Rehearse => Ok(()),
+            SiteCall::Heartbeat { version, read_ms } => in_range(version.era, *read_ms),
+            SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
+            SiteCall::Grant(era) => in_range(*era, 0),
+            SiteCall::Pull(report) if report.cluster != self.from => Err(InvalidSiteMessage::Sender),
+            SiteCall::Pull(report) => in_range(report.era, 0),
+        }
+    }
+}
+
+pub fn validate_snapshot(snapshot: &SiteSnapshot, from: ClusterId) -> Result<(), InvalidSiteMessage> {
+    if snapshot.from != from {
+        return Err(InvalidSiteMessage::Sender);
+    }
+    in_range(snapshot.version.era, snapshot.read_ms)?;
+    let mut names = BTreeSet::new();
+    for bucket in &snapshot.buckets {
+        in_range(bucket.era, bucket.created_ms)?;
+        if !names.insert(&bucket.name) {
+            return Err(InvalidSiteMessage::Duplicate);
+        }
+    }
+    Ok(())
+}
+
+fn in_range(era: Era, time_ms: u64) -> Result<(), InvalidSiteMessage> {
+    if era <= Era::MAX && time_ms <= TIME_MAX_MS { Ok(()) } else { Err(InvalidSiteMessage::Range) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request(call: SiteCall) -> SiteRequest {
+        SiteRequest { from: ClusterId(1), root_key: "root".to_owned(), call }
+    }
+
+    #[test]
+    fn only_a_whole_message_of_this_version_is_read() {
+        let body = encode(&request(SiteCall::Grant(Era(3))));
+        assert_eq!(&body[..], b"HFS\x01\x01\x04root\x05\x03", "released sites read these bytes");
+        let read = |body: &[u8]| decode::<SiteRequest>(body).map(|request| format!("{:?}", request.call));
+        assert_eq!(read(&body).as_deref(), Ok("Grant(Era(3))"));
+        assert_eq!(read(&body[..body.len() - 1]), Err(InvalidSiteMessage::Undecodable));
+        assert_eq!(read(&[&body[..], &[0][..]].concat()), Err(InvalidSiteMessage::Undecodable));
+        assert_eq!(read(b"HFS\x02"), Err(InvalidSiteMessage::Version(2)));
+        assert_eq!(read(b"<ok/>"), Err(InvalidSiteMessage::Foreign));
+    }
+
+    #[test]
+    fn eras_and_times_must_be_in_range() {
+        let heartbeat = |era, read_ms| SiteCall::Heartbeat { version: SettingsVersion { era, index: 1 }, read_ms };
+        assert_eq!(request(heartbeat(Era::MAX, TIME_MAX_MS)).validate(), Ok(()));
+        for call in [heartbeat(Era(u16::MAX), 0), heartbeat(Era(0), u64::MAX), SiteCall::Grant(Era(u16::MAX))] {
+            assert_eq!(request(call).validate(), Err(InvalidSiteMessage::Range));
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The standby's side: compares a snapshot with its own settings, and adopts it.
+
+use holdfast_wire::site::{AdoptionPlan, SiteAdoption, SiteChange, SiteLink, SiteRefusal, SiteSettings};
+
+use super::protocol::SiteAnswer;
+use super::secrets::PlainSnapshot;
+use super::{SiteError, SiteReplicator, conflicts};
+
+/// How often an adoption is planned again because another change has come first.
+const ATTEMPTS: u32 = 10;
+
+impl SiteReplicator {
+    /// Lists the conflicts with a primary whose root access key ID is `root_key`, and changes nothing.
+    pub(super) async fn preview(&self, snapshot: &PlainSnapshot, root_key: &str) -> Result<SiteAnswer, SiteError> {
+        let (own, plan) = self.plan(snapshot).await?;
+        Ok(SiteAnswer::Previewed { conflicts: self.conflicts(&own, &plan, root_key), pairs: plan.adopted_pairs })
+    }
+
+    /// Only the first snapshot is refused for conflicts. Later ones may carry revocations, which must not wait.
+    pub(super) async fn adopt(&self, snapshot: &PlainSnapshot, root_key: &str) -> Result<SiteAnswer, SiteError> {
+        let adopted = self.commit(snapshot, |own, plan| {
+            let is_first = own.link.as_ref().is_some_and(SiteLink::is_waiting);
+            match if is_first { self.conflicts(own, &plan, root_key) } else { Vec::new() } {
+                conflicts if conflicts.is_empty() => Ok(plan.adoption),
+                conflicts => Err(SiteError::Conflicts(conflicts)),
+            }
+        });
+        match adopted.await {
+            Ok(_) => Ok(SiteAnswer::Adopted(self.router().site_settings().await?.standbys())),
+            Err(SiteError::Refused(SiteRefusal::Outdated)) => Ok(SiteAnswer::Outdated),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Commits the adoption that `decide` makes of the plan.
+    pub(super) async fn commit(
+        &self,
+        snapshot: &PlainSnapshot,
+        decide: impl Fn(&SiteSettings, AdoptionPlan) -> Result<SiteAdoption, SiteError>,
+    ) -> Result<SiteLink, SiteError> {
+        for _ in 0..ATTEMPTS {
+            let (own, plan) = self.plan(snapshot).await?;
+            match self.transition(SiteChange::Adopt(Box::new(decide(&own, plan)?))).await {
+                Err(SiteError::Refused(SiteRefusal::Moved)) => {}
+                result => return result,
+            }
+        }
+        Err(SiteRefusal::Moved.into())
+    }
+
+    pub(super) async fn plan(&self, snapshot: &PlainSnapshot) -> Result<(SiteSettings, AdoptionPlan), SiteError> {
+        let own = self.router().site_settings().await?;
+        let plan = own.plan(&snapshot.seal(&self.seal, &*self.replicator.seams().random, &own.identities));
+        Ok((own, plan))
+    }
+
+    fn conflicts(&self, own: &SiteSettings, plan: &AdoptionPlan, root_key: &str) -> Vec<String> {
+        let key = own.link.as_ref().map_or("", |link| link.key.as_str());
+        let mut found = Vec::from_iter(conflicts::of_root_keys(root_key, &self.root_key));
+        found.extend(plan.conflicts.iter().map(conflicts::of_difference));
+        found.extend(conflicts::of_site("standby", &plan.adoption.scope, &own.identities, key));
+        found
+    }
+}

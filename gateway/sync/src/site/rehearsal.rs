@@ -1,0 +1,35 @@
+//! What a standby site tries before a planned switch pauses any write. Each bucket has a rehearsal of its own.
+
+use holdfast_wire::site::{SiteLink, SiteRefusal};
+
+use super::{SiteError, SiteReplicator, conflicts};
+
+impl SiteReplicator {
+    /// Returns what this standby lacks in order to take over from a primary whose root access key ID is `root_key`.
+    /// The primary's operator reads the texts.
+    pub(super) async fn rehearse_site(&self, link: &SiteLink, root_key: &str) -> Vec<String> {
+        let mut obstacles = Vec::from_iter(conflicts::of_root_keys(root_key, &self.root_key));
+        obstacles.extend(link.next_era(None).is_none().then(|| SiteRefusal::NoEraLeft.to_string()));
+        if let Err(cause) = self.call_back(link).await {
+            obstacles
+                .push(format!("the standby cannot call the primary through its remote {:?}: {cause}", link.remote));
+        }
+        obstacles
+    }
+
+    /// Calls the primary as its successor would. "The other site" would mean the opposite where the text is read.
+    async fn call_back(&self, link: &SiteLink) -> Result<(), String> {
+        let called = async {
+            let partner = self.partner_now(&link.remote).await?;
+            Ok::<_, SiteError>((partner.probe().await?, partner.is_confidential()))
+        };
+        Err(match called.await {
+            Ok((report, _)) if Some(report.cluster) != link.partner => "it leads to another cluster".to_owned(),
+            Ok((_, true)) => return Ok(()),
+            Ok((_, false)) => "it needs an https endpoint to send secret keys".to_owned(),
+            Err(SiteError::NotAccepted) => "the primary does not accept its access key or secret".to_owned(),
+            Err(SiteError::OtherSide(cause)) => cause.to_string(),
+            Err(error) => error.to_string(),
+        })
+    }
+}

@@ -1,0 +1,123 @@
+//! Makes a fenced site the standby of the new primary, after naming everything that this loses.
+//!
+//! The replicated part of a fenced site does not change, so the comparison stays true for as long as it takes. The site
+//! and its buckets then follow in one step, so no bucket takes versions under the old settings.
+
+use std::sync::Arc;
+
+use futures::future::join;
+use holdfast_gateway_store::RemoteError;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::BucketName;
+use holdfast_wire::replication::SiteRole;
+use holdfast_wire::site::{AdoptionPlan, SiteAdoption, SiteChange, SiteLink, SiteMember, SiteRefusal, SiteSettings};
+use tokio::sync::mpsc;
+
+use super::protocol::{SiteAnswer, SiteCall, validate_snapshot};
+use super::secrets::PlainSnapshot;
+use super::{SiteDemotion, SiteError, SiteReplicator};
+use crate::replication::control::{Demotion, DemotionOutcome, DivergentVersion, OnDivergence};
+
+type NamedVersions = mpsc::Sender<(BucketName, DivergentVersion)>;
+
+impl SiteReplicator {
+    pub(super) async fn rejoin(
+        &self,
+        divergence: OnDivergence,
+        named: NamedVersions,
+    ) -> Result<SiteDemotion, SiteError> {
+        // The comparison would miss a write to a shard that is not fenced yet.
+        let link = self.transition(SiteChange::Sync).await?;
+        let snapshot = self.pull(&link).await?;
+        let (own, plan) = self.plan(&snapshot).await?;
+        // A bucket that the primary no longer has is kept as it is, so none of its versions is lost.
+        let is_compared =
+            |bucket: &&Bucket| SiteMember::of(bucket).is_some() && !plan.adoption.missing.contains(&bucket.id);
+        let mut compared = Vec::new();
+        for bucket in own.buckets.iter().filter(is_compared) {
+            compared.push((Arc::new(bucket.clone()), for_bucket(&divergence, &bucket.name)?));
+        }
+        if let OnDivergence::KeepIn(prefix) = &divergence {
+            self.transition(SiteChange::ExcludeHere(format!("{prefix}-*"))).await?;
+        }
+        let mut buckets = Vec::new();
+        for (bucket, divergence) in compared {
+            let demotion = self.compare_bucket(bucket.clone(), divergence, &named).await?;
+            buckets.extend((demotion.totals.named > 0).then(|| (bucket.name.clone(), demotion)));
+        }
+        for difference in &plan.differences {
+            // The log is the record that remains if the operator's terminal is lost.
+            tracing::info!(%difference, "a fenced site differs from its primary");
+        }
+        let differences = plan.differences;
+        if divergence == OnDivergence::Report && !(differences.is_empty() && buckets.is_empty()) {
+            return Ok(SiteDemotion { outcome: DemotionOutcome::Diverged, differences, buckets });
+        }
+        self.follow(&snapshot).await?;
+        tracing::info!(differences = differences.len(), buckets = buckets.len(), "the site has rejoined as a standby");
+        Ok(SiteDemotion { outcome: DemotionOutcome::Rejoined, differences, buckets })
+    }
+
+    /// Fetches the snapshot of the new primary.
+    async fn pull(&self, link: &SiteLink) -> Result<PlainSnapshot, SiteError> {
+        if link.role != SiteRole::Fenced {
+            return Err(SiteRefusal::Role(link.role).into());
+        }
+        let partner = self.partner_now(&link.remote).await?;
+        let primary = partner.probe().await?;
+        if primary.role != SiteRole::Primary {
+            return Err(SiteError::NotPrimary(primary.role));
+        }
+        if primary.era < link.era {
+            return Err(SiteError::PartnerBehind { ours: link.era, theirs: primary.era });
+        }
+        let (report, SiteAnswer::Snapshot(snapshot)) =
+            partner.call(SiteCall::Pull(link.report(self.cluster()?))).await?
+        else {
+            return Err(SiteError::unexpected_response());
+        };
+        validate_snapshot(snapshot.view(), report.cluster)
+            .map_err(|it| RemoteError::invalid_response(it.to_string()))?;
+        Ok(*snapshot)
+    }
+
+    async fn compare_bucket(
+        &self,
+        bucket: Arc<Bucket>,
+        divergence: OnDivergence,
+        named: &NamedVersions,
+    ) -> Result<Demotion, SiteError> {
+        let ((sender, mut receiver), name) = (mpsc::channel(1), bucket.name.clone());
+        let forward = {
+            let name = name.clone();
+            async move {
+                while let Some(version) = receiver.recv().await {
+                    named.send((name.clone(), version)).await.map_err(|_| SiteError::Interrupted)?;
+                }
+                Ok::<(), SiteError>(())
+            }
+        };
+        let (compared, forwarded) =
+            join(Box::pin(self.replicator.compare_fenced(bucket, divergence, sender)), forward).await;
+        forwarded?;
+        compared.map(|(demotion, _)| demotion).map_err(|cause| SiteError::Bucket { name, cause: Box::new(cause) })
+    }
+
+    /// Rejoins, unless the primary has changed since `compared` was fetched. The comparison may have taken hours, so a
+    /// new snapshot is adopted, or keys that were revoked meanwhile would work again.
+    async fn follow(&self, compared: &PlainSnapshot) -> Result<(), SiteError> {
+        let snapshot = self.pull(&self.link().await?).await?;
+        let (before, now) = (compared.view(), snapshot.view());
+        if (now.from, now.version.era) != (before.from, before.version.era) {
+            return Err(SiteRefusal::EraOver(before.version.era).into());
+        }
+        let rejoin = |_: &SiteSettings, plan: AdoptionPlan| Ok(SiteAdoption { rejoin: true, ..plan.adoption });
+        self.commit(&snapshot, rejoin).await.map(drop)
+    }
+}
+
+fn for_bucket(divergence: &OnDivergence, bucket: &BucketName) -> Result<OnDivergence, SiteError> {
+    let OnDivergence::KeepIn(prefix) = divergence else { return Ok(divergence.clone()) };
+    let name = format!("{prefix}-{bucket}");
+    name.parse().map(OnDivergence::KeepIn).map_err(|_| SiteError::KeepName { bucket: bucket.clone(), name })
+}

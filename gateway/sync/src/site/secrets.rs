@@ -1,0 +1,108 @@
+//! Converts the secret keys of a snapshot, because each site encrypts them with its own cluster secret. Pure.
+
+use std::fmt;
+
+use holdfast_gateway_iam::records;
+use holdfast_wire::encryption::secrets::Seal;
+use holdfast_wire::identity::Identities;
+use holdfast_wire::seam::Random;
+use holdfast_wire::site::SiteSnapshot;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroize;
+
+/// A snapshot whose secret keys are not encrypted. It is never printed. A key that does not work at the primary,
+/// because its secret cannot be decrypted, has an empty one.
+#[derive(Serialize, Deserialize)]
+pub struct PlainSnapshot(SiteSnapshot);
+
+impl PlainSnapshot {
+    pub fn open(mut snapshot: SiteSnapshot, seal: &Seal) -> Self {
+        convert(&mut snapshot.identities, |_, context, sealed| seal.open(context, sealed).unwrap_or_default());
+        Self(snapshot)
+    }
+
+    /// Encrypts the secrets for the cluster that has the identities `own`. An unchanged secret keeps its stored bytes,
+    /// so that it is no difference, and the console sessions that depend on those bytes go on.
+    pub fn seal(&self, seal: &Seal, random: &dyn Random, own: &Identities) -> SiteSnapshot {
+        let mut snapshot = self.0.clone();
+        convert(&mut snapshot.identities, |id, context, plain| match own.keys.get(id) {
+            _ if plain.is_empty() => Vec::new(),
+            Some(stored) if seal.open(context, &stored.sealed).is_ok_and(|had| had == plain) => stored.sealed.clone(),
+            _ => seal.seal(random, context, plain),
+        });
+        snapshot
+    }
+
+    /// For everything but the secrets.
+    pub fn view(&self) -> &SiteSnapshot {
+        &self.0
+    }
+}
+
+/// Replaces each secret by what `change` returns for its access key ID, its context and itself.
+fn convert(identities: &mut Identities, change: impl Fn(&str, &[u8], &[u8]) -> Vec<u8>) {
+    let contexts: Vec<_> = identities.keys.keys().map(|id| records::context_of(identities, id)).collect();
+    for ((id, key), context) in identities.keys.iter_mut().zip(contexts) {
+        let changed = change(id, &context, &key.sealed);
+        std::mem::replace(&mut key.sealed, changed).zeroize();
+    }
+}
+
+impl fmt::Debug for PlainSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PlainSnapshot({})", self.0.version)
+    }
+}
+
+impl Drop for PlainSnapshot {
+    fn drop(&mut self) {
+        self.0.identities.keys.values_mut().for_each(|key| key.sealed.zeroize());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::handshake::ClusterSecret;
+    use holdfast_wire::id::ClusterId;
+    use holdfast_wire::identity::AccessKey;
+    use holdfast_wire::seam::OsRandom;
+
+    use super::*;
+
+    fn seal_of(site: &str) -> Seal {
+        Seal::new(&ClusterSecret::new(site), "access keys")
+    }
+
+    /// A snapshot with the key `AK`, as the cluster `site` stores it.
+    fn snapshot(site: &str, secret: &str, has_policy: bool) -> SiteSnapshot {
+        let sealed = seal_of(site).seal(&OsRandom, &records::seal_context("AK", has_policy), secret.as_bytes());
+        let key = AccessKey { user: "ann".to_owned(), sealed, enabled: true, expires_ms: None, created_ms: 0 };
+        let mut identities = Identities { keys: [("AK".to_owned(), key)].into(), ..Identities::default() };
+        identities.policies.extend(has_policy.then(|| (records::key_policy_name("AK"), "{}".to_owned())));
+        let (version, scope) = Default::default();
+        SiteSnapshot { from: ClusterId(1), version, read_ms: 0, scope, identities, buckets: Vec::new() }
+    }
+
+    /// The bytes that west stores for the key.
+    fn sent(east: SiteSnapshot, west: &SiteSnapshot) -> Vec<u8> {
+        let plain = PlainSnapshot::open(east, &seal_of("east"));
+        assert_eq!(format!("{plain:?}"), "PlainSnapshot(0.0)");
+        plain.seal(&seal_of("west"), &OsRandom, &west.identities).identities.keys["AK"].sealed.clone()
+    }
+
+    #[test]
+    fn a_secret_keeps_its_stored_bytes_only_if_it_and_its_context_are_unchanged() {
+        let west = snapshot("west", "first", false);
+        assert_eq!(sent(snapshot("east", "first", false), &west), west.identities.keys["AK"].sealed);
+        for (secret, has_policy) in [("second", false), ("first", true)] {
+            let stored = sent(snapshot("east", secret, has_policy), &west);
+            let opened = seal_of("west").open(&records::seal_context("AK", has_policy), &stored);
+            assert_eq!(opened.as_deref(), Ok(secret.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn a_key_that_the_primary_cannot_decrypt_does_not_work_at_the_standby() {
+        assert!(sent(snapshot("another cluster", "first", false), &snapshot("west", "first", false)).is_empty());
+    }
+}

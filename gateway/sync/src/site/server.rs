@@ -1,0 +1,96 @@
+//! Serves `POST /?site`: the requests of the other site.
+//!
+//! ```text
+//! signature ─▶ the site key ─▶ read the body ─▶ validate ─▶ the root group, which checks the calling cluster
+//! ```
+//!
+//! No byte of the body is read for any other key, whatever its policies allow.
+
+use holdfast_cluster::router::RouteError;
+use holdfast_gateway_protocol::document_limits::SITE_BYTES;
+use holdfast_gateway_protocol::error::{custom, of_route};
+use holdfast_wire::site::{SiteChange, SiteLink, SiteRefusal};
+use http::{HeaderValue, Response, StatusCode, header};
+use http_body_util::{BodyExt, Limited};
+use s3s::{Body, S3Error, S3Result, s3_error};
+
+use super::protocol::{self, InvalidSiteMessage, SiteAnswer, SiteCall, SiteRequest, SiteResponse, UNREADABLE};
+use super::{SiteError, SiteReplicator};
+
+/// The outcome of a request that was signed with the site key.
+pub struct ServedCall {
+    pub response: S3Result<Response<Body>>,
+    /// The name of the call, if it belongs in the audit log because it changes or reveals settings.
+    pub audited: Option<&'static str>,
+    /// Whether the response carries a refusal.
+    pub is_refused: bool,
+}
+
+impl SiteReplicator {
+    /// Runs a request whose signature has been verified. `key` must not be the temporary key of a session.
+    pub async fn serve(&self, key: &str, body: Body) -> S3Result<ServedCall> {
+        let link = self.router().site().await.map_err(of_route)?;
+        let link = link.filter(|link| link.key == key).ok_or_else(denial)?;
+        let request = read(body).await.map_err(|error| {
+            tracing::warn!(%error, "rejected a request of the other site");
+            custom(UNREADABLE, StatusCode::BAD_REQUEST, format!("The request cannot be read: {error}."))
+        })?;
+        let audited = match request.call {
+            SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse => None,
+            SiteCall::Preview(_) => Some("preview"),
+            SiteCall::Adopt(_) => Some("adopt"),
+            SiteCall::Grant(_) => Some("grant"),
+            SiteCall::Pull(_) => Some("pull"),
+        };
+        let responded = Box::pin(self.respond(link, request)).await;
+        let is_refused = responded.as_ref().is_ok_and(|response| response.answer.is_err());
+        let response = responded.map(|response| {
+            let mut response = Response::new(Body::from(protocol::encode(&response)));
+            response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+            response
+        });
+        Ok(ServedCall { response, audited, is_refused })
+    }
+
+    async fn respond(&self, link: SiteLink, request: SiteRequest) -> S3Result<SiteResponse> {
+        let cluster = self.cluster().map_err(of_route)?;
+        if matches!(request.call, SiteCall::Probe) {
+            return Ok(SiteResponse { report: link.report(cluster), answer: Ok(SiteAnswer::Done) });
+        }
+        let answer = match self.run(&link, request).await {
+            Err(SiteError::Route(error)) if !matches!(error, RouteError::Root(_)) => return Err(of_route(error)),
+            answer => answer.map_err(|error| error.to_string()),
+        };
+        let link = self.router().site().await.map_err(of_route)?.ok_or_else(denial)?;
+        Ok(SiteResponse { report: link.report(cluster), answer })
+    }
+
+    async fn run(&self, link: &SiteLink, request: SiteRequest) -> Result<SiteAnswer, SiteError> {
+        let SiteRequest { from, root_key, call } = request;
+        let change = match call {
+            SiteCall::Probe => return Ok(SiteAnswer::Done),
+            SiteCall::Heartbeat { version, read_ms } => SiteChange::Hear { from, version, read_ms },
+            SiteCall::Grant(era) => SiteChange::Grant { to: from, era },
+            SiteCall::Preview(_) if !link.report(self.cluster()?).follows(from) => {
+                return Err(SiteRefusal::NotWaiting.into());
+            }
+            SiteCall::Preview(snapshot) => return self.preview(&snapshot, &root_key).await,
+            SiteCall::Adopt(snapshot) => return self.adopt(&snapshot, &root_key).await,
+            SiteCall::Rehearse if link.partner != Some(from) => return Err(SiteRefusal::OtherPartner.into()),
+            SiteCall::Rehearse => return Ok(SiteAnswer::Rehearsed(self.rehearse_site(link, &root_key).await)),
+            SiteCall::Pull(report) => return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?.1))),
+        };
+        self.transition(change).await.map(|_| SiteAnswer::Done)
+    }
+}
+
+async fn read(body: Body) -> Result<SiteRequest, InvalidSiteMessage> {
+    let body = Limited::new(body, SITE_BYTES).collect().await.map_err(|_| InvalidSiteMessage::Body)?;
+    let request: SiteRequest = protocol::decode(&body.to_bytes())?;
+    request.validate().map(|()| request)
+}
+
+/// It does not reveal whether the cluster has a partner.
+fn denial() -> S3Error {
+    s3_error!(AccessDenied, "Only the access key that `holdfast site accept` or `start` has named may call this site.")
+}
