@@ -44,6 +44,14 @@ export function el(tag, attributes = {}, ...children) {
   return /** @type {any} */ (fill(document.createElement(tag), attributes, children));
 }
 
+/** The header of a table's column.
+ * @param {Children} title @param {string} [classes] */
+export const column = (title, classes) => el("th", { scope: "col", class: classes }, title);
+
+/** A paragraph of secondary text.
+ * @param {Children[]} children */
+export const hint = (...children) => el("p", { class: "hint" }, children);
+
 /** Creates an SVG element.
  * @param {string} tag @param {Record<string, any>} [attributes] @param {Children[]} children */
 export function svg(tag, attributes = {}, ...children) {

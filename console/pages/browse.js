@@ -1,7 +1,7 @@
 /** @file The object browser for one folder. */
 
 import { Failure } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { column, el, replace } from "../lib/dom.js";
 import { exact, moment, name, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { list } from "../lib/s3.js";
@@ -138,8 +138,8 @@ export async function browse(bucket, prefix, left) {
         next = further.next;
         more.hidden = !next;
       }));
-      replace(body, el("table", { class: "files" }, el("thead", {}, el("tr", {}, el("td", { class: "pick" }), el("th", { scope: "col" }, "Name"),
-        el("th", { scope: "col", class: "number" }, "Size"), el("th", { scope: "col", class: "minor" }, "Last modified"), el("td", {}))), rest), more);
+      replace(body, el("table", { class: "files" }, el("thead", {}, el("tr", {}, el("td", { class: "pick" }), column("Name"),
+        column("Size", "number"), column("Last modified", "minor"), el("td", {}))), rest), more);
     } catch (error) {
       if (mine !== turn || left.aborted) return;
       const lost = error instanceof Failure && error.code === "NoSuchBucket";

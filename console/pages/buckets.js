@@ -1,7 +1,7 @@
 /** @file The bucket list. Buckets that are not listed can be opened by name. */
 
 import { call, me, s3 } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { column, el, replace } from "../lib/dom.js";
 import { count, exact, moment, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { put } from "../lib/s3.js";
@@ -65,8 +65,8 @@ function list(shown) {
     el("td", { class: "number" }, usage ? size(usage.bytes) : "?", usage?.quota_bytes ? quota(usage.bytes, usage.quota_bytes) : null),
     el("td", { class: "minor" }, el("time", { datetime: created, title: exact(created) }, moment(created))));
   return el("table", {},
-    el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Name"), el("th", { scope: "col", class: "number" }, "Objects"),
-      el("th", { scope: "col", class: "number" }, "Size"), el("th", { scope: "col", class: "minor" }, "Created"))),
+    el("thead", {}, el("tr", {}, column("Name"), column("Objects", "number"),
+      column("Size", "number"), column("Created", "minor"))),
     el("tbody", {}, shown.map(row)));
 }
 

@@ -1,7 +1,7 @@
 /** @file Cluster health: problems, repairs in progress, node load and the lag of replication. */
 
 import { call, me } from "../lib/api.js";
-import { el, replace, svg } from "../lib/dom.js";
+import { column, el, hint, replace, svg } from "../lib/dom.js";
 import { exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, trouble } from "../parts/dialog.js";
@@ -71,11 +71,11 @@ function shown({ health, problems, doing, todo, nodes, groups, storage, disks = 
     el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
     el("div", { class: "troubles" }, part("Problems", problems), part("In progress", doing), part("Action required", todo)),
     repairs(disks, rebuilds),
-    el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Node"), el("th", { scope: "col" }, "CPU"),
-      el("th", { scope: "col", class: "minor number" }, "Memory"), el("th", { scope: "col" }, "Disk"), el("th", { scope: "col", class: "minor number" }, "Groups led"))),
+    el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, column("Node"), column("CPU"),
+      column("Memory", "minor number"), column("Disk"), column("Groups led", "minor number"))),
     el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length, disks.find((disk) => disk.node === node.name))))),
-    el("p", { class: "hint" }, `${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
-    storage?.object_bytes ? el("p", { class: "hint" }, `Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
+    hint(`${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
+    storage?.object_bytes ? hint(`Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
   ];
 }
 

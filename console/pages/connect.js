@@ -1,7 +1,7 @@
 /** @file Client configuration snippets. They never include a secret key. */
 
 import { me } from "../lib/api.js";
-import { el } from "../lib/dom.js";
+import { el, hint } from "../lib/dom.js";
 import { copier } from "../parts/dialog.js";
 import { page } from "../parts/frame.js";
 
@@ -37,7 +37,7 @@ export function connect() {
   const fact = (/** @type {string} */ label, /** @type {string} */ value) => el("div", {}, el("dt", {}, label), el("dd", {}, el("code", {}, value)));
   const unknown = !user.s3_url && el("p", { class: "trouble" }, "The public S3 endpoint is not configured. Ask an administrator to set ", el("code", {}, "HOLDFAST_S3_URL"), ". Until then, replace S3-HOST with the correct host.");
   const way = (/** @type {[string, string, string]} */ [title, about, text]) => el("section", { class: "card" },
-    el("header", {}, el("h2", {}, title), copier(() => text)), el("p", { class: "hint" }, about), el("pre", { tabindex: "0", "aria-label": `Commands: ${title}` }, text));
+    el("header", {}, el("h2", {}, title), copier(() => text)), hint(about), el("pre", { tabindex: "0", "aria-label": `Commands: ${title}` }, text));
   page("connect", "Connect", el("div", { class: "head" }, el("h1", {}, "Connect a client")), unknown,
     el("dl", { class: "facts line" }, fact("Endpoint", endpoint), fact("Region", user.region), fact("Access key", user.access_key)), ways(user, endpoint).map(way));
 }

@@ -1,7 +1,7 @@
 /** @file Deleted objects of a folder that can still be restored. */
 
 import { call, url } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { column, el, replace } from "../lib/dom.js";
 import { exact, moment, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { versions } from "../lib/s3.js";
@@ -70,8 +70,8 @@ export async function deleted(bucket, prefix, left) {
     replace(acts, may && free.length > 1 && el("button", { type: "button", class: "primary", onclick: () => back(free) }, icon("undo"), `Restore ${several(free.length, "file")}`));
     const hint = versioned ? "In a versioned bucket, deleted files can be restored until their versions are deleted." : "Deleted and overwritten files can be restored for a limited time (one hour by default).";
     replace(body, el("p", { class: "hint" }, hint), all.length || next
-      ? [el("table", { class: "files gone" }, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Name"), el("th", { scope: "col", class: "number" }, versioned ? el("span", { class: "unseen" }, "Size") : "Size"),
-        el("th", { scope: "col", class: "minor" }, "Deleted"), el("td", {}))), rows), more]
+      ? [el("table", { class: "files gone" }, el("thead", {}, el("tr", {}, column("Name"), column(versioned ? el("span", { class: "unseen" }, "Size") : "Size", "number"),
+        column("Deleted", "minor"), el("td", {}))), rows), more]
       : empty("check", "No deleted files"));
   };
   await load().catch((error) => left.aborted || replace(body, trouble(error)));

@@ -1,7 +1,7 @@
 /** @file One object: preview, metadata and versions. */
 
 import { Failure, address, s3 } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { column, el, hint, replace } from "../lib/dom.js";
 import { exact, moment, name, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { remove, versions } from "../lib/s3.js";
@@ -81,7 +81,7 @@ async function look(bucket, key, bytes, kind, version) {
   const answer = await s3("GET", { bucket, key, versionId: version }, { as: "arraybuffer", headers: { range: `bytes=0-${TEXT - 1}` } });
   const text = new TextDecoder().decode(answer.bytes);
   if (text.includes("\0")) return empty("file", "No preview", el("p", {}, "Download the file to view it."));
-  return [el("pre", { tabindex: "0", "aria-label": `Content of ${name(key)}` }, text), bytes > TEXT && el("p", { class: "hint" }, `Showing the first ${size(TEXT)} of ${size(bytes)}.`)];
+  return [el("pre", { tabindex: "0", "aria-label": `Content of ${name(key)}` }, text), bytes > TEXT && hint(`Showing the first ${size(TEXT)} of ${size(bytes)}.`)];
 }
 
 /** @param {HTMLElement} into @param {string} bucket @param {string} key @param {import("../parts/actions.js").Place} there */
@@ -124,5 +124,5 @@ async function past(into, bucket, key, there) {
       !marker && !latest && there.may.write && there.may.read_version && el("button", { type: "button", class: "quiet folds", title: "Make current", onclick: () => revive(id) }, icon("undo"), el("span", {}, "Make current")),
       !latest && there.may.delete_version && el("button", { type: "button", class: "quiet icon-only", "aria-label": "Delete this version", title: "Delete this version", onclick: () => drop(id) }, icon("trash")))));
   replace(into, el("h2", {}, "Versions"), wrong, el("table", {},
-    el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Last modified"), el("th", { scope: "col", class: "number" }, "Size"), el("td", {}))), el("tbody", {}, own.map(row))));
+    el("thead", {}, el("tr", {}, column("Last modified"), column("Size", "number"), el("td", {}))), el("tbody", {}, own.map(row))));
 }

@@ -1,7 +1,7 @@
 /** @file Identity and access management: users, access keys, groups, roles and policies. */
 
 import { call, me } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { column, el, replace } from "../lib/dom.js";
 import { exact, moment } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, confirm, copier, note, show, trouble } from "../parts/dialog.js";
@@ -53,7 +53,7 @@ export async function people(kind, _, left) {
 function table(heads, rows, none) {
   if (!rows.length) return empty("plus", none);
   const cell = (/** @type {import("../lib/dom.js").Children} */ content, /** @type {number} */ at) => at ? el("td", {}, content) : el("th", { scope: "row" }, content);
-  return el("table", { class: "people" }, el("thead", {}, el("tr", {}, heads.map((head) => el("th", { scope: "col" }, head)))),
+  return el("table", { class: "people" }, el("thead", {}, el("tr", {}, heads.map((head) => column(head)))),
     el("tbody", {}, rows.map((row) => el("tr", {}, row.map(cell)))));
 }
 

@@ -1,7 +1,7 @@
 /** @file Bucket settings: versioning, quota, lifecycle rules, event notifications, replication, website and bucket policy. */
 
 import { call, me, missing, s3 } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { el, hint, replace } from "../lib/dom.js";
 import { count, exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { preview } from "../lib/preview.js";
@@ -37,7 +37,7 @@ async function versions(box, bucket) {
   const about = on ? "Deleted and overwritten objects are kept as noncurrent versions, which count as used storage."
     : state ? "Versioning is suspended. Existing versions are kept, but no new ones are created." : "Deleted and overwritten objects can be restored only for a limited time.";
   replace(box, el("header", {}, el("h2", {}, on ? "Versioning is on" : "Versioning is off"), el("button", { type: "button", onclick: () => set(on ? "Suspended" : "Enabled") }, on ? "Suspend versioning" : "Enable versioning")),
-    el("p", { class: "hint" }, about), wrong);
+    hint(about), wrong);
 }
 
 /** @param {HTMLElement} box @param {string} bucket @param {string} own */
@@ -58,7 +58,7 @@ async function quota(box, bucket, own) {
   const used = `${size(usage.bytes + usage.part_bytes)} in ${several(usage.objects, "object")}${usage.versions ? ` and ${several(usage.versions, "noncurrent version")}` : ""}${usage.uploads ? `; ${several(usage.uploads, "incomplete upload")}` : ""}.`;
   replace(box, el("h2", {}, "Usage and quota"), el("p", {}, used), me().may_change_cluster
     ? el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Size limit", most), el("label", {}, "Object limit", many), el("button", {}, "Set quota")), wrong)
-    : (bytes || objects) && el("p", { class: "hint" }, `Quota: ${[bytes && size(bytes), objects && several(objects, "object")].filter(Boolean).join(" and ")}.`));
+    : (bytes || objects) && hint(`Quota: ${[bytes && size(bytes), objects && several(objects, "object")].filter(Boolean).join(" and ")}.`));
 }
 
 /** A rule in words.
@@ -109,7 +109,7 @@ async function lifecycle(box, bucket, own) {
     });
   };
   replace(box, el("h2", {}, "Lifecycle rules"),
-    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : el("p", { class: "hint" }, "No rules. Objects never expire."),
+    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : hint("No rules. Objects never expire."),
     el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Action", what), el("label", {}, "Prefix", prefix), el("label", {}, "Days", days), el("button", {}, "Add rule")), wrong),
     rules.length > 0 && el("details", {}, el("summary", {}, "As JSON"), el("pre", { tabindex: "0" }, JSON.stringify(rules, null, 2))));
 }

@@ -1,7 +1,7 @@
 /** @file Finds the policy statement that decides a request, by request ID or by principal, action and resource. */
 
 import { call, me, url } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { el, hint, replace } from "../lib/dom.js";
 import { exact } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, trouble } from "../parts/dialog.js";
@@ -51,7 +51,7 @@ async function decided(asked, then) {
   return [then && !then.endsWith(why) && [el("p", {}, then), el("h3", {}, "Result under the current policies, without the request's headers and parameters")],
     el("div", { class: allowed ? "health" : "health unavailable" }, icon(allowed ? "check" : "warning"), el("div", {},
       el("strong", {}, why.startsWith(decision) ? verdict + why.slice(decision.length) : `${verdict}: ${why}`),
-      el("p", { class: "hint" }, `${asked.action} on ${asked.resource} · policies: ${policies.join(", ") || "none"}`))),
+      hint(`${asked.action} on ${asked.resource} · policies: ${policies.join(", ") || "none"}`))),
     statement && el("pre", { tabindex: "0", "aria-label": "Deciding statement" }, JSON.stringify(statement, null, 2))];
 }
 

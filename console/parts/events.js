@@ -1,7 +1,7 @@
 /** @file A bucket's event notifications: each target with its rules and the state of its deliveries. */
 
 import { call, me, s3 } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { el, hint, replace } from "../lib/dom.js";
 import { count, duration, exact } from "../lib/format.js";
 import { attempt } from "./dialog.js";
 
@@ -17,7 +17,7 @@ export async function events(box, bucket, own) {
   const wrong = el("div", {});
   const refresh = el("button", { type: "button", onclick: () => attempt(wrong, () => events(box, bucket, own)) }, "Refresh");
   replace(box, el("header", {}, el("h2", {}, "Event notifications"), rules.length > 0 && refresh), wrong,
-    rules.length === 0 && el("p", { class: "hint" }, "No rules. Add some with PutBucketNotificationConfiguration or provision.toml."),
+    rules.length === 0 && hint("No rules. Add some with PutBucketNotificationConfiguration or provision.toml."),
     targets.map((reader) => target(reader, rules.filter((rule) => targetOf(rule) === reader.name))));
 }
 
@@ -42,8 +42,8 @@ function target({ name, strict, backlog, lag_ms, parked, gap, error }, rules) {
   return el("section", { class: "stack", "aria-label": `Target ${name}` },
     el("p", {}, el("strong", {}, name), strict && " (strict: writes are refused rather than events lost)"),
     el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, described(rule)))),
-    el("p", { class: "hint" }, [fact("Backlog", backlog), fact("Lag", lag_ms, duration), fact("Parked", parked)].join(" · ")),
-    gap && el("p", { class: "hint" }, `Events were lost on ${exact(gap.time_ms)} (${gap.cause}).`),
+    hint([fact("Backlog", backlog), fact("Lag", lag_ms, duration), fact("Parked", parked)].join(" · ")),
+    gap && hint(`Events were lost on ${exact(gap.time_ms)} (${gap.cause}).`),
     error && el("p", { class: "trouble" }, `Last error: ${error}`));
 }
 

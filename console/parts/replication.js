@@ -1,7 +1,7 @@
 /** @file Replication: a bucket's state, the notice that it is read-only, and the lag of all buckets. */
 
 import { call, me } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { column, el, hint, replace } from "../lib/dom.js";
 import { count, duration } from "../lib/format.js";
 import { attempt } from "./dialog.js";
 import { to } from "./frame.js";
@@ -37,7 +37,7 @@ const known = (/** @type {State} */ { role }, /** @type {number | null} */ value
 export async function replication(box, bucket, own) {
   /** @type {State | null} */
   const summary = await call("GET", `${own}/lag`);
-  if (!summary) return replace(box, el("h2", {}, "Replication"), el("p", { class: "hint" }, "This bucket is not replicated."));
+  if (!summary) return replace(box, el("h2", {}, "Replication"), hint("This bucket is not replicated."));
   const state = (me().may_read_cluster && (await all()).find((one) => one.bucket === bucket)) || summary;
   const standby = state.role === "standby";
   const facts = [`Lag: ${lag(state)}`, ...(standby ? [] : [`Backlog: ${known(state, state.backlog)}`, `Parked: ${known(state, state.parked)}`])];
@@ -46,9 +46,9 @@ export async function replication(box, bucket, own) {
   replace(box, el("header", {}, el("h2", {}, "Replication"), refresh), wrong, el("section", { class: "stack", "aria-label": "Replication" },
     readOnly(state.role),
     el("p", {}, "Role: ", el("strong", {}, state.role), ` · ${standby ? "Primary" : "Destination"}: ${other(state)}`),
-    el("p", { class: "hint" }, facts.join(" · ")),
-    state.role === "suspended" ? el("p", { class: "hint" }, "Nothing is sent until an administrator starts replication again.")
-      : !state.complete && state.role !== "fenced" && el("p", { class: "hint" }, "The copy is incomplete until both sides have been compared."),
+    hint(facts.join(" · ")),
+    state.role === "suspended" ? hint("Nothing is sent until an administrator starts replication again.")
+      : !state.complete && state.role !== "fenced" && hint("The copy is incomplete until both sides have been compared."),
     state.error ? el("p", { class: "trouble" }, `Last error: ${state.error}`) : state.failing && el("p", { class: "trouble" }, "Replication is failing. An administrator can see why.")));
 }
 
@@ -59,7 +59,7 @@ export async function lags(box) {
   const row = (/** @type {State & {bucket: string}} */ state) => el("tr", {}, el("th", { scope: "row" }, el("a", { href: to("settings", state.bucket) }, state.bucket)),
     el("td", {}, state.role), el("td", { class: "minor" }, other(state)), el("td", { class: "number" }, lag(state)), el("td", { class: "minor number" }, known(state, state.backlog)));
   box.hidden = !states.length;
-  replace(box, el("h2", {}, "Replication"), el("table", {}, el("thead", {}, el("tr", {}, el("th", { scope: "col" }, "Bucket"), el("th", { scope: "col" }, "Role"),
-    el("th", { scope: "col", class: "minor" }, "Replicated with"), el("th", { scope: "col", class: "number" }, "Lag"), el("th", { scope: "col", class: "minor number" }, "Backlog"))),
+  replace(box, el("h2", {}, "Replication"), el("table", {}, el("thead", {}, el("tr", {}, column("Bucket"), column("Role"),
+    column("Replicated with", "minor"), column("Lag", "number"), column("Backlog", "minor number"))),
   el("tbody", {}, states.map(row))));
 }

@@ -1,7 +1,7 @@
 /** @file Incomplete multipart uploads, which use space but do not appear in listings. */
 
 import { child, decoded, s3 } from "../lib/api.js";
-import { el, replace } from "../lib/dom.js";
+import { el, hint, replace } from "../lib/dom.js";
 import { moment } from "../lib/format.js";
 import { attempt } from "./dialog.js";
 
@@ -18,5 +18,5 @@ export async function unfinished(box, bucket, prefix) {
   const line = (/** @type {typeof open[0]} */ one) => el("li", {}, el("span", {}, one.key, " ", el("small", {}, `started ${moment(one.since)}`)),
     el("button", { type: "button", class: "quiet", onclick: () => end([one]) }, "Abort"));
   replace(box, el("header", {}, el("h2", {}, "Incomplete uploads"), open.length > 1 && el("button", { type: "button", onclick: () => end(open) }, "Abort all")),
-    el("p", { class: "hint" }, "Upload the same files again to resume. Incomplete uploads use storage until they are completed or aborted."), el("ul", { class: "keys" }, open.map(line)), wrong);
+    hint("Upload the same files again to resume. Incomplete uploads use storage until they are completed or aborted."), el("ul", { class: "keys" }, open.map(line)), wrong);
 }
