@@ -34,8 +34,9 @@ const seen = new Map();
 export async function cluster(left) {
   const [wrong, body, scrubbed] = [el("div", {}), el("div", { class: "stack" }, waiting()), el("section", { class: "card" })];
   const replicated = el("section", { class: "card", hidden: true });
-  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, body, replicated, scrubbed);
-  watchLags(replicated, left);
+  const site = el("section", { class: "card", hidden: true, "aria-label": "Second site" });
+  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, body, site, replicated, scrubbed);
+  watchLags(replicated, site, left);
   scrub(scrubbed).catch(() => scrubbed.remove());
   while (!left.aborted) {
     try {
@@ -53,11 +54,14 @@ export async function cluster(left) {
   }
 }
 
-/** @param {HTMLElement} box @param {AbortSignal} left */
-async function watchLags(box, left) {
+/** @param {HTMLElement} box @param {HTMLElement} site @param {AbortSignal} left */
+async function watchLags(box, site, left) {
   while (!left.aborted) {
     // An outdated lag would understate what a failover loses, so an error replaces it.
-    await lags(box).catch((error) => replace(box, el("h2", {}, "Replication"), trouble(error)));
+    await lags(box, site).catch((error) => {
+      replace(box, el("h2", {}, "Replication"), trouble(error));
+      replace(site, el("h2", {}, "Second site"), trouble(error));
+    });
     await new Promise((resolve) => setTimeout(resolve, LAG_INTERVAL));
   }
 }

@@ -6,6 +6,7 @@ import { exact, moment } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, confirm, copier, note, show, trouble } from "../parts/dialog.js";
 import { empty, page, to, waiting } from "../parts/frame.js";
+import { siteNotice } from "../parts/site.js";
 
 /** @typedef {{name: string, enabled: boolean, policies: string[], groups: string[], keys: string[]}} User */
 /** @typedef {{name: string, members: string[], policies: string[]}} Group */
@@ -46,6 +47,8 @@ export async function people(kind, _, left) {
     replace(head, me().may_change_cluster && el("button", { type: "button", class: "primary", onclick: add }, icon("plus"), `New ${shown === "policies" ? "policy" : shown.slice(0, -1)}`));
     replace(body, table);
   };
+  // The lists report their own errors, and the server refuses a change with the same advice.
+  siteNotice().then((notice) => notice && tabs.before(notice), () => {});
   await load().catch((error) => left.aborted || replace(body, trouble(error)));
 }
 

@@ -5,6 +5,7 @@ import { column, el, hint, replace } from "../lib/dom.js";
 import { count, duration } from "../lib/format.js";
 import { attempt } from "./dialog.js";
 import { to } from "./frame.js";
+import { showSite } from "./site.js";
 
 /** The counts are null for a standby, and while a shard does not respond. Only administrators get `remote` and `error`.
  * @typedef {{role: string, destination: string, lag_seconds: number, backlog: number | null, parked: number | null, complete: boolean,
@@ -23,11 +24,9 @@ export function readOnly(role) {
   return text ? el("p", { class: "trouble", role: "note" }, text) : null;
 }
 
-/** All replicated buckets. It needs the permission to read the cluster status.
- * @returns {Promise<(State & {bucket: string})[]>} */
-async function all() {
-  return (await call("GET", "v1/cluster?feeds=true")).replication ?? [];
-}
+/** All replicated buckets and the site. It needs the permission to read the cluster status.
+ * @returns {Promise<{replication?: (State & {bucket: string})[], site?: import("./site.js").Site}>} */
+const all = () => call("GET", "v1/cluster?feeds=true");
 
 const other = (/** @type {State} */ { remote, destination }) => remote ? `${remote}/${destination}` : destination;
 const lag = (/** @type {State} */ { lag_seconds }) => duration(lag_seconds * 1000);
@@ -38,7 +37,7 @@ export async function replication(box, bucket, own) {
   /** @type {State | null} */
   const summary = await call("GET", `${own}/lag`);
   if (!summary) return replace(box, el("h2", {}, "Replication"), hint("This bucket is not replicated."));
-  const state = (me().may_read_cluster && (await all()).find((one) => one.bucket === bucket)) || summary;
+  const state = (me().may_read_cluster && (await all()).replication?.find((one) => one.bucket === bucket)) || summary;
   const standby = state.role === "standby";
   const facts = [`Lag: ${lag(state)}`, ...(standby ? [] : [`Backlog: ${known(state, state.backlog)}`, `Parked: ${known(state, state.parked)}`])];
   const wrong = el("div", {});
@@ -52,10 +51,11 @@ export async function replication(box, bucket, own) {
     state.error ? el("p", { class: "trouble" }, `Last error: ${state.error}`) : state.failing && el("p", { class: "trouble" }, "Replication is failing. An administrator can see why.")));
 }
 
-/** Shows the lag of every replicated bucket, or hides the box if there is none.
- * @param {HTMLElement} box */
-export async function lags(box) {
-  const states = await all();
+/** Shows the lag of every replicated bucket and of the site. A box that would be empty is hidden.
+ * @param {HTMLElement} box @param {HTMLElement} siteBox */
+export async function lags(box, siteBox) {
+  const { replication: states = [], site } = await all();
+  showSite(siteBox, site);
   const row = (/** @type {State & {bucket: string}} */ state) => el("tr", {}, el("th", { scope: "row" }, el("a", { href: to("settings", state.bucket) }, state.bucket)),
     el("td", {}, state.role), el("td", { class: "minor" }, other(state)), el("td", { class: "number" }, lag(state)), el("td", { class: "minor number" }, known(state, state.backlog)));
   box.hidden = !states.length;

@@ -43,7 +43,11 @@ pub fn resource(request: &RouteRequest) -> String {
         return named.to_owned();
     }
     let body: Value = request.body().unwrap_or_default();
-    NAMES.iter().find_map(|name| Some(body.get(name)?.as_str()?.to_owned())).unwrap_or_default()
+    if let Some(patterns) = body["patterns"].as_array() {
+        return patterns.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",");
+    }
+    let subject = body.get("partner").unwrap_or(&body);
+    NAMES.iter().find_map(|name| Some(subject.get(name)?.as_str()?.to_owned())).unwrap_or_default()
 }
 
 /// Records the outcome of a request.
@@ -53,7 +57,12 @@ pub fn record(admin: &Admin, caller: &AdminCaller, what: &str, resource: &str, r
         HttpBody::Whole(bytes) => said(bytes),
         HttpBody::Streamed(_) => Value::Null,
     };
-    let why = if status.is_success() { None } else { body["error"].as_str().map(str::to_owned) };
+    let why = match body["outcome"].as_str() {
+        _ if !status.is_success() => body["error"].as_str().map(str::to_owned),
+        Some("dry_run") => Some("it was a dry run; nothing was changed".to_owned()),
+        Some("refused") => Some("there were conflicts; nothing was changed".to_owned()),
+        _ => None,
+    };
     let write = |resource: &str| {
         admin.audit.record(&AuditRecord {
             time_ms: admin.seams.clock.unix_millis(),

@@ -76,6 +76,7 @@ commands! {
     }
     "Back up, replicate and recover" {
         Backup(backup::command::BackupCommand),
+        Site(resource::site::command::SiteCommand),
         Replicate(resource::replication::command::ReplicateCommand),
         Verify(resource::data_dir::verify::VerifyCommand),
         Salvage(resource::data_dir::salvage::SalvageCommand),

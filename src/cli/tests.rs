@@ -120,7 +120,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 28] = [
+const PAGES: [&str; 29] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -142,6 +142,7 @@ const PAGES: [&str; 28] = [
     include_str!("../../docs/other-clusters.md"),
     include_str!("../../docs/performance.md"),
     include_str!("../../docs/redis.md"),
+    include_str!("../../docs/replication.md"),
     include_str!("../../docs/runbooks.md"),
     include_str!("../../docs/s3-compatibility.md"),
     include_str!("../../docs/second-site.md"),

@@ -40,6 +40,7 @@ files! {
     "parts/policy.js"
     "parts/replication.js"
     "parts/signin.js"
+    "parts/site.js"
     "parts/unfinished.js"
     "parts/uploads.js"
     "parts/website.js"

@@ -51,6 +51,7 @@ use crate::process::error::StartError;
 use crate::process::initial::{DefaultBuckets, KeyRenewal, Provisioner};
 use crate::process::machine::Machine;
 use crate::process::metrics::replication::ReplicationSampler;
+use crate::process::metrics::site::SiteSampler;
 use crate::process::minio::buckets::{BucketCreator, StartupBuckets};
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
@@ -273,6 +274,9 @@ impl Process {
             let replication = ReplicationSampler::new(cluster.router().clone(), seams.clock.clone());
             supervised.push(workers.run(replication.clone()).boxed());
             registry.register(move |page| replication.collect(page));
+            let site = SiteSampler::new(cluster.router().clone(), seams.clock.clone());
+            supervised.push(workers.run(site.clone()).boxed());
+            registry.register(move |page| site.collect(page));
         }
         let startup = (config.role != CommandRole::Dev).then(|| {
             let others = config.peers.iter().filter(|peer| peer.name != config.name);

@@ -11,7 +11,9 @@ use holdfast_wire::acl::Acl;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::placement::Placement;
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::RootRefusal;
+use holdfast_wire::site::SiteRefusal;
 
 use crate::admin::{Admin, AdminError};
 use crate::resource::provision::Provision;
@@ -70,7 +72,7 @@ impl Worker for Provisioner {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let admin = &self.admin;
-        let Some(spec) = self.specs.front() else { return Next::Stop };
+        let Some(spec) = self.specs.front_mut() else { return Next::Stop };
         let (done, error) = match apply::apply(admin, spec, ApplyMode::Apply).await {
             Ok(applied) => (applied.changed, None),
             Err(AdminError::Partial { done, error }) => (done, Some(*error)),
@@ -101,6 +103,7 @@ impl Worker for Provisioner {
                 AdminError::Operation(_) | AdminError::Contention => return Next::After(PROVISION_RETRY_DELAY),
                 AdminError::Remote { .. } => {
                     tracing::warn!(%error, "provisioning failed on a remote store; will retry");
+                    spec.drop_identities();
                     return Next::After(REMOTE_RETRY_DELAY);
                 }
                 _ => tracing::error!(%error, "failed to apply the provisioning file; giving up"),
@@ -149,6 +152,9 @@ pub async fn create_bucket(
         match router.create_bucket(name.clone(), owner.to_owned(), Placement::default(), Vec::new(), settings).await {
             Ok(_) => return tracing::info!(bucket = %name, "created a default bucket"),
             Err(RouteError::Root(RootRefusal::BucketExists(_))) => return,
+            Err(RouteError::Root(RootRefusal::Site(SiteRefusal::Follows(SiteRole::Standby | SiteRole::Fenced)))) => {
+                return tracing::info!(bucket = %name, "did not create a default bucket; this site is not the primary");
+            }
             Err(error) => {
                 tracing::debug!(bucket = %name, %error, "failed to create a default bucket; will retry");
                 if let Some(activity) = activity {

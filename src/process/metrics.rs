@@ -9,6 +9,7 @@ pub mod node;
 pub mod process;
 pub mod remote;
 pub mod replication;
+pub mod site;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -27,6 +27,7 @@ pub mod replication;
 pub mod role;
 pub mod scrub;
 pub mod settings;
+pub mod site;
 pub mod trace;
 pub mod undelete;
 pub mod user;
@@ -61,6 +62,7 @@ pub fn routes() -> Vec<Route> {
         replication::routes::routes(),
         role::routes::routes(),
         scrub::routes::routes(),
+        site::routes::routes(),
         trace::routes::routes(),
         undelete::routes::routes(),
         user::routes::routes(),

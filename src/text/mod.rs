@@ -25,6 +25,14 @@ pub use markup::Markup;
 pub use printable::{is_unprintable, printable, printable_json, printable_value};
 use serde::{Deserialize, Deserializer};
 
+/// Joins the first ten names with commas, and counts the rest.
+pub fn abridged(names: &[String]) -> String {
+    match names.split_at(names.len().min(10)) {
+        (all, []) => all.join(", "),
+        (first, rest) => format!("{} and {} more", first.join(", "), rest.len()),
+    }
+}
+
 /// Reads a whole small file.
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<Option<Vec<u8>>>;
 

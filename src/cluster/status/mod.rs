@@ -13,6 +13,7 @@ pub mod load;
 pub mod placement;
 pub mod rebuild;
 pub mod replication;
+pub mod site;
 pub mod storage;
 pub mod unreadable;
 mod websites;
@@ -30,6 +31,7 @@ use history::StatusHistory;
 use load::ClusterLoad;
 use rebuild::RebuildView;
 use replication::ReplicationStatus;
+use site::SiteView;
 use storage::StorageStatus;
 use unreadable::UnreadableObjectView;
 
@@ -99,6 +101,9 @@ pub struct ClusterStatus {
     /// The replicated buckets, under the same conditions as `feeds`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replication: Vec<ReplicationStatus>,
+    /// The role and lag of this site if it is paired with another, under the same conditions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<SiteView>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -274,6 +279,7 @@ impl ClusterStatus {
             clusters: Vec::new(),
             feeds: Vec::new(),
             replication: Vec::new(),
+            site: None,
         };
         since.update(&mut status, now_ms);
         status

@@ -30,6 +30,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         node::collect(page, &[])?;
         feed::collect(page, &[])?;
         replication::collect(page, &replication::ReplicationSample::default(), 0)?;
+        site::collect(page, &site::SiteSample::default(), 0)?;
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
         kms::collect(page, &KmsStatus::default(), 0)?;

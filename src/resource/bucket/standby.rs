@@ -57,7 +57,9 @@ pub async fn warning(
     let mut texts = Vec::from_iter(missing_permission(admin, name, &link.key).await?);
     texts.extend(SiteMismatch::of_names(name, &link.other.bucket).map(|names| names.to_string()));
     if !super::owner::exists(admin, owner).await? {
-        texts.push(format!("the owner {owner} is not a user of this site, and users and keys are not replicated"));
+        texts.push(format!(
+            "the owner {owner} is not a user of this site, and a pair of buckets replicates no users or keys"
+        ));
     }
     Ok((!texts.is_empty()).then(|| texts.join("; ")))
 }

@@ -9,4 +9,5 @@ pub mod plan;
 pub mod replication;
 pub mod report;
 pub mod routes;
-mod workers;
+pub mod site;
+pub mod workers;

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use super::{feeds, load, replication};
+use super::{feeds, load, replication, site};
 use crate::cluster::status::{ClusterStatus, Health, MemberView};
 use crate::command::table::table;
 
@@ -19,8 +19,8 @@ pub fn exit_code(health: Health) -> ExitCode {
     }
 }
 
-/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes, feeds and
-/// replicated buckets.
+/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes, feeds, the
+/// second site and replicated buckets.
 pub fn text(status: &ClusterStatus) -> String {
     let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
     text.extend(status.storage.iter().map(|storage| format!("{storage}\n")));
@@ -37,6 +37,7 @@ pub fn text(status: &ClusterStatus) -> String {
     if !status.feeds.is_empty() {
         text += &format!("\n{}", feeds::text(&status.feeds));
     }
+    text.extend(status.site.iter().map(|view| format!("\n{}", site::text(view))));
     if !status.replication.is_empty() {
         text += &format!("\n{}", replication::text(&status.replication));
     }

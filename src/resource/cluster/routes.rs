@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 use super::erasure::{self, ERASURE_PATH, REPLICAS_PATH, ReplicationFactor, SwitchErasure};
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
-use super::{feeds, leader, load, plan, replication, workers};
+use super::{feeds, leader, load, plan, replication, site, workers};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
@@ -33,7 +33,7 @@ pub fn routes() -> Vec<Route> {
         )
         .query(&[
             ("clusters", "With `true`, also compare the load of this cluster and its remotes"),
-            ("feeds", "With `true`, also report change feeds and replication, and count their problems in the health"),
+            ("feeds", "With `true`, also report change feeds, replication and the second site, and count their problems in the health"),
         ])
         .json(status),
         RouteSpec::new(
@@ -156,6 +156,7 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
         let sites: Vec<_> = sites.map(|bucket| bucket.name.as_str()).collect();
         status.diagnose_websites(&sites, &key_reports);
         if with_feeds {
+            site::add_to(&mut status, &admin).await;
             feeds::add_to(&mut status, &admin, &buckets).await;
         }
         if with_clusters { timeout_at(deadline, review::reminder(&admin, &buckets)).await.ok()? } else { None }

@@ -1,5 +1,5 @@
-//! Applies a provision file: identities atomically, then remotes, buckets, erasure coding and replication. An error
-//! lists the earlier changes.
+//! Applies a provision file: the second site, identities atomically, then remotes, buckets, erasure coding and
+//! replication. An error lists the earlier changes.
 
 use std::collections::BTreeMap;
 
@@ -96,6 +96,8 @@ async fn confirm(admin: &Admin, spec: &Provision) -> Result<(), AdminError> {
 
 impl Provisioning<'_> {
     async fn all(&mut self, spec: &Provision) -> Result<(), AdminError> {
+        let (own, unfinished) = self.site(spec).await?;
+        let spec = &own;
         self.identities(spec).await?;
         let remotes = self.without_silent_remotes(&spec.remotes).await?;
         for remote in &remotes {
@@ -121,7 +123,7 @@ impl Provisioning<'_> {
         }
         // This comes last, so that a destination that is down delays nothing else.
         let started = self.replication(&buckets).await;
-        refusal.map_or(started, Err)
+        refusal.map_or(started, Err).and(unfinished.map_or(Ok(()), Err))
     }
 
     pub(super) fn note(&mut self, text: String) {

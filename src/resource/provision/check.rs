@@ -18,8 +18,16 @@ use crate::resource::lifecycle::rules;
 use crate::resource::policy::document;
 use crate::resource::remote::{self, LEAST_BUSY, target};
 
-/// Validates remotes and buckets. Identities need no separate validation, because they change first and atomically.
+/// Validates the site, remotes and buckets. Identities need no separate validation, because they change first and atomically.
 pub async fn check(admin: &Admin, spec: &Provision) -> Result<(), AdminError> {
+    if let Some(site) = &spec.site {
+        if spec.remotes.iter().any(|remote| remote.name == site.partner) {
+            return Err(ProvisionError::PartnerIsRemote(site.partner.clone()).into());
+        }
+        let request = site.request()?;
+        request.to_start(true)?;
+        request.partner.check(admin).await?;
+    }
     let known = admin.buckets().await?;
     let remotes = check_remotes(admin, spec, &known).await?;
     for bucket in &spec.buckets {

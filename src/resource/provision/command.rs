@@ -94,8 +94,8 @@ async fn apply(api: &ApiConnection, path: &str, spec: &Provision) -> Result<Prov
     Ok(result)
 }
 
-/// Repeats the file until nothing is pending. That may take days, so it leaves out the identities, which would undo a
-/// revocation, and reads the file again, whose secrets may have been corrected.
+/// Repeats the file without its identities until nothing is pending. It reads the file again, whose secrets may have
+/// been corrected.
 async fn complete(
     api: &ApiConnection,
     path: &str,
@@ -113,7 +113,7 @@ async fn complete(
         if !input::is_stream(file) {
             spec = load(file)?;
         }
-        (spec.policies, spec.users, spec.groups, spec.roles, spec.keys) = Default::default();
+        spec.drop_identities();
         let mut next = apply(api, path, &spec).await?;
         next.changed.splice(..0, std::mem::take(&mut result.changed));
         next.signing_secrets.append(&mut result.signing_secrets);
@@ -146,13 +146,16 @@ fn parts(body: Vec<u8>, most: usize) -> Vec<Vec<u8>> {
     if body.len() <= most {
         return vec![body];
     }
-    let (mut parts, mut part, mut len) = (Vec::new(), Map::new(), 0);
+    // Every part needs `site`, which decides whether its entries apply at this site.
+    let common = Map::from_iter(all.remove_entry("site"));
+    let most = most.saturating_sub(common.values().map(|site| site.to_string().len() + 8).sum());
+    let (mut parts, mut part, mut len) = (Vec::new(), common.clone(), 0);
     for name in ORDER {
         let Some(Value::Array(entries)) = all.remove(name) else { continue };
         for entry in entries {
             let more = entry.to_string().len() + name.len() + 8;
             if len + more > most && len > 0 {
-                parts.push(Value::Object(std::mem::take(&mut part)).to_string().into_bytes());
+                parts.push(Value::Object(std::mem::replace(&mut part, common.clone())).to_string().into_bytes());
                 len = 0;
             }
             len += more;
@@ -175,7 +178,8 @@ mod tests {
     fn a_long_provision_goes_in_parts_and_nothing_is_lost() {
         let entry = |number| json!({ "name": format!("n{number}"), "document": "x".repeat(100) });
         let policies: Vec<_> = (0..30).map(entry).collect();
-        let whole = json!({ "users": [{ "name": "u" }], "policies": policies, "keys": [], "erasure": true });
+        let whole =
+            json!({ "users": [{ "name": "u" }], "policies": policies, "keys": [], "erasure": true, "site": {} });
         let bytes = whole.to_string().into_bytes();
         assert_eq!(parts(bytes.clone(), bytes.len()), std::slice::from_ref(&bytes));
         let parts: Vec<Value> = parts(bytes, 1000).iter().map(|part| serde_json::from_slice(part).unwrap()).collect();
@@ -184,5 +188,6 @@ mod tests {
         assert!(all.into_iter().eq(&policies));
         assert_eq!(parts.last().unwrap()["users"][0]["name"], "u", "users come behind their policies");
         assert_eq!(parts.last().unwrap()["erasure"], true);
+        assert!(parts.iter().all(|part| part["site"].is_object()));
     }
 }

@@ -1,4 +1,4 @@
-//! Declarative provisioning of policies, identities, remotes and buckets from `provision.toml`.
+//! Declarative provisioning of policies, identities, remotes, buckets and a second site from `provision.toml`.
 //!
 //! Applying a file creates what is missing and updates what differs. It is idempotent, and deletes nothing.
 
@@ -10,9 +10,11 @@ mod error;
 mod events;
 mod links;
 pub mod minio;
+mod pairing;
 pub mod remotes;
 mod replication;
 pub mod routes;
+mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -23,6 +25,7 @@ use serde_json::Value;
 
 use self::events::EventEntry;
 use self::remotes::RemoteEntry;
+use self::site::SiteEntry;
 use crate::resource::bucket::quota::QuotaSpec;
 use crate::resource::lifecycle::rules::RuleEntry;
 use crate::text::{self, Markup, ReadFile, TextFileError, secret};
@@ -33,6 +36,9 @@ pub struct Provision {
     /// Turns erasure coding on or off for the whole cluster. If it is omitted, erasure coding stays as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erasure: Option<bool>,
+    /// Pairs this cluster with a second site. It does not change the role of a site that is paired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site: Option<SiteEntry>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<PolicyEntry>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -80,7 +86,16 @@ impl Provision {
         for remote in &mut spec.remotes {
             remote.read_files(beside, read)?;
         }
+        if let Some(site) = &mut spec.site {
+            site.read_files(beside, read)?;
+        }
         Ok(spec)
+    }
+
+    /// Prepares the file for being repeated while it waits for another site. That may take days, and its identities
+    /// would undo a revocation.
+    pub fn drop_identities(&mut self) {
+        (self.policies, self.users, self.groups, self.roles, self.keys) = Default::default();
     }
 }
 
@@ -151,7 +166,7 @@ pub struct KeyEntry {
     pub policy_file: Option<PathBuf>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BucketEntry {
     pub name: String,

@@ -140,7 +140,7 @@ pub async fn show(admin: &Admin, name: &str) -> Result<RemoteView, AdminError> {
 }
 
 /// Whether the bucket needs the remote `name`, for its objects, its events or its replication.
-fn uses(bucket: &Bucket, name: &str) -> bool {
+pub fn uses(bucket: &Bucket, name: &str) -> bool {
     RemoteBucket::needed_by(bucket).is_some_and(|at| at.remote == name) || sends_to(bucket, name)
 }
 
@@ -260,7 +260,7 @@ pub async fn remove(admin: &Admin, name: &str) -> Result<(), AdminError> {
 }
 
 /// Applies the change that `decide` computes from the current remotes. Returns whether there was one.
-async fn change(
+pub async fn change(
     admin: &Admin,
     name: &str,
     decide: impl Fn(&Remotes) -> Result<Option<Option<Remote>>, AdminError>,

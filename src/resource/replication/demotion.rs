@@ -25,9 +25,9 @@ pub const LINES: &str = "application/x-ndjson";
 /// The longest time without a line. A failure before the first one is the response's status, and so is audited.
 pub const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The number of lines that are sent together.
-const CHUNK_LINES: usize = 1000;
+pub const CHUNK_LINES: usize = 1000;
 
-/// A request to make a bucket the standby.
+/// A request to make a bucket or a site the standby.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct DemoteRequest {
@@ -41,11 +41,11 @@ pub struct DemoteRequest {
 /// One line of the response. The last one is `done` or `error`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum DemotionLine {
-    Version(NamedVersion),
+pub enum DemotionLine<Version = NamedVersion, View = DemotionView> {
+    Version(Version),
     /// It keeps the connection from timing out.
     Working {},
-    Done(DemotionView),
+    Done(View),
     Error(String),
 }
 
@@ -141,13 +141,19 @@ impl From<Demotion> for DemotionView {
     }
 }
 
+impl DemoteRequest {
+    pub fn divergence(&self) -> Result<OnDivergence, AdminError> {
+        match (&self.keep_in, self.accept) {
+            (None, false) => Ok(OnDivergence::Report),
+            (None, true) => Ok(OnDivergence::Accept),
+            (Some(target), false) => Ok(OnDivergence::KeepIn(bucket_name(target)?)),
+            (Some(_), true) => Err(InvalidInput::Body("give `keep_in` or `accept`, not both".to_owned()).into()),
+        }
+    }
+}
+
 pub async fn demote(admin: &Admin, name: &str, request: DemoteRequest) -> Result<Response<HttpBody>, AdminError> {
-    let divergence = match (request.keep_in, request.accept) {
-        (None, false) => OnDivergence::Report,
-        (None, true) => OnDivergence::Accept,
-        (Some(target), false) => OnDivergence::KeepIn(bucket_name(&target)?),
-        (Some(_), true) => return Err(InvalidInput::Body("give `keep_in` or `accept`, not both".to_owned()).into()),
-    };
+    let divergence = request.divergence()?;
     let (replicator, name) = (replicator(admin)?.clone(), bucket_name(name)?);
     let warnings = SiteWarnings::before_demotion(admin, name.as_str()).await?.texts;
     let (sender, named) = mpsc::channel(CHUNK_LINES);
@@ -157,17 +163,20 @@ pub async fn demote(admin: &Admin, name: &str, request: DemoteRequest) -> Result
             .map(|demotion| DemotionView { warnings, ..demotion.into() })
             .map_err(|error| failure(name.as_str(), error))
     };
-    RunningDemotion { work: work.boxed(), named }.respond().await
+    RunningDemotion { work: work.boxed(), named }.respond::<NamedVersion>().await
 }
 
 /// The response owns the work, which therefore ends if the client disconnects.
-struct RunningDemotion {
-    work: BoxFuture<'static, Result<DemotionView, AdminError>>,
-    named: mpsc::Receiver<DivergentVersion>,
+pub struct RunningDemotion<Named, View> {
+    pub work: BoxFuture<'static, Result<View, AdminError>>,
+    pub named: mpsc::Receiver<Named>,
 }
 
-impl RunningDemotion {
-    async fn respond(mut self) -> Result<Response<HttpBody>, AdminError> {
+impl<Named: Send + 'static, View: Serialize + Send + 'static> RunningDemotion<Named, View> {
+    /// Sends each named version in the form of a `Version`.
+    pub async fn respond<Version: From<Named> + Serialize + 'static>(
+        mut self,
+    ) -> Result<Response<HttpBody>, AdminError> {
         let (lines, result) = self.advance().await;
         let result = result.transpose()?.map(Ok);
         let running = result.is_none().then_some(self);
@@ -175,13 +184,13 @@ impl RunningDemotion {
             let mut running = running?;
             let (lines, result) = running.advance().await;
             let running = result.is_none().then_some(running);
-            Some((chunk(lines, result), running))
+            Some((chunk::<_, Version, _>(lines, result), running))
         });
-        Ok(streamed(LINES, stream::iter([chunk(lines, result)]).chain(rest).map(Ok).boxed()))
+        Ok(streamed(LINES, stream::iter([chunk::<_, Version, _>(lines, result)]).chain(rest).map(Ok).boxed()))
     }
 
     /// Runs the work until it ends, or until it is time to send what it has named.
-    async fn advance(&mut self) -> (Vec<DivergentVersion>, Option<Result<DemotionView, AdminError>>) {
+    async fn advance(&mut self) -> (Vec<Named>, Option<Result<View, AdminError>>) {
         let (deadline, mut versions) = (Instant::now() + SILENCE_MAX, Vec::new());
         while versions.len() < CHUNK_LINES {
             tokio::select! {
@@ -198,8 +207,11 @@ impl RunningDemotion {
     }
 }
 
-fn chunk(versions: Vec<DivergentVersion>, result: Option<Result<DemotionView, AdminError>>) -> Bytes {
-    let last = match result {
+fn chunk<Named, Version: From<Named> + Serialize, View: Serialize>(
+    versions: Vec<Named>,
+    result: Option<Result<View, AdminError>>,
+) -> Bytes {
+    let last: DemotionLine<Version, View> = match result {
         None => DemotionLine::Working {},
         Some(Ok(view)) => DemotionLine::Done(view),
         Some(Err(error)) => {
@@ -235,7 +247,7 @@ mod tests {
             }
             result
         };
-        let response = RunningDemotion { work: work.boxed(), named }.respond().await?;
+        let response = RunningDemotion { work: work.boxed(), named }.respond::<NamedVersion>().await?;
         let HttpBody::Streamed(body) = response.into_body() else { panic!("the response is not a stream") };
         let bytes = body.map(|chunk| chunk.unwrap().to_vec()).concat().await;
         Ok(String::from_utf8(bytes).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect())

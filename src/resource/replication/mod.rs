@@ -2,8 +2,8 @@
 
 pub mod command;
 mod comparison;
-mod demotion;
-mod promotion;
+pub(super) mod demotion;
+pub(super) mod promotion;
 pub mod routes;
 mod start;
 

@@ -10,7 +10,7 @@ use super::{bucket_name, failure, replicator};
 use crate::admin::{Admin, AdminError};
 use crate::text::timestamp;
 
-/// A request to make a bucket the primary.
+/// A request to make a bucket or a site the primary.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PromoteRequest {
@@ -18,13 +18,23 @@ pub struct PromoteRequest {
     pub force: bool,
 }
 
-/// How a bucket has become the primary.
+/// How a bucket or a site has become the primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PromotionKind {
     AlreadyPrimary,
     Planned,
     Forced,
+}
+
+impl From<PromotionOutcome> for PromotionKind {
+    fn from(outcome: PromotionOutcome) -> Self {
+        match outcome {
+            PromotionOutcome::AlreadyPrimary => Self::AlreadyPrimary,
+            PromotionOutcome::Planned => Self::Planned,
+            PromotionOutcome::Forced => Self::Forced,
+        }
+    }
 }
 
 /// The result of a promotion.
@@ -94,12 +104,7 @@ pub async fn promote(admin: &Admin, name: &str, request: &PromoteRequest) -> Res
     let (parsed, bucket) = (bucket_name(name)?, admin.bucket(name).await?);
     let promoted = replicator(admin)?.promote(&parsed, request.force).await;
     let Promotion { outcome, era, facts, warning } = promoted.map_err(|error| failure(name, error))?;
-    let outcome = match outcome {
-        PromotionOutcome::AlreadyPrimary => PromotionKind::AlreadyPrimary,
-        PromotionOutcome::Planned => PromotionKind::Planned,
-        PromotionOutcome::Forced => PromotionKind::Forced,
-    };
-    let warning = warning.map(|warning| warning.to_string());
+    let (outcome, warning) = (outcome.into(), warning.map(|warning| warning.to_string()));
     // The operator must not wait for a site that is gone once more.
     let warnings = match ReplicationLink::of(&bucket).filter(|_| facts.partner.is_err()) {
         Some(link) => SiteWarnings::of_names(&bucket, &link),

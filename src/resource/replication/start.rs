@@ -106,6 +106,7 @@ pub async fn start(
 pub async fn candidates(admin: &Admin, to: Option<&str>) -> Result<Vec<String>, AdminError> {
     let (buckets, remotes) = (admin.buckets().await?, remotes_including(admin, to).await?);
     let is_candidate = |bucket: &&Bucket| match (ReplicationLink::of(bucket), to) {
+        _ if bucket.configuration.relations.site.is_some() => false,
         (Some(link), Some(to)) => link.role.takes_writes() && link.other.remote == to,
         (Some(link), None) => link.role == SiteRole::Suspended,
         (None, Some(_)) => {

@@ -14,6 +14,13 @@ impl ClusterStatus {
     pub fn diagnose_replication(&mut self, observed: &ObservedReplication) {
         let (bucket, other) = (&observed.bucket.name, &observed.link.other);
         match observed.link.role {
+            // The site reports the role, the contact and the lag once for all its buckets.
+            role if observed.bucket.configuration.relations.site.is_some() => {
+                if role.sends() {
+                    self.diagnose_parked(observed);
+                    self.diagnose_passes(observed);
+                }
+            }
             SiteRole::Suspended => {
                 let text = format!("replication of bucket {bucket} is suspended after a restore or salvage");
                 self.problem(Health::Degraded, text);
@@ -44,6 +51,7 @@ impl ClusterStatus {
             SiteRole::Source | SiteRole::Primary | SiteRole::Demoting => {
                 self.diagnose_partner(observed);
                 self.diagnose_backlog(observed);
+                self.diagnose_parked(observed);
                 self.diagnose_passes(observed);
             }
         }
@@ -110,6 +118,11 @@ impl ClusterStatus {
                 "{subject} is failing and being retried; `holdfast replicate status {bucket}` says why"
             ));
         }
+    }
+
+    fn diagnose_parked(&mut self, observed: &ObservedReplication) {
+        let (bucket, other) = (&observed.bucket.name, &observed.link.other);
+        let subject = format!("replication of bucket {bucket} to {other}");
         let parked = observed.backlog.as_ref().map_or(0, |backlog| backlog.parked);
         if parked > 0 && observed.parked_for_ms >= PARKED_MAX_MS {
             self.problem(Health::Degraded, format!("{subject} has had parked changes for over an hour ({parked} now)"));

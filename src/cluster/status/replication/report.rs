@@ -16,6 +16,9 @@ pub struct ReplicationStatus {
     pub bucket: String,
     /// `source`, `suspended`, `primary`, `demoting`, `standby` or `fenced`.
     pub role: String,
+    /// Whether the bucket is paired with its whole site, so that only `holdfast site` changes its role.
+    #[serde(default)]
+    pub with_site: bool,
     /// The remote that has the other bucket.
     pub remote: String,
     /// The name of the other bucket. For a standby, that is its primary.
@@ -79,6 +82,7 @@ impl ReplicationStatus {
         Self {
             bucket: bucket.name.to_string(),
             role: link.role.to_string(),
+            with_site: bucket.configuration.relations.site.is_some(),
             remote: link.other.remote.clone(),
             destination: link.other.bucket.clone(),
             era: Era::of(bucket).0,

@@ -1,6 +1,7 @@
 //! `holdfast replicate demote`.
 
 use futures::StreamExt;
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::batch::ReplicateReport;
@@ -20,37 +21,38 @@ pub async fn demote(
     report: &mut ReplicateReport,
     request: &DemoteRequest,
 ) -> Result<(), CommandError> {
-    let mut versions = Vec::new();
-    let result = follow(client, report, request, &mut versions).await;
+    let mut versions: Vec<NamedVersion> = Vec::new();
+    let result = follow(client, &report.path("demote"), &report.bucket, request, &mut versions).await;
     // After a broken connection the bucket may have rejoined, and then this list cannot be made again.
     if !versions.is_empty() {
         report.say(format!("Versions and delete markers in which the two sites differ: {}", versions.len()));
         report.text += &listing(&versions);
     }
     report.attach("versions", &versions);
-    let view = result?;
+    let view: DemotionView = result?;
     report.attach("demotion", &view);
     conclude(report, &view, request.keep_in.as_deref())
 }
 
-/// Reads the response to its last line.
-async fn follow(
+/// Reads the response to its last line. Reports of progress begin with `subject`.
+pub async fn follow<Version: DeserializeOwned, View: DeserializeOwned>(
     client: &AdminClient,
-    report: &ReplicateReport,
+    path: &str,
+    subject: &str,
     request: &DemoteRequest,
-    versions: &mut Vec<NamedVersion>,
-) -> Result<DemotionView, CommandError> {
-    let mut body = client.request_stream(&report.path("demote"), request).await?;
+    versions: &mut Vec<Version>,
+) -> Result<View, CommandError> {
+    let mut body = client.request_stream(path, request).await?;
     let (mut buffer, mut throttle) = (Vec::new(), ReportThrottle::default());
     while let Ok(Some(Ok(bytes))) = timeout(3 * SILENCE_MAX, body.next()).await {
         buffer.extend_from_slice(&bytes);
         let complete = buffer.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-        for line in serde_json::Deserializer::from_slice(&buffer[..complete]).into_iter::<DemotionLine>() {
+        for line in serde_json::Deserializer::from_slice(&buffer[..complete]).into_iter::<DemotionLine<Version, View>>()
+        {
             match line.map_err(|_| client.unexpected_response())? {
                 DemotionLine::Version(version) => versions.push(version),
                 DemotionLine::Working {} => {
-                    let progress =
-                        format!("{}: still working; {} versions differ so far", report.bucket, versions.len());
+                    let progress = format!("{subject}: still working; {} versions differ so far", versions.len());
                     if throttle.is_due(&progress) {
                         Stderr.line(progress);
                     }
@@ -64,7 +66,7 @@ async fn follow(
     Err(failed(UNKNOWN_OUTCOME))
 }
 
-fn listing(versions: &[NamedVersion]) -> String {
+pub fn listing<'a>(versions: impl IntoIterator<Item = &'a NamedVersion>) -> String {
     let row = |version: &NamedVersion| {
         let size = if version.delete_marker { "marker".to_owned() } else { version.size.to_string() };
         let late = version.after_complete.map_or("unknown", |late| if late { "yes" } else { "no" });
@@ -81,7 +83,7 @@ fn listing(versions: &[NamedVersion]) -> String {
         let (key, id, time) = (version.key.clone(), version.version_id.clone(), version.time.clone());
         vec![key, id, time, size, late.to_owned(), lock, difference.to_owned()]
     };
-    table(["KEY", "VERSION ID", "TIME", "SIZE", "AFTER LAST SYNC", "LOCK", "DIFFERENCE"], versions.iter().map(row))
+    table(["KEY", "VERSION ID", "TIME", "SIZE", "AFTER LAST SYNC", "LOCK", "DIFFERENCE"], versions.into_iter().map(row))
 }
 
 fn conclude(report: &mut ReplicateReport, view: &DemotionView, keep_in: Option<&str>) -> Result<(), CommandError> {

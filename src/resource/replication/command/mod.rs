@@ -1,7 +1,7 @@
 //! `holdfast replicate`.
 
 mod batch;
-mod demote;
+pub(in crate::resource) mod demote;
 mod link;
 mod verify;
 
@@ -22,7 +22,7 @@ use crate::resource::cluster::replication;
 const SENDING: [SiteRole; 3] = [SiteRole::Source, SiteRole::Primary, SiteRole::Demoting];
 const PAIRED: [SiteRole; 4] = [SiteRole::Primary, SiteRole::Demoting, SiteRole::Standby, SiteRole::Fenced];
 
-/// Replicate buckets to another S3 store or a second site, and fail over
+/// Replicate single buckets to another S3 store or a second site, and fail them over
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast replicate start photos --to west",
@@ -153,12 +153,15 @@ struct BucketChoice {
 }
 
 impl BucketChoice {
-    /// The named bucket, or all that have one of `roles`.
-    async fn names(&self, client: &AdminClient, roles: &[SiteRole]) -> Result<Vec<String>, ClientError> {
+    /// The named bucket, or all to which the command `applies`.
+    async fn names(
+        &self,
+        client: &AdminClient,
+        applies: fn(&ReplicationStatus) -> bool,
+    ) -> Result<Vec<String>, ClientError> {
         if let Some(name) = &self.bucket {
             return Ok(vec![name.clone()]);
         }
-        let applies = |status: &ReplicationStatus| roles.iter().any(|role| role.as_str() == status.role);
         Ok(statuses(client, None).await?.into_iter().filter(applies).map(|status| status.bucket).collect())
     }
 }
@@ -183,7 +186,7 @@ impl Run for ReplicateCommand {
                     each(output, names, async |report| link::start(client, report, &options).await).await
                 }
                 ReplicateAction::Verify { buckets, bytes } => {
-                    let (names, bytes_ppm) = (buckets.names(client, &SENDING).await?, bytes.unwrap_or(0));
+                    let (names, bytes_ppm) = (buckets.names(client, sends).await?, bytes.unwrap_or(0));
                     each(output, names, async |report| verify::verify(client, report, bytes_ppm).await).await
                 }
                 ReplicateAction::Demote { buckets, keep_in, accept } => {
@@ -193,10 +196,10 @@ impl Run for ReplicateCommand {
                         let keep_in = keep_in.as_ref().map(|name| format!("{name}{suffix}"));
                         demote::demote(client, report, &DemoteRequest { keep_in, accept }).await
                     };
-                    each(output, buckets.names(client, &PAIRED).await?, demote).await
+                    each(output, buckets.names(client, switches_alone).await?, demote).await
                 }
                 ReplicateAction::Promote { buckets, force } => {
-                    let names = buckets.names(client, &PAIRED).await?;
+                    let names = buckets.names(client, switches_alone).await?;
                     each(output, names, async |report| promote(client, report, force).await).await
                 }
                 ReplicateAction::Stop { bucket, force, yes } => {
@@ -208,6 +211,15 @@ impl Run for ReplicateCommand {
             }
         })
     }
+}
+
+fn sends(status: &ReplicationStatus) -> bool {
+    SENDING.iter().any(|role| role.as_str() == status.role)
+}
+
+/// The buckets of a pair of sites change their roles only together.
+fn switches_alone(status: &ReplicationStatus) -> bool {
+    !status.with_site && PAIRED.iter().any(|role| role.as_str() == status.role)
 }
 
 fn status_text(bucket: Option<&str>, found: &[ReplicationStatus]) -> String {
