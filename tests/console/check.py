@@ -306,6 +306,31 @@ def a_standby_is_shown_as_read_only(world):
     expect(root.get_by_role("row").filter(has_text="east/photos")).to_contain_text("standby")
 
 
+def a_second_site_shows_its_role_and_lag(world):
+    root = world.root()
+    world.open(root, "cluster")
+    expect(named(root, "heading", "Scrub")).to_be_visible()
+    expect(named(root, "region", "Second site")).to_have_count(0)
+    port = serve(lambda *_: (503, [("content-length", "0")], b""))
+    call(root, "POST", "v1/site/accept", {"partner": {"name": "<b>north", "endpoint": f"http://127.0.0.1:{port}", "secret": "s" * 32}})
+    world.open(root, "cluster")
+    card = named(root, "region", "Second site")
+    expect(card).to_contain_text(re.compile("waiting for its primary.*<b>north.*never"))
+    expect(card).not_to_contain_text("lag")
+    site = call(root, "GET", "v1/site")
+    call(root, "POST", "v1/site/stop", {})
+    # This cluster stays unpaired for the other checks, so the browser gets the state of a standby that is behind.
+    site |= {"role": "standby", "settings_lag_seconds": 3.2, "objects_lag_seconds": 600, "unpaired_buckets": [{"bucket": "logs", "reason": "it is remote"}]}
+    page = world.page()
+    page.route("**/v1/site", lambda route: route.fulfill(json=site))
+    page.route(re.compile(r"/v1/cluster\?feeds=true"), lambda route: route.fulfill(json={"site": site}))
+    world.open(page, "cluster")
+    expect(named(page, "region", "Second site")).to_contain_text(re.compile("Settings lag3 sObjects lag10 min.*Bucket logs is unpaired: it is remote"))
+    world.open(page, "people")
+    expect(page.get_by_role("note")).to_contain_text("read-only standby")
+    assert not page.troubles, page.troubles
+
+
 def live_requests_end_with_their_page(world):
     page = world.root()
     world.open(page, "live")
@@ -400,6 +425,7 @@ CHECKS = [
     settings_show_what_they_will_do,
     settings_show_a_failing_target,
     a_standby_is_shown_as_read_only,
+    a_second_site_shows_its_role_and_lag,
     live_requests_end_with_their_page,
     everything_works_below_a_path,
     pages_can_be_used_by_everybody,

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway_sync::site::{ScopeChange, ScopeOutcome, SiteStart};
+use holdfast_gateway_sync::site::{ScopeOutcome, SiteStart};
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::site::{SITE_USER, SiteScope};
+use holdfast_wire::site::{SITE_USER, SiteLink, SiteScope};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -92,27 +92,15 @@ pub async fn start(admin: &Admin, request: &StartSiteRequest) -> Result<ScopeVie
     let (partner, replicator, trial) = (&request.partner, replicator(admin)?, request.to_start(true)?);
     let before = partner.check(admin).await?;
     if let Some(link) = link(admin).await?.filter(|link| !link.is_waiting()) {
-        let role = link.role;
-        if role != SiteRole::Primary || link.remote != partner.name {
-            return Err(AdminError::conflict(format!(
-                "this site is already paired with {}, and its role is {role}; `holdfast site promote` makes it the \
-                 primary, and `holdfast site stop` ends the pair",
-                link.remote
-            )));
+        check_repetition(&link, request)?;
+        // The remote is in use, so a dry run must not replace it even briefly.
+        if request.dry_run {
+            return Ok(replicator.start(&trial).await.map_err(failure)?.into());
         }
-        let is_widened =
-            !request.exclude.is_subset(&link.scope.excluded) || !request.local.is_subset(&link.scope.local);
-        if is_widened {
-            return Err(AdminError::conflict(
-                "this site is already the primary; use `holdfast site exclude` and `holdfast site local`",
-            ));
-        }
-        let warning = if request.dry_run { None } else { accept(admin, partner).await?.warning };
-        return Ok(ScopeView { warning, ..ScopeView::unchanged() });
     }
     partner.set_remote(admin).await?;
     let tried = replicator.start(&trial).await.map_err(failure);
-    if !request.dry_run && matches!(tried, Ok(ScopeChange { outcome: ScopeOutcome::DryRun, .. })) {
+    if !request.dry_run && tried.as_ref().is_ok_and(|change| change.outcome != ScopeOutcome::Refused) {
         partner.set_key(admin).await?;
         return Ok(replicator.start(&SiteStart { dry_run: false, ..trial }).await.map_err(failure)?.into());
     }
@@ -120,6 +108,20 @@ pub async fn start(admin: &Admin, request: &StartSiteRequest) -> Result<ScopeVie
         remote::change(admin, &partner.name, |_| Ok(Some(before.clone()))).await?;
     }
     Ok(tried?.into())
+}
+
+/// A paired site keeps its role, its partner and its lists, so a request for others must not appear to succeed.
+fn check_repetition(link: &SiteLink, request: &StartSiteRequest) -> Result<(), AdminError> {
+    let SiteLink { role, remote, scope, .. } = link;
+    let advice = match role {
+        _ if *remote != request.partner.name => "`holdfast site stop` ends that pair",
+        SiteRole::Primary if request.exclude.is_subset(&scope.excluded) && request.local.is_subset(&scope.local) => {
+            return Ok(());
+        }
+        SiteRole::Primary => "`holdfast site exclude` and `holdfast site local` change what is replicated",
+        _ => "`holdfast site promote` makes it the primary",
+    };
+    Err(AdminError::conflict(format!("this site is already paired with {remote}, and its role is {role}; {advice}")))
 }
 
 /// Also removes the key and the remote that have the shared secret, unless a bucket still uses the remote.

@@ -39,7 +39,7 @@ pub struct ScopeRequest {
 }
 
 /// The result of starting a pair, or of changing what it replicates.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ScopeView {
     pub outcome: ScopeResult,
     /// What must be resolved first, one sentence each.
@@ -57,20 +57,14 @@ pub struct ScopeView {
 }
 
 /// Only `done` has changed anything.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ScopeResult {
     Done,
+    #[default]
     Already,
     DryRun,
     Refused,
-}
-
-impl ScopeView {
-    pub fn unchanged() -> Self {
-        let (conflicts, buckets, adopted, unpaired, withdrawn, warning) = Default::default();
-        Self { outcome: ScopeResult::Already, conflicts, buckets, adopted, unpaired, withdrawn, warning }
-    }
 }
 
 impl From<ScopeChange> for ScopeView {

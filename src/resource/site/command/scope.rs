@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn every_conflict_is_listed_and_nothing_is_called_replicated() {
         let conflicts: Vec<_> = (0..50).map(|at| format!("user {at} differs")).collect();
-        let view = ScopeView { conflicts, buckets: vec!["photos".to_owned()], ..ScopeView::unchanged() };
+        let view = ScopeView { conflicts, buckets: vec!["photos".to_owned()], ..ScopeView::default() };
         let refused = text(&ScopeView { outcome: ScopeResult::Refused, ..view.clone() }, "Done.");
         assert!(refused.lines().count() == 50 && refused.lines().all(|line| line.starts_with("Conflict: user")));
         assert!(!text(&ScopeView { outcome: ScopeResult::DryRun, ..view }, "Done.").contains("Done."));

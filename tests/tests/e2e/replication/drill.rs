@@ -15,7 +15,7 @@ use holdfast_tests::sites::{SETTLES_WITHIN, Site, Sites};
 use holdfast_tests::wait;
 use serde_json::Value;
 
-use super::page::{RECOVERY, SECOND_SITE, follow, write_users_file};
+use super::page::{SECOND_SITE, follow, write_users_file};
 use super::{PRIMARY, equal_versions, get, on_sites, put};
 use crate::migrate::versioning;
 use crate::remote::{Test, done, must, refused};
@@ -97,20 +97,20 @@ async fn the_documented_switch_there_and_back_loses_no_write() {
         sites.east.run("bucket create photos --owner ann").await?;
         done(&mut sites.east.client(), versioning(PRIMARY, "Enabled")).await?;
         let operator = async {
-            let outputs = follow(sites, SECOND_SITE, "Replication and a second site").await?.concat();
+            let outputs = follow(sites, SECOND_SITE, "Single buckets").await?.concat();
             must(!outputs.to_lowercase().contains("warning"), outputs)?;
             load.runs_at(&sites.east).await?;
-            follow(sites, RECOVERY, "Planned failover").await?;
+            follow(sites, SECOND_SITE, "Planned failover").await?;
             load.runs_at(&sites.west).await?;
             refused(&mut sites.east.client(), put(PRIMARY, "late", ""), 403, "AccessDenied").await?;
-            follow(sites, RECOVERY, "Failback").await?;
+            follow(sites, SECOND_SITE, "Failback").await?;
             load.runs_at(&sites.east).await?;
             load.is_over.set(true);
             Ok::<_, Failure>(())
         };
         tokio::try_join!(operator, try_join_all((0..NODES).map(|number| load.client(sites, &keys, number))))?;
         assert_eq!(sites.east.drained(PRIMARY).await?["era"], 2);
-        follow(sites, RECOVERY, "Verify the standby").await?;
+        follow(sites, SECOND_SITE, "Verify the standby").await?;
         check(sites, &keys, &load.writes.take()).await
     })
     .await;

@@ -6,7 +6,7 @@ use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
 use holdfast_tests::wait;
 use http::Method;
 
-use super::page::{RECOVERY, follow};
+use super::page::{SECOND_SITE, follow};
 use super::{PRIMARY, create_versioned, delete, equal_versions, get, on_sites, put, reads, small, versions, write};
 use crate::remote::{Test, done, must, refused};
 
@@ -32,7 +32,7 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
         sites.cut();
         let stranded = write(&mut east, put(PRIMARY, "stranded", "east")).await?;
         needs_force(sites).await?;
-        follow(sites, RECOVERY, "Forced failover").await?;
+        follow(sites, SECOND_SITE, "Forced failover").await?;
         let winner = write(&mut west, put(STANDBY, "contested", "west")).await?;
         let loser = write(&mut east, put(PRIMARY, "contested", "east")).await?;
         must(loser < winner, format!("version {loser} of the earlier era sorts after {winner}"))?;
@@ -50,7 +50,7 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
         assert_eq!(sites.east.replication(PRIMARY).await.map_err(Failure::new)?["role"], "fenced");
         reads(&mut east, get(PRIMARY, "contested"), "east").await?;
 
-        let mut reports = follow(sites, RECOVERY, "Return of the old site").await?;
+        let mut reports = follow(sites, SECOND_SITE, "Return of the old site").await?;
         must(reports[1].contains("everyone but the root user"), reports[1].clone())?;
         let report = reports.remove(0);
         must(report.contains(&stranded) && report.contains(&loser) && !report.contains("untouched"), report)?;
@@ -72,7 +72,7 @@ async fn after_a_forced_promotion_the_writes_of_the_old_site_are_named_and_kept(
         sites.west.drained(STANDBY).await?;
         assert_eq!(equal_versions(sites, PRIMARY, STANDBY).await?, at_west, "nothing of the old site is merged");
 
-        follow(sites, RECOVERY, "Failback").await?;
+        follow(sites, SECOND_SITE, "Failback").await?;
         done(&mut east, put(PRIMARY, "contested", "back")).await?;
         sites.east.drained(PRIMARY).await?;
         equal_versions(sites, PRIMARY, STANDBY).await?;

@@ -5,7 +5,7 @@ use holdfast_tests::client::checked;
 use holdfast_tests::client::raw::Call;
 use http::Method;
 
-use super::page::{RECOVERY, follow};
+use super::page::{SECOND_SITE, follow};
 use super::{PRIMARY, delete, equal_versions, get, on_sites, put, reads, versions, with_customer_key, write};
 use crate::events::single;
 use crate::remote::{Test, done, must, refused};
@@ -44,13 +44,13 @@ async fn unsent_compliance_versions_are_moved_with_their_locks_and_do_not_block_
         ] {
             done(&mut east, call).await?;
         }
-        follow(sites, RECOVERY, "Forced failover").await?;
+        follow(sites, SECOND_SITE, "Forced failover").await?;
         done(&mut west, put(PRIMARY, "contested", "west")).await?;
         let at_west = versions(&mut west, PRIMARY).await?;
         sites.heal();
         sites.east.until(PRIMARY, "the fence", |status| status["role"] == "fenced").await?;
 
-        let reports = follow(sites, RECOVERY, "Return of the old site").await?;
+        let reports = follow(sites, SECOND_SITE, "Return of the old site").await?;
         must(reports[1].contains("moved there with their compliance retention: 5"), reports[1].clone())?;
         let copies = versions(&mut east, KEPT).await?;
         assert_eq!(copies.len(), 5);
@@ -71,7 +71,7 @@ async fn unsent_compliance_versions_are_moved_with_their_locks_and_do_not_block_
         assert_eq!(equal_versions(sites, PRIMARY, PRIMARY).await?, at_west);
         let output = sites.east.run("replicate demote photos --keep-in unused").await?;
         must(output.contains("already a standby"), output)?;
-        follow(sites, RECOVERY, "Failback").await?;
+        follow(sites, SECOND_SITE, "Failback").await?;
         done(&mut east, put(PRIMARY, "contested", "back")).await.map(drop)
     })
     .await;

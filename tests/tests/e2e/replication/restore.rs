@@ -5,7 +5,7 @@ use holdfast_tests::cluster::READY_WITHIN;
 use holdfast_tests::sites::{Site, Sites};
 use http::Method;
 
-use super::page::{RECOVERY, follow};
+use super::page::{SECOND_SITE, follow};
 use super::{
     PRIMARY, configuration, create_versioned, equal_versions, get, on_sites, put, reads, rule, small, under, versions,
 };
@@ -69,7 +69,7 @@ async fn a_restored_cluster_sends_nothing_until_an_operator_says_so() {
         reads(&mut west, get(SOURCE, "restored"), "waits").await?;
         reads(&mut west, get(SOURCE, "rewritten"), "old").await?;
 
-        let report = follow(sites, RECOVERY, "Replication after a restore or salvage").await?.remove(1);
+        let report = follow(sites, SECOND_SITE, "Replication after a restore or salvage").await?.remove(1);
         must(report.contains("rewritten") && !report.contains("unchanged"), report)?;
         sites.west.until(STANDBY, "the new standby", |status| status["partner_role"] == "standby").await?;
         sites.west.drained(STANDBY).await?;

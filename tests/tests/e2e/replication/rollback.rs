@@ -7,7 +7,7 @@ use holdfast_tests::cluster::READY_WITHIN;
 use holdfast_tests::sites::Sites;
 use http::Method;
 
-use super::page::{RECOVERY, follow};
+use super::page::{SECOND_SITE, follow};
 use super::{PRIMARY, create_versioned, delete, equal_versions, get, on_sites, put, reads, small};
 use crate::remote::{Test, done, must, refused};
 
@@ -62,7 +62,7 @@ async fn a_rolled_back_cluster_stops_and_takes_the_newer_data_back() {
             reads(&mut west, get(bucket, key), "new").await?;
         }
 
-        follow(sites, RECOVERY, "A primary went back to an older state").await?;
+        follow(sites, SECOND_SITE, "A primary went back to an older state").await?;
         sites.west.until(PRIMARY, "the new standby", |status| status["partner_role"] == "standby").await?;
         sites.west.drained(PRIMARY).await?;
         assert_eq!(equal_versions(sites, PRIMARY, PRIMARY).await?.len(), 2);
