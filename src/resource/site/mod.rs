@@ -34,7 +34,11 @@ async fn required_link(admin: &Admin) -> Result<SiteLink, AdminError> {
 }
 
 pub(super) fn replicator(admin: &Admin) -> Result<SiteReplicator, AdminError> {
-    Ok(SiteReplicator::new(replication::replicator(admin)?.clone(), admin.seal.clone(), admin.root().unwrap_or_default().to_owned()))
+    Ok(SiteReplicator::new(
+        replication::replicator(admin)?.clone(),
+        admin.seal.clone(),
+        admin.root().unwrap_or_default().to_owned(),
+    ))
 }
 
 /// The response to a failed operation on the site.
