@@ -201,6 +201,9 @@ class MinIOMode(MinIO):
     def __init__(self, name, **variables):
         super().__init__(name, **variables)
         (self.directory / "minio").symlink_to(shutil.which("holdfast"))
+        (self.admin,) = free_ports(1)
+
+    cli, add_remote = Holdfast.cli, Holdfast.add_remote
 
     def start(self):
         self.serve(
@@ -208,6 +211,8 @@ class MinIOMode(MinIO):
             MINIO_ROOT_USER=ACCESS_KEY,
             MINIO_ROOT_PASSWORD=SECRET_KEY,
             MINIO_BROWSER="off",
+            HOLDFAST_ADMIN_LISTEN=f"127.0.0.1:{self.admin}",
+            HOLDFAST_ADMIN_TOKEN=TOKEN,
             **self.variables,
         )
 

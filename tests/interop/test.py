@@ -22,6 +22,7 @@ from test_failover import Failover  # noqa: F401
 from test_import import Import  # noqa: F401
 from test_kms import Kms, KmsOpenBao  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
+from test_mc_replicate import McReplicate  # noqa: F401
 from test_migrate import Migration  # noqa: F401
 from test_remote import Remote  # noqa: F401
 from test_replication import Replication  # noqa: F401

@@ -45,7 +45,7 @@ class Clients(Test):
         commands = "admin group ls holdfast", "ilm tier ls holdfast", f"quota info {bucket}"
         for command, instead in zip(commands, ["group", "remote", "bucket quota"]):
             self.assertRegex(mc(*command.split(), status=1), f"does not implement .* `holdfast {instead}")
-        self.assertRegex(mc("replicate", "status", bucket, status=1), "(?i)not (implement|support)")
+        self.assertRegex(mc("replicate", "status", bucket, status=1), "replication configuration was not found")
 
     def test_header_beyond_ascii(self):
         disposition, target = 'attachment; filename="Übersicht.pdf"', f"/{self.bucket}/key"

@@ -7,6 +7,7 @@ import stores
 from webhook import ARN
 
 from .case import ABSENT, EMPTY, LOCKED, PLAIN, UPLOADING, VERSIONED, Case, Outcome, Request
+from .objects import ZIP
 
 FILES = stores.HOME / "differential-files"
 (FILES / "sub").mkdir(parents=True)
@@ -25,6 +26,7 @@ def mc(name, line, fields="", given=PLAIN, probes=()):
         done = subprocess.run(command, env=variables, cwd=FILES, input="piped", capture_output=True, text=True, timeout=stores.TIMEOUT)
         # Some commands report an error and exit with 0.
         if done.returncode or '"status":"error"' in done.stdout:
+            assert isinstance(context.store, stores.MinIOMode), f"MinIO must accept every command: {done}"
             return Outcome(False, "failed", (done.stdout + done.stderr)[:400])
         lines = map(json.loads, done.stdout.splitlines()) if fields else ()
         return Outcome(True, [{field: each.get(field) for field in fields.split()} for each in lines])
@@ -43,7 +45,7 @@ CASES = [
     mc("find", "find @ --tags a=b", "size"),
     mc("cp", "cp --attr Color=blue --tags c=d one.txt @/", given=EMPTY),
     mc("cp-checksum", "cp --checksum CRC32C one.txt @/", given=EMPTY),
-    mc("cp-zip", "cp --zip @/a.zip/none @/new"),
+    mc("cp-zip", "cp --zip @/z.zip/inner.txt @/new", given=ZIP),
     mc("mv", "mv @/a @/moved"),
     mc("pipe", "pipe --part-size 5MiB @/piped.txt", given=EMPTY),
     mc("mirror", "mirror --remove . @"),
@@ -60,7 +62,7 @@ CASES = [
     mc("retention", "retention set --default governance 1d @", given=LOCKED, probes=["?object-lock"]),
     mc("legalhold", "legalhold set @/a", given=LOCKED),
     mc("encrypt", "encrypt set sse-s3 @", given=EMPTY, probes=["?encryption"]),
-    mc("rm-incomplete", "rm --incomplete @/big", given=UPLOADING, probes=["/big?uploadId=$upload"]),
+    mc("rm-incomplete", "rm --incomplete @/big", given=UPLOADING, probes=["/big?uploadId=$upload&max-parts=9"]),
     mc("quota", "quota set @ --size 1GiB", given=EMPTY),
     mc("admin-info", "admin info store", "status", ABSENT),
     mc("admin-config", "admin config get store api", given=ABSENT),

@@ -29,6 +29,7 @@ RULES = {
     "noncurrent": ALL + elements(NoncurrentVersionExpiration=elements(NoncurrentDays=3)),
     "newer-and-days": ALL + elements(NoncurrentVersionExpiration=elements(NoncurrentDays=3, NewerNoncurrentVersions=2)),
     "newer-only": ALL + elements(NoncurrentVersionExpiration=elements(NewerNoncurrentVersions=2)),
+    "newer-101": ALL + elements(NoncurrentVersionExpiration=elements(NewerNoncurrentVersions=101)),
     "abort-uploads": ALL + elements(AbortIncompleteMultipartUpload=elements(DaysAfterInitiation=2)),
     "all-versions": ALL + elements(Expiration=elements(Days=30, ExpiredObjectAllVersions="true")),
     "del-marker": ALL + elements(DelMarkerExpiration=elements(Days=3)),

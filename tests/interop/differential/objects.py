@@ -1,6 +1,7 @@
 """Requests to objects: the options of minio-go's put, get, copy, remove and multipart calls."""
 
 import base64
+import bz2
 import gzip
 import io
 import tarfile
@@ -11,11 +12,11 @@ from .case import EMPTY, ETAG, FUTURE, GOVERNED, LOCKED, PAST, PLAIN, RICH, TEXT
 from .case import Request, digest, elements, raw, xml
 
 
-def tar(*names):
+def tar(*names, mtime=0):
     with tarfile.open(fileobj=(data := io.BytesIO()), mode="w") as archive:
         for name in names:
             member = tarfile.TarInfo(name)
-            member.size, member.mtime = len(TEXT), 0
+            member.size, member.mtime = len(TEXT), mtime
             archive.addfile(member, io.BytesIO(TEXT))
     return data.getvalue()
 
@@ -57,6 +58,7 @@ BYPASS, SSE = {"x-amz-bypass-governance-retention": "true"}, "x-amz-server-side-
 CUSTOMER = {f"{SSE}-customer-algorithm": "AES256", f"{SSE}-customer-key": base64.b64encode(b"k" * 32).decode()}
 CUSTOMER[f"{SSE}-customer-key-md5"] = digest("md5", b"k" * 32)
 ZIP = (*EMPTY, Request("PUT /z.zip", {"content-type": "application/zip"}, zipped()))
+FOLDER = (*PLAIN, Request("PUT /dir/", {"content-type": "application/x-directory"}))
 FOREIGN_VERSION = "0c5a3e1e-7a5b-4a43-9a3e-111111111111"
 SELECT = elements(Expression="select * from s3object", ExpressionType="SQL")
 SELECT += elements(InputSerialization="<CSV></CSV>", OutputSerialization="<CSV></CSV>")
@@ -107,6 +109,8 @@ PUTS = [
     put("sse-customer-over-http", CUSTOMER),
     put("archive-tar", EXTRACT, "x.tar", tar("one", "d/two")),
     put("archive-gzip", EXTRACT, "x.tgz", gzip.compress(tar("one"), mtime=0)),
+    put("archive-bzip2", EXTRACT, "x.tbz", bz2.compress(tar("one"))),
+    put("archive-mtime", EXTRACT, "x.tar", tar("one", mtime=1_577_880_000)),
     put("archive-prefix", EXTRACT | {"x-amz-meta-minio-snowball-prefix": "in"}, "x.tar", tar("one")),
     put("archive-broken", EXTRACT, "x.tar", b"not an archive" * 100),
     put("archive-ignore-errors", EXTRACT | {"x-amz-meta-minio-snowball-ignore-errors": "true"}, "x.tar", tar("one")),
@@ -179,6 +183,8 @@ DELETES = [
     raw("force-delete-prefix", "DELETE /dir/", FORCE),
     raw("force-delete-folder", "DELETE /dir", FORCE),
     raw("force-delete-part-of-name", "DELETE /di", FORCE),
+    raw("force-delete-marker", "DELETE /dir", FORCE, given=FOLDER),
+    raw("force-delete-version", "DELETE /a?versionId=$version", FORCE, given=VERSIONED),
     raw("force-delete-object", "DELETE /a", FORCE),
     raw("force-delete-versions", "DELETE /a", FORCE, given=VERSIONED),
     raw("force-delete-locked", "DELETE /a", FORCE, given=LOCKED),

@@ -109,6 +109,7 @@ CASES = [
     call("presigned-get", lambda client, bucket: presigned(client, "GET", client.presigned_get_object(bucket, "a"))),
     call("presigned-put", lambda client, bucket: presigned(client, "PUT", client.presigned_put_object(bucket, "new"), TEXT), EMPTY),
     call("form", lambda *at: form(*at, **{"Content-Type": "a/b"}), EMPTY),
+    call("form-without-type", form, EMPTY),
     call("form-fan-out", lambda *at: form(*at, **FAN_OUT), EMPTY),
     call("versioning", lambda client, bucket: client.set_bucket_versioning(bucket, VersioningConfig(ENABLED)), EMPTY, ["GET ?versioning"]),
     call("lifecycle", lambda *at: lifecycle(*at, rule_filter=Filter(prefix="dir/"), expiration=Expiration(days=3)), EMPTY),

@@ -192,6 +192,27 @@ async fn foreign_data_is_refused_before_anything_is_written() -> Test {
 }
 
 #[tokio::test]
+async fn a_wrong_setting_is_refused_before_anything_is_written() -> Test {
+    let site = Site::new()?;
+    for (variable, value, named) in [
+        ("MINIO_SITE_REGION", "home_lab", "MINIO_SITE_REGION"),
+        ("HOLDFAST_S3_DOMAINS", "not a domain", "HOLDFAST_S3_DOMAINS"),
+        ("HOLDFAST_PROVISION", "missing.toml", "missing.toml"),
+        ("HOLDFAST_AUDIT_LOG", "missing/audit.log", "missing/audit.log"),
+    ] {
+        refused(&mut site.minio(&[(variable, value)]), &[named]).await?;
+        assert!(!site.path("data/.holdfast").exists(), "{variable}");
+    }
+    fs::create_dir(site.path("certs"))?;
+    for name in ["certs/public.crt", "certs/private.key"] {
+        fs::write(site.path(name), "not PEM")?;
+    }
+    refused(site.minio(&[]).args(["--certs-dir", "certs"]), &["public.crt"]).await?;
+    assert!(!site.path("data/.holdfast").exists());
+    Ok(())
+}
+
+#[tokio::test]
 async fn boto3_finds_the_defaults_of_minio() -> Test {
     let (site, key) = (Site::new()?, ("ro/ot+", "root-secret"));
     let provision = r#"
