@@ -59,6 +59,8 @@ MOTO := 5.2.7
 STANDARDWEBHOOKS := 1.4.2
 MINIO_PY := 7.2.20
 CONFLUENT_KAFKA := 2.16.2
+POWERTOOLS := 3.42.2
+PYDANTIC := 2.14.4
 # Tests use the same allocator as packages and images, with flags that compile it in a third of the time.
 AS_PACKAGED := --features holdfast/jemalloc,holdfast-tests/jemalloc
 build-tests build-slow-tests clippy check-tests test-slow test-times: export EXTRA_CFLAGS := -O1 -g0
@@ -186,6 +188,7 @@ interop: toolchain tools build-slow-tests
 	  micromamba $$([ -d "$(TOOLS)/interop/conda-meta" ] && echo install || echo create) --yes --quiet --prefix "$(TOOLS)/interop" \
 	  --override-channels --channel conda-forge minio-server minio-client seaweedfs garage vault
 	.ci/openbao "$(TOOLS)/interop/bin"
+	.ci/nats "$(TOOLS)/interop/bin"
 	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 300 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
 
 compose-test: toolchain tools
@@ -212,7 +215,7 @@ toolchain:
 
 tools:
 	@AWSCLI="$(AWSCLI)" BOTO3="$(BOTO3)" S3CMD="$(S3CMD)" PLAYWRIGHT="$(PLAYWRIGHT)" AXE="$(AXE)" MOTO="$(MOTO)" \
-	  STANDARDWEBHOOKS="$(STANDARDWEBHOOKS)" CONFLUENT_KAFKA="$(CONFLUENT_KAFKA)" MINIO_PY="$(MINIO_PY)" .ci/tools
+	  STANDARDWEBHOOKS="$(STANDARDWEBHOOKS)" CONFLUENT_KAFKA="$(CONFLUENT_KAFKA)" POWERTOOLS="$(POWERTOOLS)" PYDANTIC="$(PYDANTIC)" MINIO_PY="$(MINIO_PY)" .ci/tools
 
 fmt:
 	cargo fmt --all --check

@@ -1,4 +1,4 @@
-"""Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, `mc`, `aws` and `openssl`, which must all be in PATH.
+"""Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, NATS, Redis, `mc`, `aws` and `openssl`, which must all be in PATH.
 
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
 The arguments `outage` and `failover` run the comparisons in outage.py and failover.py instead of the tests, and
@@ -15,6 +15,7 @@ import fixtures
 import outage
 from stores import keep_logs
 from test_backup import Backup  # noqa: F401
+from test_brokers import Brokers  # noqa: F401
 from test_clients import Clients  # noqa: F401
 from test_differential import Differential  # noqa: F401
 from test_events import Events  # noqa: F401
@@ -24,6 +25,7 @@ from test_kms import Kms, KmsOpenBao  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
 from test_mc_replicate import McReplicate  # noqa: F401
 from test_migrate import Migration  # noqa: F401
+from test_records import Records  # noqa: F401
 from test_remote import Remote  # noqa: F401
 from test_replication import Replication  # noqa: F401
 

@@ -14,8 +14,8 @@ ODD_KEY = "d/a b+c&é~*=(x)%41.txt"
 # Fields whose values depend on the server or the request. Both stores must have them, with the same type.
 VARYING = {"eventTime", "sequencer", "versionId", "x-amz-request-id", "x-amz-id-2", "configurationId"}
 VARYING |= {"principalId", "awsRegion", "region", "userAgent"}
-# Fields that only MinIO has, because a change holds neither an object's metadata nor the HTTP exchange.
-ONLY_MINIO = {"contentType", "userMetadata", "content-length", "x-minio-deployment-id", "x-minio-origin-endpoint"}
+# Fields that only MinIO has, because a change does not hold the HTTP exchange.
+ONLY_MINIO = {"content-length", "x-minio-deployment-id", "x-minio-origin-endpoint"}
 
 
 def comparable(value, omitted=()):
@@ -47,7 +47,8 @@ class Events(Test):
     def operate(self, store, versioned):
         """Makes one change of each kind. Returns their number."""
         s3, at = store.s3, {"Bucket": self.bucket}
-        self.put(store, ODD_KEY)
+        headers = {"ContentType": "text/plain", "CacheControl": "no-cache", "ContentDisposition": "inline"}
+        self.put(store, ODD_KEY, Metadata={"room-no": "12", "a_b": "c d"}, ContentLanguage="de", **headers)
         self.put(store, "empty", b"")
         copy = s3.copy_object(**at, Key="copy", CopySource=at | {"Key": ODD_KEY})
         upload = at | {"Key": "parts", "UploadId": s3.create_multipart_upload(**at, Key="parts")["UploadId"]}
@@ -83,7 +84,7 @@ class Events(Test):
             # MinIO omits the size of an empty object, and Holdfast does not.
             if "Created:Put" in message["EventName"]:
                 message["Records"][0]["s3"]["object"].setdefault("size", 0)
-        self.assertEqual(comparable(ours), comparable(theirs, ONLY_MINIO))
+        self.assertEqual(comparable(ours, {"eventId"}), comparable(theirs, ONLY_MINIO))
 
     def test_events_equal_those_of_minio(self):
         self.compare(versioned=False)

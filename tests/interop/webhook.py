@@ -16,13 +16,13 @@ class Handler(BaseHTTPRequestHandler):
     """Speaks HTTP/1.0, so no connection outlives `Webhook.stop`."""
 
     def do_HEAD(self):
-        self.send_response(200)
+        self.send_response(self.server.webhook.status)
         self.send_header("content-length", "0")
         self.end_headers()
 
     def do_POST(self):
         if body := self.rfile.read(int(self.headers.get("content-length", 0))):
-            self.server.requests.append((self.headers, json.loads(body)))
+            self.server.webhook.requests.append((self.headers, json.loads(body)))
         self.do_HEAD()
 
     def log_message(self, *arguments):
@@ -34,6 +34,9 @@ class Server(ThreadingHTTPServer):
 
 
 class Webhook:
+    # The status of its responses. It also records the requests that it refuses.
+    status = 200
+
     def __init__(self):
         (self.port,), self.requests = free_ports(1), []
         self.url = f"http://127.0.0.1:{self.port}/events"
@@ -45,7 +48,7 @@ class Webhook:
 
     def start(self):
         self.server = Server(("127.0.0.1", self.port), Handler)
-        self.server.requests = self.requests
+        self.server.webhook = self
         Thread(target=self.server.serve_forever, daemon=True).start()
 
     def stop(self):

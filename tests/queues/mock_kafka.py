@@ -1,7 +1,8 @@
-"""Runs librdkafka's mock cluster on loopback, with three brokers and the topic `s3`, for `e2e/events_queues.rs`.
+"""Runs librdkafka's mock cluster on loopback, with three brokers and the topic `s3`, for the tests of events.
 
 It prints the bootstrap servers, and then answers each line of its input with one line of JSON:
-`down` and `up` switch all brokers, and `read` lists the records of the topic.
+`down` and `up` switch all brokers, `lead PARTITION BROKER` sets a leader (-1 is none), and `read [PARTITION…]` lists
+the records of the topic.
 """
 
 import ctypes
@@ -33,12 +34,12 @@ class MockCluster:
         assert error == 0, f"{name} failed with {error}"
 
 
-def read(servers):
+def read(servers, partitions):
     settings = {"bootstrap.servers": servers, "group.id": "test", "enable.partition.eof": True, "fetch.wait.max.ms": 10}
     consumer = Consumer(settings | {"enable.auto.commit": False, "enable.metrics.push": False, "check.crcs": True})
-    consumer.assign([TopicPartition(TOPIC, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
+    consumer.assign([TopicPartition(TOPIC, partition, OFFSET_BEGINNING) for partition in partitions])
     records, ended = [], set()
-    while len(ended) < PARTITIONS:
+    while len(ended) < len(partitions):
         record = consumer.poll(30)
         assert record is not None, "the mock cluster does not respond"
         if not record.error():
@@ -55,8 +56,14 @@ def read(servers):
 def main():
     cluster = MockCluster()
     print(json.dumps(cluster.servers), flush=True)
-    for command in map(str.strip, sys.stdin):
-        result = read(cluster.servers) if command == "read" else cluster.call(f"broker_set_{command}", EVERY_BROKER)
+    for command, *numbers in map(str.split, sys.stdin):
+        numbers = [int(number) for number in numbers]
+        if command == "read":
+            result = read(cluster.servers, numbers or range(PARTITIONS))
+        elif command == "lead":
+            result = cluster.call("partition_set_leader", TOPIC.encode(), *numbers)
+        else:
+            result = cluster.call(f"broker_set_{command}", EVERY_BROKER)
         print(json.dumps(result), flush=True)
 
 
