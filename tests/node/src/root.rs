@@ -1,10 +1,11 @@
-//! Changes and reads the state of the root group without a gateway: buckets, remotes and replication.
+//! Changes and reads the state of the root group without a gateway: buckets, identities, remotes and replication.
 
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::{BucketName, RequestId};
+use holdfast_wire::identity::IdentityChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use holdfast_wire::replication::ReplicationChange;
@@ -54,6 +55,14 @@ impl TestNode {
 
     pub async fn set_remote(&self, name: &str, remote: Remote) {
         self.change_remote(name.to_owned(), Some(remote)).await;
+    }
+
+    pub async fn change_identities(&self, changes: Vec<IdentityChange>) {
+        let expect = self.own_router.identities(0).await.expect("the root group responds").unwrap_or_default().version;
+        let request = RequestId(self.seams.random.next_u128());
+        let change = Request::Root(RootRequest::ChangeIdentities { request, expect, changes });
+        let (response, _) = self.node.service().call(change, Body::empty()).await.expect("the root group responds");
+        assert!(!matches!(response, Response::RootRefused(_)), "unexpected response: {response:?}");
     }
 
     pub(crate) async fn buckets(&self) -> Vec<Bucket> {

@@ -17,6 +17,7 @@ mod meaning;
 mod range;
 mod refused;
 mod remote;
+mod sites;
 mod slow;
 mod stopping;
 mod watch;

@@ -1,0 +1,226 @@
+//! Two sites of one real node each. No job sends the settings, so a test decides when they travel, and can leave a
+//! command at any of its steps.
+
+use std::time::Duration;
+
+use holdfast_cluster::router::Router;
+use holdfast_gateway_sync::feed::delivery::Delivery;
+use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence, PromotionOutcome};
+use holdfast_gateway_sync::site::{ScopeOutcome, SiteError, SiteReplicator, SiteStart, status};
+use holdfast_test_node::{BUCKET, TestNode, store};
+use holdfast_wire::encryption::secrets::Seal;
+use holdfast_wire::identity::{AccessKey, IdentityChange, User};
+use holdfast_wire::remote::{self, Remote};
+use holdfast_wire::replication::{Era, SiteRole};
+use holdfast_wire::seam::OsRandom;
+use holdfast_wire::site::{SITE_USER, SiteChange, SiteLink, SiteScope};
+use tokio::time::{sleep, timeout};
+
+use super::*;
+use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
+use crate::auth::directory::KEYS;
+
+const PARTNER: &str = "partner";
+const SITE_KEY: (&str, &str) = ("AKSITE", "the-secret-of-both-sites");
+const USER_KEY: &str = "AKANN";
+const USER_SECRET: &str = "the-secret-of-ann";
+
+struct Site {
+    node: TestNode,
+    router: Router,
+    secret: ClusterSecret,
+    parts: AssembledGateway,
+    control: SiteReplicator,
+}
+
+impl Site {
+    async fn start(name: &str) -> Self {
+        let (node, seams, secret) = (TestNode::start().await, Seams::real(), ClusterSecret::new(name));
+        let (router, listener) = (node.router(), config(Limits::default()));
+        let (workers, mut settings) = (listener.workers.clone(), GatewaySettings::new(listener, &seams));
+        settings.secret = secret.clone();
+        settings.identities = Some(Arc::new(router.clone()));
+        let parts = assemble(settings, router.clone(), seams.clone()).await.unwrap();
+        let (targets, replicator) = (parts.service.targets().cloned().unwrap(), parts.service.replicator().unwrap());
+        let counters = parts.metrics.deliveries().clone();
+        workers.spawn(Delivery::new(router.clone(), targets, replicator, String::new(), counters, seams).worker());
+        Self { control: parts.service.site_replicator().unwrap(), node, router, secret, parts }
+    }
+
+    /// Adds the remote, and the site key, which has no policy.
+    async fn connect(&self, other: &Self) {
+        let user = IdentityChange::User(SITE_USER.to_owned(), Some(User { enabled: true, policies: [].into() }));
+        self.node.change_identities(vec![user, self.new_key(SITE_USER, SITE_KEY)]).await;
+        let endpoint = format!("http://{}", other.parts.server.local_addr());
+        let context = Remote::context(PARTNER, &endpoint);
+        let sealed = Seal::new(&self.secret, remote::KEYS).seal(&OsRandom, &context, SITE_KEY.1.as_bytes());
+        let (region, access_key) = ("us-east-1".to_owned(), SITE_KEY.0.to_owned());
+        self.node.set_remote(PARTNER, Remote { endpoint, region, access_key, sealed, ..store() }).await;
+    }
+
+    fn new_key(&self, user: &str, (id, secret): (&str, &str)) -> IdentityChange {
+        let sealed = Seal::new(&self.secret, KEYS).seal(&OsRandom, id.as_bytes(), secret.as_bytes());
+        let key = AccessKey { user: user.to_owned(), sealed, enabled: true, expires_ms: None, created_ms: 0 };
+        IdentityChange::Key(id.to_owned(), Some(key))
+    }
+
+    /// Creates the user `ann`, who may do everything.
+    async fn add_user(&self) {
+        let policy = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"}]}"#;
+        let changes = vec![
+            IdentityChange::Policy("all".to_owned(), Some(policy.to_owned())),
+            IdentityChange::User("ann".to_owned(), Some(User { enabled: true, policies: ["all".to_owned()].into() })),
+            self.new_key("ann", (USER_KEY, USER_SECRET)),
+        ];
+        self.node.change_identities(changes).await;
+    }
+
+    async fn link(&self) -> SiteLink {
+        self.router.site().await.unwrap().unwrap()
+    }
+
+    async fn send(&self, (key, secret): (&str, &str), method: &str, target: &str) -> Response {
+        self.parts.keyring.refresh().await;
+        let address = self.parts.server.local_addr().to_string();
+        let request = Request::new(method, target, &address);
+        let request = Request { access_key: key.to_owned(), secret_key: secret.to_owned(), ..request };
+        let mut connection = Connection::open(&address).await;
+        connection.write(&request.sign().bytes()).await;
+        connection.response(false).await.unwrap()
+    }
+
+    async fn as_root(&self, method: &str, target: &str) -> u16 {
+        self.send((ACCESS_KEY, SECRET_KEY), method, target).await.status
+    }
+
+    async fn as_user(&self, method: &str, target: &str) -> u16 {
+        self.send((USER_KEY, USER_SECRET), method, target).await.status
+    }
+
+    /// A repeated promotion sends the settings.
+    async fn send_settings(&self) {
+        let promotion = self.control.promote(false).await.unwrap();
+        assert_eq!((promotion.outcome, promotion.warning), (PromotionOutcome::AlreadyPrimary, None));
+    }
+}
+
+async fn eventually(what: &str, is_so: impl AsyncFn() -> bool) {
+    let polling = async {
+        while !is_so().await {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(Duration::from_secs(30), polling).await.expect(what);
+}
+
+fn start_request(excluded: &[&str]) -> SiteStart {
+    let scope = SiteScope { excluded: excluded.iter().map(|name| name.to_string()).collect(), ..SiteScope::default() };
+    SiteStart { remote: PARTNER.to_owned(), key: SITE_KEY.0.to_owned(), scope, ..SiteStart::default() }
+}
+
+/// East has the user `ann`, and west waits for it.
+async fn accepted() -> (Site, Site) {
+    let (east, west) = (Site::start("east").await, Site::start("west").await);
+    east.connect(&west).await;
+    west.connect(&east).await;
+    east.add_user().await;
+    west.control.accept(PARTNER, SITE_KEY.0).await.unwrap();
+    (east, west)
+}
+
+/// Both sites have `ann` and her bucket `photos`.
+async fn paired() -> (Site, Site) {
+    let (east, west) = accepted().await;
+    let started = east.control.start(&start_request(&[BUCKET])).await.unwrap();
+    assert_eq!((started.outcome, started.conflicts, started.warning), (ScopeOutcome::Done, vec![], None));
+    assert_eq!(east.as_user("PUT", "/photos").await, 200);
+    east.send_settings().await;
+    (east, west)
+}
+
+#[tokio::test]
+async fn a_conflict_changes_nothing_and_only_the_site_key_may_call() {
+    let (east, west) = accepted().await;
+    let refused = east.control.start(&start_request(&[])).await.unwrap();
+    assert_eq!(refused.outcome, ScopeOutcome::Refused);
+    assert!(
+        matches!(&refused.conflicts[..], [only] if only.starts_with(r#"bucket "bucket" exists at both"#)),
+        "{refused:?}"
+    );
+    assert!(east.router.site().await.unwrap().is_none() && west.link().await.is_waiting());
+    assert_eq!((west.as_user("GET", "/").await, east.as_root("POST", "/?site=").await), (403, 403));
+
+    for outcome in [ScopeOutcome::Done, ScopeOutcome::Already] {
+        assert_eq!(east.control.start(&start_request(&[BUCKET])).await.unwrap().outcome, outcome);
+    }
+    assert_eq!((west.as_user("GET", "/").await, west.as_user("POST", "/?site=").await), (200, 403));
+    assert_eq!(west.as_root("POST", "/?site=").await, 403);
+    assert_eq!(west.send(SITE_KEY, "POST", "/?site=").await.code(), "InvalidSiteRequest");
+    assert_eq!(west.send(SITE_KEY, "POST", "/bucket?replica=").await.status, 403, "the bucket is excluded");
+}
+
+#[tokio::test]
+async fn an_object_waits_for_the_settings_that_preceded_it() {
+    let (east, west) = paired().await;
+    east.node.change_identities(vec![IdentityChange::Key(USER_KEY.to_owned(), None)]).await;
+    // Senders give up at once while the job reports an error.
+    let mut job = east.link().await.job;
+    (job.revision, job.error) = (job.revision + 1, Some("down".to_owned()));
+    east.router.change_site(SiteChange::Save(job)).await.unwrap();
+    assert_eq!(east.as_root("PUT", "/photos/secret").await, 200);
+    let error = async || status(&east.router, 0).await.unwrap().unwrap().members[0].error.clone();
+    eventually("the sender waits", async || error().await.is_some_and(|error| error.contains("current settings")))
+        .await;
+    assert_eq!(west.as_user("GET", "/photos/secret").await, 404);
+
+    east.send_settings().await;
+    eventually("the object arrives", async || west.as_root("GET", "/photos/secret").await == 200).await;
+    assert_eq!(west.as_user("GET", "/photos/secret").await, 403);
+}
+
+#[tokio::test]
+async fn a_switch_that_was_interrupted_at_both_sites_is_repeated_without_loss() {
+    let (east, west) = paired().await;
+    assert_eq!(east.as_user("PUT", "/photos/last").await, 200);
+    assert!(matches!(west.control.promote(false).await, Err(SiteError::NeedsForce(_))));
+    east.router.change_site(SiteChange::BeginDemote).await.unwrap();
+    assert!(matches!(west.control.promote(false).await, Err(SiteError::StillDemoting)));
+    let outcome = east.control.demote(OnDivergence::Report).await.unwrap().outcome;
+    assert!(matches!(outcome, DemotionOutcome::Switched { .. }), "{outcome:?}");
+    assert_eq!(east.control.demote(OnDivergence::Report).await.unwrap().outcome, DemotionOutcome::AlreadyStandby);
+
+    let grant = SiteChange::Grant { to: west.router.cluster().unwrap(), era: Era(1) };
+    east.router.change_site(grant).await.unwrap();
+    let promotion = west.control.promote(false).await.unwrap();
+    assert_eq!((promotion.outcome, promotion.era, promotion.warning), (PromotionOutcome::Planned, Era(3), None));
+    assert_eq!((west.as_user("GET", "/photos/last").await, west.as_user("PUT", "/photos/next").await), (200, 200));
+    assert_eq!(east.as_user("PUT", "/photos/late").await, 403);
+
+    let outcome = west.control.demote(OnDivergence::Report).await.unwrap().outcome;
+    assert!(matches!(outcome, DemotionOutcome::Switched { .. }), "{outcome:?}");
+    assert_eq!(east.control.promote(false).await.unwrap().outcome, PromotionOutcome::Planned);
+    assert_eq!(east.as_user("GET", "/photos/next").await, 200);
+}
+
+#[tokio::test]
+async fn a_superseded_primary_rejoins_only_after_its_losses_are_named() {
+    let (east, west) = paired().await;
+    east.node.change_identities(vec![IdentityChange::Key(USER_KEY.to_owned(), None)]).await;
+    assert_eq!(east.as_root("PUT", "/photos/unsent").await, 200);
+    let facts = west.control.promotion_facts().await.unwrap();
+    assert!(facts.settings_ms.is_some() && !facts.is_handed_over && facts.buckets == 1, "{facts:?}");
+    assert_eq!(west.control.promote(true).await.unwrap().outcome, PromotionOutcome::Forced);
+    assert_eq!(east.link().await.role, SiteRole::Fenced);
+
+    let report = east.control.demote(OnDivergence::Report).await.unwrap();
+    let differences: Vec<_> = report.differences.iter().map(ToString::to_string).collect();
+    assert_eq!(differences, [r#"key "AKANN" exists only at the primary site"#]);
+    let [(bucket, versions)] = &report.buckets[..] else { panic!("{report:?}") };
+    assert_eq!((bucket.as_str(), versions.named[0].record.key.as_str()), ("photos", "unsent"));
+    assert_eq!((report.outcome, east.link().await.role), (DemotionOutcome::Diverged, SiteRole::Fenced));
+
+    let kept = east.control.demote(OnDivergence::KeepIn("kept".parse().unwrap())).await.unwrap();
+    assert_eq!((kept.outcome, east.link().await.role), (DemotionOutcome::Rejoined, SiteRole::Standby));
+    assert_eq!((east.as_root("GET", "/kept-photos/unsent").await, east.as_user("GET", "/").await), (200, 200));
+    west.send_settings().await;
+}
