@@ -15,7 +15,7 @@ mod rollback;
 mod rollback_brief;
 mod rollback_hidden;
 mod rollback_standby;
-mod snapshot;
+pub mod snapshot;
 mod standby;
 mod store;
 

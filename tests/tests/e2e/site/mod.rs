@@ -5,6 +5,7 @@ mod buckets;
 mod check;
 mod forced;
 mod planned;
+mod restored;
 mod start;
 
 use std::time::Duration;

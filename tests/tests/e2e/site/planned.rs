@@ -1,9 +1,12 @@
 //! The planned switch of a site: by the commands of the documentation, and with commands that are interrupted.
 
+use std::cell::Cell;
 use std::time::Duration;
 
+use holdfast_tests::client::sign::Keys;
 use holdfast_tests::cluster::Options;
-use holdfast_tests::sites::{SETTLES_WITHIN, Sites};
+use holdfast_tests::failure::Failure;
+use holdfast_tests::sites::{SETTLES_WITHIN, Site, Sites};
 use holdfast_tests::wait;
 
 use super::{
@@ -12,7 +15,10 @@ use super::{
 };
 use crate::remote::{Test, done, must, refused};
 use crate::replication::page::{RECOVERY, SECOND_SITE, follow};
-use crate::replication::{create_versioned, equal_versions, get, put, reads, small};
+use crate::replication::{create_versioned, delete, equal_versions, get, put, reads, small};
+
+/// The bucket of an application that writes during the switches.
+const LOADED: &str = "loaded";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_documented_commands_pair_two_clusters_and_switch_there_and_back() {
@@ -22,6 +28,7 @@ async fn the_documented_commands_pair_two_clusters_and_switch_there_and_back() {
         let keys = add_user(east, "ann", &everything()).await?;
         let (mut at_east, mut at_west) = (east.client_with(&keys), west.client_with(&keys));
         create_versioned(&mut at_east, BUCKET).await?;
+        done(&mut at_east, create(LOADED)).await?;
         done(&mut at_east, put(BUCKET, "k", "before the pairing")).await?;
 
         follow(sites, SECOND_SITE, "A second site").await?;
@@ -41,7 +48,7 @@ async fn the_documented_commands_pair_two_clusters_and_switch_there_and_back() {
         sites.delay(Duration::from_millis(50));
         east.run(&format!("key remove {}", revoked.access)).await?;
         done(&mut at_east, put(BUCKET, "k", "the last at east")).await?;
-        follow(sites, RECOVERY, "Planned failover").await?;
+        follow_under_load(sites, &keys, "Planned failover", west).await?;
         sites.heal();
         reads(&mut at_west, get(BUCKET, "k"), "the last at east").await?;
         refused(&mut at_east, put(BUCKET, "k", "late"), 403, "AccessDenied").await?;
@@ -49,7 +56,7 @@ async fn the_documented_commands_pair_two_clusters_and_switch_there_and_back() {
         create_filled(&mut at_west, "of-west", "at west").await?;
         let bob = add_user(west, "bob", &everything()).await?;
 
-        follow(sites, RECOVERY, "Failback").await?;
+        follow_under_load(sites, &keys, "Failback", east).await?;
         reads(&mut at_east, get(BUCKET, "k"), "at west").await?;
         comes_to(&mut east.client_with(&bob), put("of-west", "k", "back"), 200, "").await?;
         in_sync(east).await?;
@@ -60,6 +67,35 @@ async fn the_documented_commands_pair_two_clusters_and_switch_there_and_back() {
         is_revoked(west, &revoked).await
     })
     .await;
+}
+
+/// Writes new objects until `is_over`, and tries the other site after a 403. Returns those that were acknowledged.
+async fn keep_writing(sites: &Sites, keys: &Keys, is_over: &Cell<bool>) -> Result<Vec<String>, Failure> {
+    let (mut clients, mut written) = ([&sites.east, &sites.west].map(|site| site.client_with(keys)), Vec::new());
+    while !is_over.get() {
+        let key = format!("d{0}/{0}", written.len());
+        let reply = clients[0].call(put(LOADED, &key, key.clone())).await?;
+        match reply.status.as_u16() {
+            200 => written.push(key),
+            403 => clients.reverse(),
+            status => must(status == 503, format!("a write got {status}: {}", reply.text()))?,
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(written)
+}
+
+/// Runs the commands under a heading while an application writes, and then reads all its objects at `to`.
+async fn follow_under_load(sites: &Sites, keys: &Keys, heading: &str, to: &Site) -> Test {
+    let is_over = Cell::new(false);
+    let operator = async { follow(sites, RECOVERY, heading).await.map(|_| is_over.set(true)) };
+    let (written, ()) = tokio::try_join!(keep_writing(sites, keys, &is_over), operator)?;
+    must(!written.is_empty(), "no write was acknowledged")?;
+    for key in written {
+        reads(&mut to.client_with(keys), get(LOADED, &key), &key).await?;
+        done(&mut to.client_with(keys), delete(LOADED, &key)).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::identities::allow;
 use crate::remote::{MIB, Test, done, must, refused};
+use crate::replication::page::{SECOND_SITE, follow};
 use crate::replication::{delete, equal_versions, get, put, reads, small};
 use crate::scrub::blobs;
 
@@ -34,11 +35,11 @@ async fn conflicts_are_listed_and_nothing_changes_until_they_are_resolved() {
         create_filled(&mut east.client(), BUCKET, "east").await?;
         create_filled(&mut east.client(), "harmless", "east").await?;
         create_filled(&mut west.client(), BUCKET, "west").await?;
-        create_filled(&mut west.client(), "tmp-west", "west").await?;
+        create_filled(&mut west.client(), "own-west", "west").await?;
 
         west.run(&accept_command(sites)).await?;
         let before = [inventory(east).await?, inventory(west).await?];
-        let conflicts = [BUCKET, "ann", &other_ann.access, "ops-west", "tmp-west"];
+        let conflicts = [BUCKET, "ann", &other_ann.access, "ops-west", "own-west"];
         for flags in ["--dry-run", ""] {
             let output = says(east, &start_command(sites, flags), 1, &conflicts).await?;
             must(!output.contains("harmless"), output)?;
@@ -51,26 +52,35 @@ async fn conflicts_are_listed_and_nothing_changes_until_they_are_resolved() {
         for command in ["bucket remove photos", "user remove ann", "policy remove ann"] {
             west.run(command).await?;
         }
-        pair(sites, "--exclude tmp-* --local ops-*").await?;
+        pair(sites, "--exclude own-* --local ops-*").await?;
         comes_to(&mut west.client_with(&ann), get(BUCKET, "k"), 200, "east").await?;
         is_revoked(west, &other_ann).await?;
 
         // Excluded and local names belong to each site, whatever its role is.
         let (mut at_west, own) = (west.client_with(&admin), add_user(east, "ops-east", &everything()).await?);
-        done(&mut at_west, put("tmp-west", "k", "still writable")).await?;
-        create_filled(&mut at_west, "tmp-both", "west").await?;
-        create_filled(&mut east.client(), "tmp-both", "east").await?;
-        create_filled(&mut east.client(), "tmp-east", "east").await?;
+        done(&mut at_west, put("own-west", "k", "still writable")).await?;
+        create_filled(&mut at_west, "own-both", "west").await?;
+        create_filled(&mut east.client(), "own-both", "east").await?;
+        create_filled(&mut east.client(), "own-east", "east").await?;
         switch(east, west).await?;
         in_sync(west).await?;
-        reads(&mut at_west, get("tmp-both", "k"), "west").await?;
-        reads(&mut east.client_with(&own), get("tmp-both", "k"), "east").await?;
-        done(&mut east.client_with(&own), put("tmp-east", "k", "still writable")).await?;
-        refused(&mut at_west, list("tmp-east"), 404, "NoSuchBucket").await?;
-        refused(&mut east.client(), list("tmp-west"), 404, "NoSuchBucket").await?;
+        reads(&mut at_west, get("own-both", "k"), "west").await?;
+        reads(&mut east.client_with(&own), get("own-both", "k"), "east").await?;
+        done(&mut east.client_with(&own), put("own-east", "k", "still writable")).await?;
+        refused(&mut at_west, list("own-east"), 404, "NoSuchBucket").await?;
+        refused(&mut east.client(), list("own-west"), 404, "NoSuchBucket").await?;
         is_revoked(west, &own).await?;
         is_revoked(east, &admin).await?;
-        says(west, "site include tmp-*", 1, &["tmp-both"]).await.map(drop)
+        says(west, "site include own-*", 1, &["own-both"]).await?;
+
+        switch(west, east).await?;
+        follow(sites, SECOND_SITE, "Exclude buckets").await?;
+        follow(sites, SECOND_SITE, "Keep identities local").await?;
+        for bucket in ["scratch", "included"] {
+            create_filled(&mut east.client(), bucket, "east").await?;
+        }
+        comes_to(&mut at_west, get("included", "k"), 200, "east").await?;
+        refused(&mut at_west, list("scratch"), 404, "NoSuchBucket").await
     })
     .await;
 }
