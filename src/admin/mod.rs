@@ -9,6 +9,7 @@ mod error;
 pub mod openapi;
 pub mod route;
 pub mod server;
+pub mod slow_json;
 #[cfg(test)]
 mod tests;
 

@@ -5,16 +5,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use futures::StreamExt;
 use holdfast_gateway_store::encryption::key_name;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until};
 
 use super::MasterKey;
 use super::report::{PassCounts, RewrapReport, status_failure, status_text};
 use super::rewrap::{RewrapRequest, RewrapStep};
-use super::routes::KEEP_ALIVE;
 use super::status::EncryptionStatus;
 use crate::admin::client::AdminClient;
+use crate::admin::slow_json;
 use crate::command::api::{ApiArgs, encode};
 use crate::command::print::Stream::Stderr;
 use crate::command::{CommandError, CommandResult, Program, Run, examples, failed};
@@ -164,11 +163,5 @@ async fn status(
 ) -> Result<EncryptionStatus, CommandError> {
     let (keys, bucket) = (Vec::from_iter(keys).join(","), bucket.map(|name| format!("&bucket={}", encode(name))));
     let path = format!("/v1/encryption?wait={wait}&keys={}{}", encode(&keys), bucket.unwrap_or_default());
-    let (_, mut chunks) = client.stream(&path).await?;
-    let stalled = |_| failed("the admin API has stopped responding");
-    let mut document = Vec::new();
-    while let Some(chunk) = timeout(6 * KEEP_ALIVE, chunks.next()).await.map_err(stalled)?.transpose()? {
-        document.extend_from_slice(&chunk);
-    }
-    serde_json::from_slice(&document).map_err(|_| client.unexpected_response().into())
+    Ok(slow_json::read(client, client.stream(&path).await?.1).await?)
 }

@@ -1,23 +1,14 @@
 //! `/v1/encryption` and `/v1/encryption/rewrap`.
 
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
-use bytes::Bytes;
-use futures::{FutureExt, StreamExt, stream};
 use http::{Method, Response};
-use tokio::time::timeout;
 
 use super::rewrap::{self, RewrapRequest};
 use super::status::StatusQuery;
 use crate::admin::route::{Route, RouteRequest, RouteSpec};
-use crate::admin::{Admin, AdminError};
-use crate::http::{HttpBody, streamed};
-
-const JSON: &str = "application/json";
-/// The count can take minutes, so newlines precede the document at this interval.
-pub(super) const KEEP_ALIVE: Duration = Duration::from_secs(5);
+use crate::admin::{Admin, AdminError, slow_json};
+use crate::http::HttpBody;
 
 pub fn routes() -> Vec<Route> {
     let about_status = "Count stored objects by master key, and report which keys are no longer needed";
@@ -29,7 +20,7 @@ pub fn routes() -> Vec<Route> {
                 ("wait", "With `true`, also decide on KMS keys, after waiting until the gateways' caches have expired"),
                 ("keys", "With `wait`: further KMS keys to decide on, separated by commas"),
             ])
-            .stream(JSON, status),
+            .stream(slow_json::CONTENT_TYPE, status),
         RouteSpec::new(Method::POST, "/v1/encryption/rewrap", "encryption rewrap", about_rewrap)
             .body::<RewrapRequest>()
             .json(|admin, request| async move { rewrap::step(&admin, &request.body()?).await }),
@@ -40,14 +31,5 @@ async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<Htt
     let (bucket, keys) = (request.query("bucket"), request.query("keys").unwrap_or_default());
     let wait = request.query("wait").as_deref() == Some("true");
     let query = StatusQuery::new(&admin, bucket.as_deref(), wait, &keys).await?;
-    let work = async move { query.run(&admin).await }.boxed();
-    let chunks = stream::unfold(Some(work), |work| async move {
-        let mut work = work?;
-        let finished = timeout(KEEP_ALIVE, &mut work).await;
-        Some(match finished {
-            Ok(status) => (serde_json::to_vec(&status).map(Bytes::from).map_err(io::Error::other), None),
-            Err(_) => (Ok(Bytes::from_static(b"\n")), Some(work)),
-        })
-    });
-    Ok(streamed(JSON, chunks.boxed()))
+    Ok(slow_json::respond(async move { query.run(&admin).await }))
 }
