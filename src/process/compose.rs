@@ -18,7 +18,7 @@ use holdfast_gateway_store::remote::RemoteShared;
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
-use holdfast_gateway_sync::site::SiteJob;
+use holdfast_gateway_sync::site::{SiteCheckJob, SiteJob};
 use holdfast_replica::file::Files;
 use holdfast_replica::node::format::{self};
 use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
@@ -214,6 +214,7 @@ impl Process {
             if config.background {
                 workers.spawn(migrations.clone().worker(seams.clone()));
                 if let Some(site) = service.site_replicator() {
+                    workers.spawn(SiteCheckJob::new(site.clone()).worker(seams.clone()));
                     workers.spawn(SiteJob::new(site).worker(seams.clone()));
                 }
                 if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {

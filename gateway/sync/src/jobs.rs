@@ -14,8 +14,8 @@ use holdfast_wire::seam::Seams;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-/// The interval between polls for work, and the delay before a failed step is retried.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay before a failed step is retried.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A worker saves its record at least this often.
 const HEARTBEAT: Duration = Duration::from_secs(2);
@@ -36,6 +36,8 @@ pub trait Job: Clone + Send + Sync + 'static {
     const KIND: &'static str;
     /// Bits that are set in the otherwise random ID of each worker.
     const WORKER_MARK: u64 = 0;
+    /// The interval between polls for work.
+    const POLL_INTERVAL: Duration = Duration::from_secs(1);
     /// Another gateway takes over a job whose record has not been saved for this long.
     const TAKEOVER_AFTER: Duration = Duration::from_secs(10);
 
@@ -91,7 +93,7 @@ impl<J: Job> Worker for JobRunner<J> {
     const NAME: &'static str = J::KIND;
 
     fn interval(&self) -> Option<Duration> {
-        Some(POLL_INTERVAL)
+        Some(J::POLL_INTERVAL)
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -100,7 +102,7 @@ impl<J: Job> Worker for JobRunner<J> {
             // The root group is down, or runs a release without this kind of job.
             Err(error) => {
                 activity.failed(error);
-                return Next::After(J::TAKEOVER_AFTER + POLL_INTERVAL);
+                return Next::After(J::TAKEOVER_AFTER + J::POLL_INTERVAL);
             }
         };
         while self.running.try_join_next().is_some() {}
@@ -148,7 +150,7 @@ async fn run_steps<J: Job>(job: J, mut record: J::Record, activity: &Activity) -
             Err(error) => {
                 activity.failed(format_args!("{}: {error}", J::name(&record)));
                 *J::lease(&mut record).waiting = Some(error.to_string());
-                sleep(POLL_INTERVAL).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }

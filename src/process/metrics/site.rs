@@ -104,6 +104,14 @@ pub fn collect(page: &mut MetricsPage<'_>, sample: &SiteSample, now_ms: u64) -> 
     for (name, help, read) in AGES {
         page.gauge(name, help, sample.site.iter().map(|site| (vec![partner(site)], read(site) + since)))?;
     }
+    let checked = sample
+        .site
+        .iter()
+        .filter_map(|site| Some((vec![partner(site)], site.last_check.as_ref()?.age_seconds + since)));
+    page.gauge("holdfast_site_check_age_seconds", "Time since a primary last began to check a failover.", checked)?;
+    let ready = |site: &SiteView| Some((vec![partner(site)], u64::from(site.failover_ready? && !sample.outdated)));
+    let help = "At a primary, 1 if a check of the last 30 minutes has found that a failover would work.";
+    page.gauge("holdfast_site_failover_ready", help, sample.site.iter().filter_map(ready))?;
     let current = || sample.site.iter().filter(|_| !sample.outdated);
     for (name, help, read) in COUNTS {
         page.gauge(name, help, current().map(|site| (vec![partner(site)], read(site))))?;

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::workers::duration;
 use crate::admin::Admin;
-use crate::cluster::status::site::{SiteState, SiteView};
+use crate::cluster::status::site::{LastSiteCheck, SiteState, SiteView};
 use crate::cluster::status::{ClusterStatus, Health};
 use crate::command::table::table;
 use crate::resource::site;
@@ -47,6 +47,7 @@ pub fn text(site: &SiteView) -> String {
         ("exclude", patterns(&site.exclude)),
         ("local", patterns(&site.local)),
         ("skipped keys", list(&site.skipped_keys)),
+        ("last check", site.last_check.as_ref().map(check_text)),
         ("last error", site.error.clone()),
     ];
     let mut text: String = lines.into_iter().filter_map(|(name, it)| Some(format!("{name:12}  {}\n", it?))).collect();
@@ -55,4 +56,12 @@ pub fn text(site: &SiteView) -> String {
         text += &format!("\n{}", table(["UNPAIRED BUCKET", "REASON"], rows));
     }
     text
+}
+
+fn check_text(check: &LastSiteCheck) -> String {
+    let age = duration(check.age_seconds as u64 * 1000);
+    match check.problems {
+        0 => format!("passed {age} ago"),
+        count => format!("failed {age} ago ({count} problems): {}", check.first_problems.join("; ")),
+    }
 }

@@ -1,5 +1,6 @@
 //! A pair of sites, which share their buckets, identities and settings. The gateway's `SiteReplicator` does the work.
 
+mod check;
 pub mod command;
 mod demotion;
 pub mod pairing;

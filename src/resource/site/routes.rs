@@ -2,10 +2,12 @@
 
 use http::Method;
 
+use super::check::{self, SiteCheckRequest};
 use super::pairing::{self, AcceptSiteRequest, StartSiteRequest, StopSiteRequest};
 use super::scope::{self, ScopeEdit, ScopeRequest};
 use super::{demotion, promotion};
 use crate::admin::route::{Route, RouteSpec};
+use crate::admin::slow_json;
 use crate::resource::replication::demotion::{DemoteRequest, LINES};
 use crate::resource::replication::promotion::PromoteRequest;
 
@@ -45,6 +47,14 @@ pub fn routes() -> Vec<Route> {
         )
         .body::<DemoteRequest>()
         .stream(LINES, |admin, request| async move { demotion::demote(&admin, request.body()?).await }),
+        post(
+            "/v1/site/check",
+            "site check",
+            "Find out at a primary whether a failover would work now. Newlines may precede the JSON object, whose \
+             member `ready` has the result and `problems` the reasons",
+        )
+        .body::<SiteCheckRequest>()
+        .stream(slow_json::CONTENT_TYPE, |admin, request| async move { check::check(admin, request.body()?).await }),
         get("/v1/site/promotion", "site promote", "Get the age of this site's objects and settings before a promotion")
             .json(|admin, _| async move { promotion::facts(&admin).await }),
         post("/v1/site/promote", "site promote", "Make this site the primary")

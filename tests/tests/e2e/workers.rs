@@ -89,7 +89,16 @@ async fn the_workers_of_a_separate_gateway_are_listed_with_their_errors_as_of_it
         let (all, reported) = wait::until("the gateway reports its work", Duration::from_secs(40), async || {
             let all = listing(cluster).await;
             let has_run = |gateway: &Value| {
-                let names = ["delivery", "migration", "replication", "site", "identities", "default-buckets", "kms"];
+                let names = [
+                    "delivery",
+                    "migration",
+                    "replication",
+                    "site",
+                    "site-check",
+                    "identities",
+                    "default-buckets",
+                    "kms",
+                ];
                 names.iter().all(|name| worker(gateway, name)["last_run_age_ms"].is_u64())
             };
             match find(&all).filter(has_run) {

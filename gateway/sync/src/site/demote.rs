@@ -122,7 +122,7 @@ impl SiteReplicator {
         Some(format!("bucket {}: {cause}", bucket.name))
     }
 
-    async fn members(&self) -> Result<Vec<Bucket>, SiteError> {
+    pub(super) async fn members(&self) -> Result<Vec<Bucket>, SiteError> {
         let mut buckets = self.router().buckets().await?;
         buckets.retain(|bucket| SiteMember::of(bucket).is_some());
         Ok(buckets)

@@ -70,15 +70,27 @@ pub enum SiteError {
     Bucket { name: BucketName, cause: Box<ControlError> },
     #[error("the versions of bucket {bucket} cannot be kept in {name:?}, which is not a valid bucket name")]
     KeepName { bucket: BucketName, name: String },
+    #[error("only a primary can check a failover, and {}", where_to_check(*.role, .partner))]
+    NotChecked { role: SiteRole, partner: String },
     #[error("the operation was interrupted: run it again")]
     Interrupted,
+}
+
+fn where_to_check(role: SiteRole, partner: &str) -> String {
+    match role {
+        SiteRole::Standby => format!(
+            "this site is the standby: run the command at {partner}. If that site is down, `holdfast site status` here \
+             shows how old the objects and settings are"
+        ),
+        role => format!("this site is {role}: see `holdfast site status`"),
+    }
 }
 
 /// The number of reasons that one message lists.
 const LISTED_MAX: usize = 10;
 
 /// Joins the first reasons, and counts the others.
-fn summary(reasons: &[String]) -> String {
+pub(super) fn summary(reasons: &[String]) -> String {
     let listed = reasons[..reasons.len().min(LISTED_MAX)].join("; ");
     match reasons.len().saturating_sub(LISTED_MAX) {
         0 => listed,

@@ -5,6 +5,7 @@
 //! job ─▶ send ─▶ partner ═▶ POST /?site ─▶ server ─▶ receive ─▶ the standby's root group
 //!
 //! start    pairs two sites, or changes what they share, unless there are conflicts
+//! check    finds out whether a failover would work, and changes nothing
 //! demote   a primary has its standby try the way back (rehearsal), pauses writes and sends the rest ─▶ standby
 //! rejoin   a fenced site is compared with the new primary ─▶ standby
 //! promote  a standby or a fenced site ─▶ primary
@@ -13,6 +14,7 @@
 //! The root group decides every transition, for the site and all its buckets at once. Each operation can be repeated
 //! after any failure.
 
+mod check;
 mod conflicts;
 mod demote;
 mod error;
@@ -36,6 +38,7 @@ use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::site::{SiteChange, SiteLink};
 
+pub use self::check::{SiteCheckDepth, SiteCheckJob, SiteCheckReport, is_known_ready};
 pub use self::demote::SiteDemotion;
 pub use self::error::SiteError;
 pub use self::job::SiteJob;

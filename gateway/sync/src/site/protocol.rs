@@ -16,6 +16,7 @@ use holdfast_wire::site::{SettingsVersion, SitePeer, SiteSnapshot};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::check::SiteSurvey;
 use super::secrets::PlainSnapshot;
 use crate::replication::protocol::validate::TIME_MAX_MS;
 
@@ -51,6 +52,8 @@ pub enum SiteCall {
     Grant(Era),
     /// A fenced site describes itself, and asks for the primary's snapshot.
     Pull(SitePeer),
+    /// Asks about nodes, free space and default keys.
+    Survey,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -76,6 +79,7 @@ pub enum SiteAnswer {
     /// What the standby lacks in order to take over.
     Rehearsed(Vec<String>),
     Snapshot(Box<PlainSnapshot>),
+    Surveyed(SiteSurvey),
 }
 
 /// The reason why a message is not used.
@@ -116,7 +120,7 @@ impl SiteRequest {
     /// The root group trusts what a gateway proposes, so a faulty partner must be stopped here.
     pub fn validate(&self) -> Result<(), InvalidSiteMessage> {
         match &self.call {
-            SiteCall::Probe | SiteCall::Rehearse => Ok(()),
+            SiteCall::Probe | SiteCall::Rehearse | SiteCall::Survey => Ok(()),
             SiteCall::Heartbeat { version, read_ms } => in_range(version.era, *read_ms),
             SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
             SiteCall::Grant(era) => in_range(*era, 0),

@@ -1,7 +1,9 @@
 //! What a standby site tries before a planned switch pauses any write. Each bucket has a rehearsal of its own.
 
 use holdfast_wire::site::{SiteLink, SiteRefusal};
+use tokio::time::Instant;
 
+use super::check::storage_obstacles;
 use super::{SiteError, SiteReplicator, conflicts};
 
 impl SiteReplicator {
@@ -14,6 +16,9 @@ impl SiteReplicator {
             obstacles
                 .push(format!("the standby cannot call the primary through its remote {:?}: {cause}", link.remote));
         }
+        let (view, now) = (self.router().membership().view(), Instant::now());
+        let shards = view.map().shards().map(|shard| &shard.voters[..]);
+        obstacles.extend(storage_obstacles(shards, |node| view.alive(node, now).map(|heartbeat| &**heartbeat)));
         obstacles
     }
 

@@ -36,7 +36,7 @@ impl SiteReplicator {
             custom(UNREADABLE, StatusCode::BAD_REQUEST, format!("The request cannot be read: {error}."))
         })?;
         let audited = match request.call {
-            SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse => None,
+            SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse | SiteCall::Survey => None,
             SiteCall::Preview(_) => Some("preview"),
             SiteCall::Adopt(_) => Some("adopt"),
             SiteCall::Grant(_) => Some("grant"),
@@ -76,8 +76,11 @@ impl SiteReplicator {
             }
             SiteCall::Preview(snapshot) => return self.preview(&snapshot, &root_key).await,
             SiteCall::Adopt(snapshot) => return self.adopt(&snapshot, &root_key).await,
-            SiteCall::Rehearse if link.partner != Some(from) => return Err(SiteRefusal::OtherPartner.into()),
+            SiteCall::Rehearse | SiteCall::Survey if link.partner != Some(from) => {
+                return Err(SiteRefusal::OtherPartner.into());
+            }
             SiteCall::Rehearse => return Ok(SiteAnswer::Rehearsed(self.rehearse_site(link, &root_key).await)),
+            SiteCall::Survey => return Ok(SiteAnswer::Surveyed(self.survey().await)),
             SiteCall::Pull(report) => return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?.1))),
         };
         self.transition(change).await.map(|_| SiteAnswer::Done)

@@ -7,7 +7,7 @@ pub mod tests;
 
 use std::fmt;
 
-use holdfast_gateway_sync::site::SiteStatus;
+use holdfast_gateway_sync::site::{SiteStatus, is_known_ready};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{SiteLink, UnpairedReason};
@@ -71,6 +71,21 @@ pub struct SiteView {
     pub local: Vec<String>,
     /// The primary's access keys that the standby lacks, because local keys have their IDs.
     pub skipped_keys: Vec<String>,
+    /// Whether a check of the last 30 minutes has found no problem, and the link has not failed since; null unless
+    /// this site is the primary.
+    pub failover_ready: Option<bool>,
+    /// The last check of this primary.
+    pub last_check: Option<LastSiteCheck>,
+}
+
+/// The stored result of `holdfast site check`, or of the routine check.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct LastSiteCheck {
+    /// The time since it began.
+    pub age_seconds: f64,
+    /// The number of problems that it has found.
+    pub problems: u32,
+    pub first_problems: Vec<String>,
 }
 
 /// A bucket that a failover would leave behind.
@@ -151,6 +166,12 @@ impl SiteView {
             exclude: link.scope.excluded.iter().cloned().collect(),
             local: link.scope.local.iter().cloned().collect(),
             skipped_keys: report.map_or(&link.skipped_keys, |report| &report.skipped_keys).iter().cloned().collect(),
+            failover_ready: link.role.sends().then(|| is_known_ready(link, now_ms)),
+            last_check: link.check.last.as_ref().map(|last| LastSiteCheck {
+                age_seconds: seconds(now_ms.saturating_sub(last.began_ms)),
+                problems: last.problems,
+                first_problems: last.first_problems.clone(),
+            }),
         }
     }
 

@@ -1,5 +1,6 @@
 //! `holdfast site`.
 
+mod check;
 mod demote;
 mod pair;
 mod promote;
@@ -20,6 +21,7 @@ use crate::command::{CommandResult, Program, Run, examples};
     "holdfast site accept east --endpoint https://east.example --secret-file site.secret       # at the standby",
     "holdfast site start --to west --endpoint https://west.example --secret-file site.secret   # at the primary",
     "holdfast site status",
+    "holdfast site check                # would a failover work now?",
     "holdfast site demote               # planned switch, step 1: at the primary",
     "holdfast site promote              # planned switch, step 2: at the standby",
     "holdfast site promote --force      # failover: the primary is down",
@@ -50,6 +52,12 @@ enum SiteAction {
     Start(StartArgs),
     /// Show this site's role, the lag (RPO) of settings and objects, and unpaired buckets
     Status(status::StatusArgs),
+    /// Find out whether a failover would work now, without performing one; run it at the primary
+    ///
+    /// The command tries both directions of the link, and checks the lag, unpaired buckets, and the standby's free space,
+    /// quotas and master keys. It also reads a sample of objects at both sites and compares them. It exits with 1 if it
+    /// finds a problem, or cannot complete the check.
+    Check(check::CheckArgs),
     /// Stop replicating buckets; each site then has its own buckets of these names
     #[command(after_help = examples(&["holdfast site exclude scratch 'tmp-*'"]))]
     Exclude(WithdrawArgs),
@@ -93,6 +101,7 @@ impl Run for SiteCommand {
                 SiteAction::Accept(arguments) => arguments.run(client, output).await,
                 SiteAction::Start(arguments) => arguments.run(client, output).await,
                 SiteAction::Status(arguments) => arguments.run(client, output).await,
+                SiteAction::Check(arguments) => arguments.run(client, output).await,
                 SiteAction::Exclude(arguments) => arguments.run(client, output, ScopeEdit::Exclude).await,
                 SiteAction::Include { patterns, adopt } => {
                     patterns.run(client, output, ScopeEdit::Include, adopt).await

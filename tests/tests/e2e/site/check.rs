@@ -1,5 +1,7 @@
 //! `holdfast site check` finds each fault that would spoil a failover, and changes nothing.
 
+use std::io::Write;
+
 use holdfast_tests::cluster::Options;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Site, Sites};
@@ -140,7 +142,7 @@ async fn a_standby_without_room_fails_the_check_and_the_demotion() {
         passes(&sites.east).await?;
         let ballast = disk.0.path().join("ballast");
         let mut file = std::fs::File::create(&ballast)?;
-        must(std::io::copy(&mut std::io::repeat(0), &mut file).is_err(), "the disk has no end")?;
+        must((0..256).any(|_| file.write_all(&vec![0; MIB]).is_err()), "the disk did not fill up")?;
         // The root group can still write, so only the heartbeats show the fault.
         file.set_len(file.metadata()?.len() - 4 * MIB as u64)?;
         comes_to_say(&sites.east, 1, &["full", "n1"]).await?;

@@ -1,0 +1,218 @@
+//! The part of a check that looks into the buckets. Its depth limits the work, however much is stored.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use holdfast_cluster::router::RouteError;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::id::VersionId;
+use holdfast_wire::replication::ListedRecord;
+
+use super::{SiteCheckDepth, SiteCheckReport};
+use crate::replication::control::{SiteComparison, SiteMismatch};
+use crate::replication::trial::{KeyScan, SampleOutcome};
+use crate::site::{SiteError, SiteReplicator, SiteStatus};
+
+/// The number of buckets, pages or versions that are checked concurrently.
+const CONCURRENCY: usize = 8;
+/// With this lag, in milliseconds, a sample would mostly wait for the backlog.
+const STUCK_MS: u64 = 10_000;
+
+/// A bucket whose standby should have all its versions.
+struct FilledBucket {
+    bucket: Arc<Bucket>,
+    /// The number of its versions, including delete markers.
+    versions: u64,
+}
+
+impl SiteReplicator {
+    /// It leaves out the buckets that are unpaired, incomplete or stuck.
+    pub(super) async fn check_objects(
+        &self,
+        status: &SiteStatus,
+        depth: SiteCheckDepth,
+        report: &mut SiteCheckReport,
+    ) -> Result<(), SiteError> {
+        let unpaired: BTreeSet<_> = status.unpaired.iter().map(|(name, _)| name).collect();
+        let current = status.members.iter().filter(|member| {
+            member.complete_ms.is_some() && member.lag_ms < STUCK_MS && !unpaired.contains(&member.name)
+        });
+        let current: BTreeSet<_> = current.map(|member| &member.name).collect();
+        let left_out = status.members.len() - current.len();
+        if left_out > 0 && report.is_ready() {
+            report.problems.push(format!("{left_out} buckets had not caught up when the check began; repeat it"));
+        }
+        let mut buckets = self.members().await?;
+        buckets.retain(|bucket| current.contains(&bucket.name));
+        let random = &self.replicator.stores().local.random;
+        buckets.sort_by_cached_key(|_| random.next_u64());
+
+        let mut filled = Vec::new();
+        let inspections: Vec<_> = buckets.iter().map(|bucket| self.inspect(bucket)).collect();
+        for (bucket, inspected) in buckets.iter().zip(concurrently(inspections).await) {
+            match inspected {
+                Ok((versions, warnings)) => {
+                    report.warnings.extend(warnings.iter().map(|warning| format!("bucket {}: {warning}", bucket.name)));
+                    filled.extend((versions > 0).then(|| FilledBucket { bucket: Arc::new(bucket.clone()), versions }));
+                }
+                Err(RouteError::NoSuchBucket) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        let has_tried_all = self.try_master_keys(&filled, depth.key_pages, report).await;
+        report.has_tried_all_keys = has_tried_all && left_out == 0;
+        self.compare_samples(&filled, depth.objects, report).await
+    }
+
+    /// Returns the number of a bucket's versions, and its warnings.
+    async fn inspect(&self, bucket: &Bucket) -> Result<(u64, Vec<String>), RouteError> {
+        let (usage, mut warnings) = (self.router().usage(bucket).await?, Vec::new());
+        if let Some(quota) = bucket.configuration.quota {
+            let (used, limit) = (usage.weight(), quota.whole());
+            let is_near = |used: u64, limit: u64| used >= limit - limit / 10;
+            if is_near(used.bytes, limit.bytes) || is_near(used.objects, limit.objects) {
+                warnings.push("it uses at least 90 % of its quota, which applies at both sites".to_owned());
+            }
+        }
+        if bucket.document(Document::Notification).is_some() {
+            match Box::pin(self.replicator.compare_sites(bucket)).await {
+                Ok(SiteComparison::Compared(mismatches)) => {
+                    let only_here =
+                        mismatches.iter().filter(|it| matches!(it, SiteMismatch::Setting { is_here: true, .. }));
+                    warnings.extend(only_here.map(ToString::to_string));
+                }
+                Ok(SiteComparison::OlderRelease { .. }) => {}
+                Err(error) => warnings.push(format!("its notification rules were not compared: {error}")),
+            }
+        }
+        Ok((usage.objects + usage.versions, warnings))
+    }
+
+    /// Gives the buckets one page each in turn. Returns whether all pages were read.
+    async fn try_master_keys(&self, buckets: &[FilledBucket], mut pages: u64, report: &mut SiteCheckReport) -> bool {
+        let local = &self.replicator.stores().local;
+        if local.keys.is_none() {
+            // This site cannot read or write such objects either.
+            return true;
+        }
+        let mut scans: VecDeque<_> =
+            buckets.iter().map(|it| KeyScan::new(it.bucket.clone(), local.random.next_u64())).collect();
+        let (mut unusable, mut has_failed) = (BTreeMap::new(), false);
+        while pages > 0 && !scans.is_empty() {
+            let count = pages.min(scans.len().min(CONCURRENCY) as u64);
+            pages -= count;
+            let mut turn: Vec<KeyScan> = scans.drain(..count as usize).collect();
+            let calls: Vec<_> = turn.iter_mut().map(|scan| self.replicator.scan_keys(scan)).collect();
+            let results = join_all(calls).await;
+            for (scan, result) in turn.into_iter().zip(results) {
+                let name = scan.bucket.name.clone();
+                match result {
+                    Ok(keys) => {
+                        for key in keys {
+                            unusable.entry(key.name.clone()).or_insert_with(|| (name.clone(), key));
+                        }
+                        scans.extend((!scan.has_ended()).then_some(scan));
+                    }
+                    Err(error) => {
+                        has_failed = true;
+                        report
+                            .problems
+                            .push(format!("bucket {name}: the standby's master keys were not tried: {error}"));
+                    }
+                }
+            }
+        }
+        report.is_chance_find |= !unusable.is_empty() && !scans.is_empty();
+        report.problems.extend(unusable.into_values().map(|(bucket, key)| {
+            let (name, example, reason) = (key.name, key.example, key.reason);
+            format!(
+                "the standby cannot use the key {name:?}, which {:?} in bucket {bucket} needs: {reason}",
+                example.as_str()
+            )
+        }));
+        scans.is_empty() && !has_failed
+    }
+
+    async fn compare_samples(
+        &self,
+        buckets: &[FilledBucket],
+        objects: u32,
+        report: &mut SiteCheckReport,
+    ) -> Result<(), SiteError> {
+        let counts = share(objects, &buckets.iter().map(|it| it.versions).collect::<Vec<_>>());
+        let chosen: Vec<(&Bucket, usize)> =
+            buckets.iter().map(|it| &*it.bucket).zip(counts).filter(|it| it.1 > 0).collect();
+        let picks: Vec<_> =
+            chosen.iter().map(|(bucket, count)| self.replicator.pick_versions(bucket, *count)).collect();
+        let mut sample: Vec<(&Bucket, ListedRecord)> = Vec::new();
+        for (at, picked) in concurrently(picks).await.into_iter().enumerate() {
+            match picked {
+                Ok(records) => sample.extend(records.into_iter().map(|record| (chosen[at].0, record))),
+                Err(RouteError::NoSuchBucket) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        for turn in sample.chunks(CONCURRENCY) {
+            let reads: Vec<_> =
+                turn.iter().map(|(bucket, record)| self.replicator.compare_sample(bucket, record)).collect();
+            let outcomes = join_all(reads).await;
+            for ((bucket, record), outcome) in turn.iter().zip(outcomes) {
+                let failed = |cause| SiteError::Bucket { name: bucket.name.clone(), cause: Box::new(cause) };
+                match outcome.map_err(failed)? {
+                    SampleOutcome::Equal { bytes } => {
+                        report.objects_compared += 1;
+                        report.bytes_compared += bytes;
+                    }
+                    SampleOutcome::Changed => {}
+                    SampleOutcome::Faulty(what) => {
+                        report.is_chance_find = true;
+                        report.problems.push(sentence(bucket, record, &what));
+                    }
+                    SampleOutcome::Uncompared(what) => report.warnings.push(sentence(bucket, record, &what)),
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn concurrently<F: Future>(futures: Vec<F>) -> Vec<F::Output> {
+    stream::iter(futures).buffered(CONCURRENCY).collect().await
+}
+
+fn sentence(bucket: &Bucket, record: &ListedRecord, predicate: &str) -> String {
+    let version = match record.summary.version() {
+        VersionId::Null => String::new(),
+        id => format!("version {id} of "),
+    };
+    format!("bucket {}: {version}{:?} {predicate}", bucket.name, record.key.as_str())
+}
+
+/// Divides `total` evenly, but gives no bucket more than its size. The first ones get what does not divide.
+fn share(total: u32, sizes: &[u64]) -> Vec<usize> {
+    let (mut shares, mut left) = (vec![0; sizes.len()], total);
+    let mut open: VecDeque<usize> = (0..sizes.len()).filter(|at| sizes[*at] > 0).collect();
+    while left > 0
+        && let Some(at) = open.pop_front()
+    {
+        (shares[at], left) = (shares[at] + 1, left - 1);
+        open.extend(((shares[at] as u64) < sizes[at]).then_some(at));
+    }
+    shares
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_buckets_leave_their_share_of_the_sample_to_large_ones() {
+        assert_eq!(share(10, &[1, u64::MAX, 0, 100]), [1, 5, 0, 4]);
+        assert_eq!(share(2, &[9, 9, 9]), [1, 1, 0]);
+        assert_eq!(share(10, &[2, 3]), [2, 3]);
+        assert_eq!(share(0, &[2]), [0]);
+    }
+}
