@@ -1393,6 +1393,146 @@ data:
        ]
       },
       {
+       "id": 49,
+       "type": "row",
+       "title": "Second site and replication",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 91
+       }
+      },
+      {
+       "id": 50,
+       "type": "timeseries",
+       "title": "Site role",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "none"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (role) (holdfast_site_role)",
+         "legendFormat": "{{role}}"
+        }
+       ]
+      },
+      {
+       "id": 51,
+       "type": "timeseries",
+       "title": "Site lag (RPO)",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "min(holdfast_site_settings_lag_seconds)",
+         "legendFormat": "settings"
+        },
+        {
+         "refId": "B",
+         "expr": "min(holdfast_site_objects_lag_seconds)",
+         "legendFormat": "objects"
+        },
+        {
+         "refId": "C",
+         "expr": "min(holdfast_site_contact_age_seconds)",
+         "legendFormat": "since the last contact"
+        }
+       ]
+      },
+      {
+       "id": 52,
+       "type": "timeseries",
+       "title": "Buckets of the site",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "none"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max(holdfast_site_paired_buckets)",
+         "legendFormat": "paired"
+        },
+        {
+         "refId": "B",
+         "expr": "max(holdfast_site_unpaired_buckets)",
+         "legendFormat": "unpaired"
+        }
+       ]
+      },
+      {
+       "id": 53,
+       "type": "timeseries",
+       "title": "Buckets with the highest lag",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, min by (bucket) (holdfast_replication_lag_seconds))",
+         "legendFormat": "{{bucket}}"
+        }
+       ]
+      },
+      {
        "id": 29,
        "type": "row",
        "title": "Processes",
@@ -1402,7 +1542,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 91
+        "y": 100
        }
       },
       {
@@ -1417,7 +1557,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1445,7 +1585,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1473,7 +1613,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1501,7 +1641,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -2032,14 +2172,14 @@ spec:
             summary: 'Bucket {{ $labels.bucket }} and its partner both take writes.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttwoprimaries
         - alert: HoldfastStandbySilent
-          expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role=~"standby|primary"}
+          expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role=~"standby|primary"} unless on () min(holdfast_site_contact_age_seconds) > 60
           for: 1m
           labels: { severity: warning }
           annotations:
             summary: 'The paired bucket {{ $labels.bucket }} has no contact with its partner.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
         - alert: HoldfastBucketFenced
-          expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1
+          expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1 unless on () holdfast_site_role{role="fenced"}
           for: 1m
           labels: { severity: critical }
           annotations:
@@ -2052,6 +2192,34 @@ spec:
           annotations:
             summary: 'The replication of bucket {{ $labels.bucket }} is suspended after a restore or salvage.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationsuspended
+        - alert: HoldfastSiteSilent
+          expr: min by (partner) (holdfast_site_contact_age_seconds) > 60 unless on (partner) holdfast_site_role{role="fenced"}
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: 'This site has no contact with site {{ $labels.partner }}.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitesilent
+        - alert: HoldfastSiteSettingsLagging
+          expr: min by (partner) (holdfast_site_settings_lag_seconds) > 60 and on (partner) holdfast_site_role{role="primary"}
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: 'Changes of users, keys or settings have not reached site {{ $labels.partner }}, where revoked keys may still work.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitesettingslagging
+        - alert: HoldfastSiteBucketsUnpaired
+          expr: max by (partner) (holdfast_site_unpaired_buckets) > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: 'Some buckets are neither paired with site {{ $labels.partner }} nor excluded.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitebucketsunpaired
+        - alert: HoldfastSiteFenced
+          expr: max by (partner) (holdfast_site_role{role="fenced"}) == 1
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: 'This site refuses its users until it is demoted or promoted.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitefenced
 ---
 # Source: holdfast/templates/services.yaml
 apiVersion: route.openshift.io/v1

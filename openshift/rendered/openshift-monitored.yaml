@@ -1320,6 +1320,146 @@ data:
        ]
       },
       {
+       "id": 49,
+       "type": "row",
+       "title": "Second site and replication",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 91
+       }
+      },
+      {
+       "id": 50,
+       "type": "timeseries",
+       "title": "Site role",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "none"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (role) (holdfast_site_role)",
+         "legendFormat": "{{role}}"
+        }
+       ]
+      },
+      {
+       "id": 51,
+       "type": "timeseries",
+       "title": "Site lag (RPO)",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "min(holdfast_site_settings_lag_seconds)",
+         "legendFormat": "settings"
+        },
+        {
+         "refId": "B",
+         "expr": "min(holdfast_site_objects_lag_seconds)",
+         "legendFormat": "objects"
+        },
+        {
+         "refId": "C",
+         "expr": "min(holdfast_site_contact_age_seconds)",
+         "legendFormat": "since the last contact"
+        }
+       ]
+      },
+      {
+       "id": 52,
+       "type": "timeseries",
+       "title": "Buckets of the site",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "none"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max(holdfast_site_paired_buckets)",
+         "legendFormat": "paired"
+        },
+        {
+         "refId": "B",
+         "expr": "max(holdfast_site_unpaired_buckets)",
+         "legendFormat": "unpaired"
+        }
+       ]
+      },
+      {
+       "id": 53,
+       "type": "timeseries",
+       "title": "Buckets with the highest lag",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, min by (bucket) (holdfast_replication_lag_seconds))",
+         "legendFormat": "{{bucket}}"
+        }
+       ]
+      },
+      {
        "id": 29,
        "type": "row",
        "title": "Processes",
@@ -1329,7 +1469,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 91
+        "y": 100
        }
       },
       {
@@ -1344,7 +1484,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1372,7 +1512,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1400,7 +1540,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1428,7 +1568,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -2078,7 +2218,8 @@ spec:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
         summary: The paired bucket {{ $labels.bucket }} has no contact with its partner.
       expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on
-        (bucket) holdfast_replication_role{role=~"standby|primary"}
+        (bucket) holdfast_replication_role{role=~"standby|primary"} unless on () min(holdfast_site_contact_age_seconds)
+        > 60
       for: 1m
       labels:
         severity: warning
@@ -2087,7 +2228,8 @@ spec:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastbucketfenced
         summary: Bucket {{ $labels.bucket }} takes no writes until it is promoted
           or demoted.
-      expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1
+      expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1 unless
+        on () holdfast_site_role{role="fenced"}
       for: 1m
       labels:
         severity: critical
@@ -2100,6 +2242,42 @@ spec:
       for: 1m
       labels:
         severity: warning
+    - alert: HoldfastSiteSilent
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitesilent
+        summary: This site has no contact with site {{ $labels.partner }}.
+      expr: min by (partner) (holdfast_site_contact_age_seconds) > 60 unless on (partner)
+        holdfast_site_role{role="fenced"}
+      for: 1m
+      labels:
+        severity: warning
+    - alert: HoldfastSiteSettingsLagging
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitesettingslagging
+        summary: Changes of users, keys or settings have not reached site {{ $labels.partner
+          }}, where revoked keys may still work.
+      expr: min by (partner) (holdfast_site_settings_lag_seconds) > 60 and on (partner)
+        holdfast_site_role{role="primary"}
+      for: 1m
+      labels:
+        severity: warning
+    - alert: HoldfastSiteBucketsUnpaired
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitebucketsunpaired
+        summary: Some buckets are neither paired with site {{ $labels.partner }} nor
+          excluded.
+      expr: max by (partner) (holdfast_site_unpaired_buckets) > 0
+      for: 15m
+      labels:
+        severity: warning
+    - alert: HoldfastSiteFenced
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitefenced
+        summary: This site refuses its users until it is demoted or promoted.
+      expr: max by (partner) (holdfast_site_role{role="fenced"}) == 1
+      for: 1m
+      labels:
+        severity: critical
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

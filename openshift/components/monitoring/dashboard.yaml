@@ -1293,6 +1293,146 @@ data:
        ]
       },
       {
+       "id": 49,
+       "type": "row",
+       "title": "Second site and replication",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 91
+       }
+      },
+      {
+       "id": 50,
+       "type": "timeseries",
+       "title": "Site role",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "none"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (role) (holdfast_site_role)",
+         "legendFormat": "{{role}}"
+        }
+       ]
+      },
+      {
+       "id": 51,
+       "type": "timeseries",
+       "title": "Site lag (RPO)",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "min(holdfast_site_settings_lag_seconds)",
+         "legendFormat": "settings"
+        },
+        {
+         "refId": "B",
+         "expr": "min(holdfast_site_objects_lag_seconds)",
+         "legendFormat": "objects"
+        },
+        {
+         "refId": "C",
+         "expr": "min(holdfast_site_contact_age_seconds)",
+         "legendFormat": "since the last contact"
+        }
+       ]
+      },
+      {
+       "id": 52,
+       "type": "timeseries",
+       "title": "Buckets of the site",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "none"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max(holdfast_site_paired_buckets)",
+         "legendFormat": "paired"
+        },
+        {
+         "refId": "B",
+         "expr": "max(holdfast_site_unpaired_buckets)",
+         "legendFormat": "unpaired"
+        }
+       ]
+      },
+      {
+       "id": 53,
+       "type": "timeseries",
+       "title": "Buckets with the highest lag",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 92
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, min by (bucket) (holdfast_replication_lag_seconds))",
+         "legendFormat": "{{bucket}}"
+        }
+       ]
+      },
+      {
        "id": 29,
        "type": "row",
        "title": "Processes",
@@ -1302,7 +1442,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 91
+        "y": 100
        }
       },
       {
@@ -1317,7 +1457,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1345,7 +1485,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1373,7 +1513,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {
@@ -1401,7 +1541,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 92
+        "y": 101
        },
        "fieldConfig": {
         "defaults": {

@@ -258,14 +258,14 @@ groups:
           summary: 'Bucket {{ $labels.bucket }} and its partner both take writes.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfasttwoprimaries
       - alert: HoldfastStandbySilent
-        expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role=~"standby|primary"}
+        expr: min by (bucket) (holdfast_replication_contact_age_seconds) > 60 and on (bucket) holdfast_replication_role{role=~"standby|primary"} unless on () min(holdfast_site_contact_age_seconds) > 60
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: 'The paired bucket {{ $labels.bucket }} has no contact with its partner.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfaststandbysilent
       - alert: HoldfastBucketFenced
-        expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1
+        expr: max by (bucket) (holdfast_replication_role{role="fenced"}) == 1 unless on () holdfast_site_role{role="fenced"}
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -278,3 +278,31 @@ groups:
         annotations:
           summary: 'The replication of bucket {{ $labels.bucket }} is suspended after a restore or salvage.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastreplicationsuspended
+      - alert: HoldfastSiteSilent
+        expr: min by (partner) (holdfast_site_contact_age_seconds) > 60 unless on (partner) holdfast_site_role{role="fenced"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'This site has no contact with site {{ $labels.partner }}.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitesilent
+      - alert: HoldfastSiteSettingsLagging
+        expr: min by (partner) (holdfast_site_settings_lag_seconds) > 60 and on (partner) holdfast_site_role{role="primary"}
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Changes of users, keys or settings have not reached site {{ $labels.partner }}, where revoked keys may still work.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitesettingslagging
+      - alert: HoldfastSiteBucketsUnpaired
+        expr: max by (partner) (holdfast_site_unpaired_buckets) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Some buckets are neither paired with site {{ $labels.partner }} nor excluded.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitebucketsunpaired
+      - alert: HoldfastSiteFenced
+        expr: max by (partner) (holdfast_site_role{role="fenced"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'This site refuses its users until it is demoted or promoted.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitefenced
