@@ -5,6 +5,7 @@ mod history;
 mod lifecycle;
 mod primary;
 mod roles;
+mod site;
 mod standby;
 
 use std::sync::Arc;

@@ -12,6 +12,7 @@ use holdfast_wire::object::Upload;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{PutPart, Refusal, RootRefusal};
 use holdfast_wire::service::Service;
+use holdfast_wire::site::{SiteChange, SiteRefusal};
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 use tokio::task::JoinSet;
 
@@ -158,6 +159,27 @@ async fn only_turning_erasure_coding_on_raises_the_format() {
     let setting = cluster.ask(Request::Root(RootRequest::Erasure)).await;
     assert!(matches!(setting, Response::Erasure(setting) if setting.enabled), "{setting:?}");
     cluster.until_all_have_format(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_new_link_to_another_site_raises_the_format() {
+    let secret = ClusterSecret::new("secret").speaking(4);
+    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
+    let gateway = cluster.gateway_speaking(3).await;
+    let request = || RequestId(OsRandom.next_u128());
+    let change = |change| cluster.ask(Request::Root(RootRequest::ChangeSite { request: request(), change }));
+    let accept = || change(SiteChange::Accept { remote: "east".to_owned(), key: "SITE".to_owned() });
+    let refused = accept().await;
+    assert!(matches!(refused, Response::RootRefused(RootRefusal::Site(SiteRefusal::TooEarly(_)))), "{refused:?}");
+    drop(gateway);
+    cluster.until("the gateway has left", || secret.versions().all_support(4)).await;
+    assert_eq!(change(SiteChange::Stop { force: false }).await, Response::Site(None));
+    assert_eq!(change(SiteChange::Fence).await, Response::RootRefused(RootRefusal::Site(SiteRefusal::NotPaired)));
+    cluster.create_bucket("photos").await;
+    cluster.until_all_have_format(2).await;
+
+    assert!(matches!(accept().await, Response::RootRefused(RootRefusal::Remote(_))), "it has no such remote");
+    cluster.until_all_have_format(4).await;
 }
 
 #[tokio::test(start_paused = true)]
