@@ -12,12 +12,13 @@ use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::cache::tier::{BlockName, Tier, TierError};
-use holdfast_gateway_store::remote::{PlainNets, RemoteShared};
+use holdfast_gateway_store::remote::{RemoteNets, RemoteShared};
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
+use holdfast_gateway_sync::site::SiteJob;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::{Seams, SystemClock};
+use holdfast_wire::seam::{Net, Seams, SystemClock};
 use holdfast_wire::transport::Client;
 use parking_lot::Mutex;
 
@@ -36,12 +37,12 @@ pub struct GatewayPlan {
     pub tier: Option<Arc<FaultyTier>>,
     /// Whether the gateway delivers changes to targets and standbys.
     pub delivers: bool,
-    /// Whether it also runs the jobs of replicated buckets.
+    /// Whether it also runs the jobs of replicated buckets and sites, and knows other keys than the root key.
     pub replicates: bool,
 }
 
 impl GatewayPlan {
-    /// Runs the gateway forever. Its clients use only the root key.
+    /// Runs the gateway forever.
     pub async fn run(self, seams: Seams) {
         let secret = ClusterSecret::new(self.secret);
         let client = Client::new(seams.clone(), secret.clone());
@@ -63,6 +64,9 @@ impl GatewayPlan {
             // Small bodies then become blobs, which are cached and replicated in their own way.
             settings.s3.inline_max = SMALL_INLINE_MAX;
         }
+        if self.replicates {
+            settings.identities = Some(Arc::new(router.clone()));
+        }
         let (region, day_ms) = (settings.s3.region.clone(), settings.s3.lifecycle_day_ms);
         let AssembledGateway { server: _server, service, metrics, .. } =
             assemble(settings, router.clone(), seams.clone()).await.expect("the simulated port is free");
@@ -73,6 +77,9 @@ impl GatewayPlan {
         if let Some((targets, replicator)) = service.targets().cloned().zip(service.replicator()) {
             if self.replicates {
                 workers.spawn(ReplicationJob::new(replicator.clone()).worker(seams.clone()));
+            }
+            if let Some(site) = service.site_replicator().filter(|_| self.replicates) {
+                workers.spawn(SiteJob::new(site).worker(seams.clone()));
             }
             if self.delivers {
                 workers.spawn(
@@ -89,8 +96,21 @@ impl GatewayPlan {
 /// Connects to remotes over the simulated network.
 pub fn remote_shared(seams: &Seams) -> Arc<RemoteShared> {
     // `s3s` compares the time of a signature with the real clock.
-    let (nets, clock) = (Arc::new(PlainNets(seams.net.clone())), Arc::new(SystemClock));
+    let (nets, clock) = (Arc::new(TrustedNets(seams.net.clone())), Arc::new(SystemClock));
     Arc::new(RemoteShared::new(nets, clock, seams.turns.clone(), Limits::default()))
+}
+
+/// Nobody listens in on the simulated network, so an `https` endpoint needs no TLS.
+struct TrustedNets(Arc<dyn Net>);
+
+impl RemoteNets for TrustedNets {
+    fn plain(&self) -> Arc<dyn Net> {
+        self.0.clone()
+    }
+
+    fn secure(&self, _: Option<&str>) -> Result<Arc<dyn Net>, String> {
+        Ok(self.0.clone())
+    }
 }
 
 /// A cache tier that all gateways share. It sometimes fails, flips a bit, or returns a different block.

@@ -68,7 +68,7 @@ pub enum Scenario {
     Migrate,
     /// Events go to a webhook that fails, and clients pull changes, while shards are split and nodes are drained.
     Feed,
-    /// A bucket is replicated to a second cluster over a faulty link, and the sites switch roles, also by force.
+    /// A bucket or a whole site is replicated to a second cluster over a faulty link, and the sites switch roles, also by force.
     Sites,
     /// Erasure coding is turned on, off and on again while syncs hang, and shards then grow, heal, move or split.
     Recode,

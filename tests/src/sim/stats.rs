@@ -85,15 +85,17 @@ pub struct SitesStats {
     pub recoveries: u64,
     /// Acknowledged versions that a forced promotion has left behind.
     pub named: u64,
+    /// Changes of users, keys and buckets while whole sites were paired.
+    pub settings: u64,
 }
 
 impl fmt::Display for SitesStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { disturbed, splits, drains, planned, forced, recoveries, named } = self;
+        let Self { disturbed, splits, drains, planned, forced, recoveries, named, settings } = self;
         write!(
             f,
             "{disturbed} disturbed requests, {splits} splits, {drains} drains, {planned} planned switches, {forced} \
-             forced promotions, {recoveries} recoveries, {named} named versions"
+             forced promotions, {recoveries} recoveries, {named} named versions, {settings} changes of settings"
         )
     }
 }

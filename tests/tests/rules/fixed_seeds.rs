@@ -70,6 +70,15 @@ fn a_standby_follows_through_switches_and_the_same_seed_repeats_them() {
     assert_eq!(run("1"), forced);
 }
 
+#[test]
+fn access_follows_a_whole_site_through_a_forced_promotion() {
+    let (sound, text) = sim(&["sites", "--seed", "5", "--safety", "2"]);
+    assert!(sound, "{text}");
+    for nothing in [" 0 forced promotions", " 0 changes of settings", " 0 disturbed requests"] {
+        assert!(!text.contains(nothing), "{text}");
+    }
+}
+
 /// In this seed a drain is refused because of the zones, and another is accepted.
 #[test]
 fn shards_get_homes_in_other_zones_and_on_disks_with_room() {

@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use holdfast::Admin;
 use holdfast_cluster::router::Router;
+use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::replication::{ListedRecord, ReplicationLink};
 use holdfast_wire::seam::Seams;
@@ -21,6 +24,7 @@ use super::model::BucketModel;
 use super::plan::{SimSide, SitesPlan};
 use super::site::SimSite;
 use crate::client::raw::{Raw, Wire};
+use crate::client::sign::Keys;
 use crate::sim::cluster::{Cluster, SECRET, admin_with_remotes, keys};
 use crate::sim::gateway::remote_shared;
 use crate::sim::net::SimNet;
@@ -89,6 +93,7 @@ pub struct SiteHandle {
     pub router: Router,
     pub admin: Admin,
     pub replicator: Replicator,
+    pub whole: SiteReplicator,
     pub seams: Seams,
     pub gateways: Vec<String>,
     /// Whether the site uses erasure coding.
@@ -104,7 +109,16 @@ impl SiteHandle {
             let remotes = RemoteRegistry::new(Arc::new(router.clone()), &secret, remote_shared(&seams));
             let service = S3Service::new(router.clone(), seams.random.clone(), S3Config::new(keys().access));
             let replicator = service.with_remotes(Arc::new(remotes), &seams).replicator().expect("it has remotes");
-            Self { router, admin: admin_with_remotes(cluster, seams.clone()), replicator, seams, gateways, erasure }
+            let whole = SiteReplicator::new(replicator.clone(), Seal::new(&secret, KEYS), keys().access);
+            Self {
+                router,
+                admin: admin_with_remotes(cluster, seams.clone()),
+                replicator,
+                whole,
+                seams,
+                gateways,
+                erasure,
+            }
         }
     }
 
@@ -142,8 +156,12 @@ impl SitesContext {
 
     /// An S3 client. Clients take turns among the gateways.
     pub fn client(&self, side: SimSide, number: usize) -> Raw {
+        self.client_with(side, number, keys())
+    }
+
+    pub fn client_with(&self, side: SimSide, number: usize, keys: Keys) -> Raw {
         let (site, net) = (self.site(side), Wire(self.nets[side as usize].host("c1")));
-        Raw::over(net, &site.gateways[number % site.gateways.len()], keys(), CLIENT_TIMEOUT)
+        Raw::over(net, &site.gateways[number % site.gateways.len()], keys, CLIENT_TIMEOUT)
     }
 
     /// Reads a site's bucket from its root group.
@@ -172,13 +190,21 @@ impl SitesContext {
 
     /// Repeats a step of the operator until it succeeds. The run's deadline catches one that never does.
     pub async fn until<T, F: Future<Output = Result<T, String>>>(&self, what: &str, attempt: impl Fn() -> F) -> T {
+        let value = self.until_quietly(what, attempt).await;
+        self.note(format!("operator: {what}: done"));
+        value
+    }
+
+    /// Like [`until`](Self::until), but only failures are traced.
+    pub async fn until_quietly<T, F: Future<Output = Result<T, String>>>(
+        &self,
+        what: &str,
+        attempt: impl Fn() -> F,
+    ) -> T {
         self.with_log(|log| log.waiting = what.to_owned());
         loop {
             let waiting = match attempt().await {
-                Ok(value) => {
-                    self.note(format!("operator: {what}: done"));
-                    return value;
-                }
+                Ok(value) => return value,
                 Err(error) => format!("{what}: {error}"),
             };
             if self.with_log(|log| std::mem::replace(&mut log.waiting, waiting.clone())) != waiting {

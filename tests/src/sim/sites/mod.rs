@@ -9,6 +9,8 @@
 //! Each [`site`] has its own network and its own faults. Only the [`relay`]s connect the two. They run on one host
 //! together with all clients and the [`operator`], so that the [`model`] sees everything in one order. The invariants of
 //! a single cluster are left to the other scenarios, because checking them costs more than all the rest.
+//!
+//! Every fifth seed pairs the [`whole`] sites instead, with their users and keys.
 
 mod context;
 mod failover;
@@ -21,6 +23,7 @@ mod recovery;
 mod relay;
 mod rollback;
 mod site;
+mod whole;
 mod writer;
 
 use std::sync::Arc;
@@ -32,6 +35,7 @@ use self::context::{SiteHandle, SitesContext, SitesLog, SitesPhase};
 use self::operator::SitesOperator;
 use self::plan::{SimSide, SitesPlan};
 use self::site::SimSite;
+use self::whole::WholeSiteOperator;
 use super::host::Host;
 use super::run::{Options, Run};
 use super::stats::RunStats;
@@ -76,7 +80,10 @@ impl SitesSimulation {
         let (nets, log) = (self.sites.each_ref().map(|site| site.cluster.net.clone()), self.log.clone());
         self.clients.start(async move {
             let context = SitesContext::new(plan, nets, [east.await, west.await], log);
-            SitesOperator::new(context).run().await;
+            match context.plan.is_whole {
+                true => WholeSiteOperator::new(context).run().await,
+                false => SitesOperator::new(context).run().await,
+            }
         });
         self.until("faults begin", PREPARED_WITHIN, |simulation| simulation.phase() > SitesPhase::Preparing)?;
         let end = self.now_ms() + FAULTS_MIN + options.safety.as_millis() as u64 * options.scenario.length();

@@ -62,17 +62,24 @@ pub struct SitesPlan {
     pub nodes: [usize; 2],
     pub versioning: Versioning,
     pub acts: Vec<SitesAct>,
+    /// Whether the whole sites are paired, and not two buckets.
+    pub is_whole: bool,
     seed: u64,
 }
 
 impl SitesPlan {
-    /// The script and the versioning take turns, so that any twelve consecutive seeds have all combinations.
+    /// The script and the versioning take turns, so that a few dozen consecutive seeds have all combinations.
     pub fn draw(seed: u64) -> Self {
         use SitesAct::{Force, Recover, Switch, Verify};
         let versioning = [Versioning::Off, Versioning::Enabled, Versioning::Suspended, Versioning::Enabled];
-        let mut plan = Self { nodes: [1; 2], versioning: versioning[(seed % 4) as usize], acts: Vec::new(), seed };
+        let (versioning, is_whole) = (versioning[(seed % 4) as usize], seed.is_multiple_of(5));
+        let mut plan = Self { nodes: [1; 2], versioning, acts: Vec::new(), is_whole, seed };
         let mut rng = plan.rng(0);
         plan.nodes = [(); 2].map(|()| *rng.pick(&[1, 1, 2, 2, 3]));
+        if is_whole {
+            plan.acts = rng.pick(&[[Force, Switch], [Switch, Force], [Force, Force]]).to_vec();
+            return plan;
+        }
         // Neither node of two has a copy of everything.
         let method =
             if plan.nodes[0] != 2 && rng.percent(70) { RecoveryMethod::Salvage } else { RecoveryMethod::Restore };

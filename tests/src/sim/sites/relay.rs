@@ -137,7 +137,10 @@ impl SiteRelay {
 
     /// Checks the receiving site, unless a fault prevents it.
     async fn inspect(&self) {
-        let _ = timeout(INSPECTION_TIMEOUT, self.context.inspect(self.to)).await;
+        // Whole sites have an observer of their own.
+        if !self.context.plan.is_whole {
+            let _ = timeout(INSPECTION_TIMEOUT, self.context.inspect(self.to)).await;
+        }
     }
 
     async fn wait_out_stall(&self) {

@@ -1,0 +1,99 @@
+//! Planned and forced switches of whole sites, with the product's own logic.
+
+use std::collections::BTreeSet;
+
+use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence};
+use holdfast_gateway_sync::site::SiteDemotion;
+use holdfast_wire::replication::SiteRole;
+use tokio::time::sleep;
+
+use super::WholeSiteOperator;
+use super::model::SharedState;
+use super::observer::CACHE_AGE;
+use crate::sim::sites::context::{SitesPhase, text};
+use crate::sim::sites::plan::SimSide;
+
+impl WholeSiteOperator {
+    pub(super) async fn switch(&self) -> Result<(), String> {
+        let context = &self.context;
+        let (old, new) = (context.primary(), context.primary().other());
+        if context.site(new).whole.promote(false).await.is_ok() {
+            return Err(format!("one writer: {new:?} was promoted without force while {old:?} was the primary"));
+        }
+        context.until(&format!("demote {old:?}"), || self.demote(old, OnDivergence::Report)).await;
+        let last = SharedState::of(&context.until("read the old primary", || self.observe(old)).await);
+        self.promote(new, false).await;
+        context.with_log(|log| log.stats.planned += 1);
+        let first = SharedState::of(&context.until("read the new primary", || self.observe(new)).await);
+        let (differing, lost) = (first.differences(&last), self.missing_at(new).await);
+        match differing.is_empty() && lost.is_empty() {
+            true => Ok(()),
+            false => Err(format!("lossless switch: {new:?} differs in {differing:?}, and lacks {lost:?}")),
+        }
+    }
+
+    /// Both sites take changes while they are cut apart.
+    pub(super) async fn force(&self) -> Result<(), String> {
+        let context = &self.context;
+        let (old, new) = (context.primary(), context.primary().other());
+        context.with_log(|log| log.severed = true);
+        self.make_changes(old, 3).await;
+        self.promote(new, true).await;
+        self.make_changes(old, 2).await;
+        self.make_changes(new, 4).await;
+        // A revocation at the old primary may be lost.
+        self.model.lock().guarded.take_if(|object| object.standby == new);
+        context.with_log(|log| (log.severed, log.stats.forced) = (false, log.stats.forced + 1));
+
+        let fenced = || async {
+            let role = self.observe(old).await?.link.map(|link| link.role);
+            if role == Some(SiteRole::Fenced) { Ok(()) } else { Err(format!("its role is {role:?}")) }
+        };
+        context.until(&format!("wait until {old:?} is fenced"), fenced).await;
+        let report = context.until(&format!("compare {old:?}"), || self.demote(old, OnDivergence::Report)).await;
+        if report.outcome == DemotionOutcome::Diverged {
+            self.check_fenced(old, &report).await?;
+            context.until(&format!("rejoin {old:?}"), || self.demote(old, OnDivergence::Accept)).await;
+        }
+        let _ = self.observe(old).await;
+        Ok(())
+    }
+
+    /// Checks that a fenced site takes nothing and serves no user, and that its report names all that it will lose.
+    async fn check_fenced(&self, side: SimSide, report: &SiteDemotion) -> Result<(), String> {
+        let context = &self.context;
+        self.try_changes_at(side).await?;
+        // A gateway that a fault keeps from its root group goes on with its cached identities for a while.
+        if context.phase() > SitesPhase::Faults {
+            sleep(CACHE_AGE).await;
+            self.check_keys(side, |_| false).await?;
+        }
+        let ours = SharedState::of(&context.until("read the fenced site", || self.observe(side)).await);
+        let theirs = SharedState::of(&context.until("read the primary", || self.observe(side.other())).await);
+        let lost = self.missing_at(side.other()).await;
+        let versions = report.buckets.iter().flat_map(|(_, bucket)| &bucket.named).map(|it| it.record.key.to_string());
+        let named: BTreeSet<String> = report.differences.iter().map(|it| it.name.clone()).chain(versions).collect();
+        if let Some(unnamed) = ours.differences(&theirs).iter().chain(&lost).find(|name| !named.contains(*name)) {
+            return Err(format!("losses are named: the sites differ in {unnamed}, but demote names {named:?}"));
+        }
+        context.with_log(|log| log.stats.named += lost.len() as u64);
+        self.model.lock().objects.retain(|name| !lost.contains(name));
+        Ok(())
+    }
+
+    /// The acknowledged objects that a site lacks.
+    async fn missing_at(&self, side: SimSide) -> BTreeSet<String> {
+        let present = self.context.until(&format!("list {side:?}"), || self.objects_at(side)).await;
+        self.model.lock().objects.difference(&present).cloned().collect()
+    }
+
+    async fn demote(&self, side: SimSide, divergence: OnDivergence) -> Result<SiteDemotion, String> {
+        self.context.site(side).whole.demote(divergence).await.map_err(text)
+    }
+
+    async fn promote(&self, side: SimSide, force: bool) {
+        let promote = || async { self.context.site(side).whole.promote(force).await.map_err(text) };
+        self.context.until(&format!("promote {side:?}"), promote).await;
+        self.context.with_log(|log| log.primary = side);
+    }
+}

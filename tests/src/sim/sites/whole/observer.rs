@@ -1,0 +1,124 @@
+//! Reads the settings of both sites, and tries the keys at both.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::replication::ReplicationLink;
+use holdfast_wire::site::SiteSettings;
+use http::{Method, StatusCode};
+use tokio::time::sleep;
+
+use super::changes::bucket_name;
+use super::model::{ACCESS_FOLLOWS, GuardedObject, SharedState};
+use super::{BUCKET, WholeSiteOperator};
+use crate::client::raw::Call;
+use crate::client::sign::Keys;
+use crate::sim::sites::context::text;
+use crate::sim::sites::plan::SimSide;
+
+/// A gateway of a primary uses its cached identities for up to half a second.
+pub const CACHE_AGE: Duration = Duration::from_millis(1200);
+
+impl WholeSiteOperator {
+    pub(super) async fn keep_observing(self: Arc<Self>, side: SimSide) {
+        loop {
+            self.context.think(if side == self.context.primary() { 400 } else { 100 }).await;
+            let _ = self.observe(side).await;
+        }
+    }
+
+    /// Reads and checks a site's settings. An error says why they could not be read.
+    pub(super) async fn observe(&self, side: SimSide) -> Result<SiteSettings, String> {
+        let floor = self.model.lock().adopted[side as usize];
+        let settings = self.context.site(side).router.site_settings().await.map_err(text)?;
+        self.context.report(self.model.lock().check(side, floor, &settings));
+        Ok(settings)
+    }
+
+    /// Tries to read the newest object at the standby with the key that was revoked before it, for ever.
+    pub(super) async fn keep_prying(self: Arc<Self>) {
+        for turn in 0.. {
+            self.context.think(50).await;
+            let recent = self.model.lock().guarded.clone();
+            let Some(GuardedObject { name, revoked, standby }) = recent else { continue };
+            if self.read(standby, &revoked, &name, turn / 4).await == Ok(StatusCode::OK) {
+                let key = revoked.access;
+                self.context
+                    .report(Err(format!("{ACCESS_FOLLOWS}: {standby:?} has served {name} to the revoked {key}")));
+            }
+        }
+    }
+
+    /// An error says why there is no decision.
+    async fn read(&self, side: SimSide, key: &Keys, object: &str, gateway: usize) -> Result<StatusCode, String> {
+        let mut client = self.context.client_with(side, gateway, key.clone());
+        let status = client.call(Call::object(Method::GET, BUCKET, object)).await.map_err(text)?.status;
+        self.context.with_log(|log| log.operations += 1);
+        if status == StatusCode::SERVICE_UNAVAILABLE { Err(format!("{side:?} is unavailable")) } else { Ok(status) }
+    }
+
+    /// Checks that a site accepts exactly the keys that `works` selects.
+    pub(super) async fn check_keys(&self, side: SimSide, works: impl Fn(&Keys) -> bool) -> Result<(), String> {
+        let (keys, object) = {
+            let model = self.model.lock();
+            (model.keys.clone(), model.objects.first().cloned().ok_or("liveness: no object is left")?)
+        };
+        for key in keys {
+            let status = self.context.until_quietly("try a key", || self.read(side, &key, &object, 0)).await;
+            let expected = if works(&key) { StatusCode::OK } else { StatusCode::FORBIDDEN };
+            if status != expected {
+                return Err(format!("{ACCESS_FOLLOWS}: {} gets {status} at {side:?}, and not {expected}", key.access));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn objects_at(&self, side: SimSide) -> Result<BTreeSet<String>, String> {
+        let site = self.context.site(side);
+        let bucket = site.router.bucket_now(&bucket_name(BUCKET)).await.map_err(text)?;
+        Ok(site.records(&bucket).await?.iter().map(|record| record.key.to_string()).collect())
+    }
+
+    /// Waits for a lag of 0, and checks that both sites have the same settings and objects, and decide alike.
+    pub(super) async fn converge(&self) -> Result<(), String> {
+        let settings = self.context.until("wait for a lag of 0", || self.compare()).await?;
+        sleep(CACHE_AGE).await;
+        for side in SimSide::BOTH {
+            self.check_keys(side, |key| settings.identities.keys.contains_key(&key.access)).await?;
+        }
+        Ok(())
+    }
+
+    /// The outer error says why there is no verdict yet.
+    async fn compare(&self) -> Result<Result<SiteSettings, String>, String> {
+        let (primary, standby) = (self.context.primary(), self.context.primary().other());
+        let (ours, objects) = (self.observe(primary).await?, self.objects_at(primary).await?);
+        if !ours.link.as_ref().is_some_and(|link| link.is_in_sync()) || !ours.unpaired().is_empty() {
+            return Err(format!("the link is {:?}, and {:?} are unpaired", ours.link, ours.unpaired()));
+        }
+        for bucket in &ours.buckets {
+            let backlog = self.context.site(primary).router.replication_backlog(bucket).await;
+            let is_complete = ReplicationLink::of(bucket).is_some_and(|link| link.complete);
+            if !is_complete || backlog.as_ref().is_none_or(|backlog| !backlog.is_empty()) {
+                return Err(format!("{} is not complete, or has the backlog {backlog:?}", bucket.name));
+            }
+        }
+        let (theirs, copies) = (self.observe(standby).await?, self.objects_at(standby).await?);
+        if theirs.link.as_ref().is_some_and(|link| link.wants_snapshot) {
+            return Err("the standby wants another snapshot".to_owned());
+        }
+        let state = SharedState::of(&ours);
+        if SharedState::of(&self.observe(primary).await?) != state || self.objects_at(primary).await? != objects {
+            return Err("a change without a response has just taken effect".to_owned());
+        }
+        let copy = SharedState::of(&theirs);
+        Ok(if copy != state {
+            Err(format!("{ACCESS_FOLLOWS}: at a lag of 0, the standby has {copy:?}, and not {state:?}"))
+        } else if copies != objects || !self.model.lock().objects.is_subset(&objects) {
+            Err(format!("standby follows: at a lag of 0, the standby has {copies:?}, and the primary {objects:?}"))
+        } else {
+            Ok(ours)
+        })
+    }
+}
