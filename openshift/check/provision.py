@@ -79,6 +79,9 @@ def targets():
     sources = made["Job", "shop-provision"]["spec"]["template"]["spec"]["volumes"][0]["projected"]["sources"]
     items = [{"key": key, "path": path} for key, path in zip(keys, paths)]
     must(sources[1:] == [{"secret": {"name": "ours", "items": items}}], "mount the secrets of targets")
+    nats = {"name": "bus", "nats": "tls://nats", "for": "*", "secretName": "ours", "secretKeys": ["credentials"]}
+    found = tomllib.loads(render({"provision": {"targets": [nats]}})["ConfigMap", "shop-provision"]["data"]["provision.toml"])
+    must(found["remotes"][0].get("credentials_file") == "targets/bus/credentials", "pass on a NATS credentials file")
     must("extraEgress is empty" in made.notes, "warn that targets are blocked")
     rule = {"to": [{"podSelector": {"matchLabels": {"app": "thumbs"}}}], "ports": [{"port": 8080, "protocol": "TCP"}]}
     allowed = render({"provision": {"targets": [queue]}, "extraEgress": [rule]})

@@ -2270,6 +2270,15 @@ spec:
       for: 15m
       labels:
         severity: warning
+    - alert: HoldfastSiteFailoverNotReady
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitefailovernotready
+        summary: A failover to site {{ $labels.partner }} would not work, or has not
+          been checked recently.
+      expr: max by (partner) (holdfast_site_failover_ready) == 0
+      for: 15m
+      labels:
+        severity: warning
     - alert: HoldfastSiteFenced
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitefenced

@@ -306,6 +306,13 @@ spec:
           annotations:
             summary: 'Some buckets are neither paired with site {{ $labels.partner }} nor excluded.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitebucketsunpaired
+        - alert: HoldfastSiteFailoverNotReady
+          expr: max by (partner) (holdfast_site_failover_ready) == 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: 'A failover to site {{ $labels.partner }} would not work, or has not been checked recently.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastsitefailovernotready
         - alert: HoldfastSiteFenced
           expr: max by (partner) (holdfast_site_role{role="fenced"}) == 1
           for: 1m

@@ -83,8 +83,8 @@ provision:
   users: []
   groups: []
   # Targets of bucket notifications (docs/events.md), which also need `extraEgress`. Their secrets come from your Secret
-  # `secretName`, of which `secretKeys` lists the keys to use: token, password, signing-secret, old-signing-secret and
-  # ca.crt. A webhook must have a signing-secret. The URL is stored in a ConfigMap.
+  # `secretName`, of which `secretKeys` lists the keys to use: token, password, credentials (a NATS credentials file),
+  # signing-secret, old-signing-secret and ca.crt. A webhook must have a signing-secret. The URL is stored in a ConfigMap.
   targets: []
   # Other S3 stores, for the buckets' `replicate_to` and `standby_of`: name, endpoint, access_key, and optionally for,
   # strict, region and ops. `secretName` names your Secret with AWS_SECRET_ACCESS_KEY. `ca` and `egress` are as under
