@@ -31,7 +31,7 @@ fn unknown_word<'a>(mut command: &clap::Command, line: &'a str) -> Option<&'a st
 fn advice_names_commands_that_exist() {
     let mut root = definition();
     root.build();
-    assert_eq!(unknown_word(&root, "cluster drain"), Some("drain"));
+    assert_eq!(unknown_word(&root, "cluster empty"), Some("empty"));
     assert_eq!(unknown_word(&root, "remote add NAME --to x"), Some("--to"));
     let lines = SOURCES.iter().flat_map(|source| source.split("`holdfast ").skip(1));
     let lines: Vec<_> = lines.filter_map(|rest| rest.split('`').next()).collect();

@@ -44,7 +44,7 @@ const ADVICE: &[(&[&str], &str)] = &[
     (&["speedtest"], "It has no built-in benchmark. Use an S3 load generator."),
     (&["heal", "background-heal"], "Repair is automatic. To verify the data now, use `holdfast scrub start`."),
     (&["rebalance"], "Use `holdfast cluster rebalance`."),
-    (&["pools"], "It has no pools. Use `holdfast cluster node` to drain and remove nodes."),
+    (&["pools"], "It has no pools. To empty a node, use `holdfast cluster drain`."),
     (&["top/locks", "force-unlock"], "It has no locks to list or release. For requests, use `holdfast trace`."),
     (
         &["service"],

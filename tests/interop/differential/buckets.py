@@ -55,5 +55,5 @@ CASES = [
     *(raw(f"remove-{name}", f"DELETE ?{name}", given=EMPTY) for name in "policy tagging lifecycle encryption replication".split()),
     *(raw(f"unset-{name.partition('=')[0]}", f"GET ?{name}") for name in ("replication-metrics=2", "replication-check", "replication-reset-status")),
     raw("preflight", "OPTIONS /a", {"origin": "http://app", "access-control-request-method": "PUT"}, signed=False),
-    raw("health-live", "GET //minio/health/live", signed=False),
+    raw("health-live", "GET ^/minio/health/live", signed=False),
 ]

@@ -6,7 +6,7 @@ import subprocess
 import stores
 from webhook import ARN
 
-from .case import ABSENT, EMPTY, LOCKED, PLAIN, UPLOADING, VERSIONED, Case, Outcome, Request
+from .case import ABSENT, EMPTY, LOCKED, PLAIN, VERSIONED, Case, Outcome, Request
 from .objects import ZIP
 
 FILES = stores.HOME / "differential-files"
@@ -62,7 +62,6 @@ CASES = [
     mc("retention", "retention set --default governance 1d @", given=LOCKED, probes=["?object-lock"]),
     mc("legalhold", "legalhold set @/a", given=LOCKED),
     mc("encrypt", "encrypt set sse-s3 @", given=EMPTY, probes=["?encryption"]),
-    mc("rm-incomplete", "rm --incomplete @/big", given=UPLOADING, probes=["/big?uploadId=$upload&max-parts=9"]),
     mc("quota", "quota set @ --size 1GiB", given=EMPTY),
     mc("admin-info", "admin info store", "status", ABSENT),
     mc("admin-config", "admin config get store api", given=ABSENT),

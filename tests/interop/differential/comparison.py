@@ -34,8 +34,8 @@ class Context:
 
     def send(self, request):
         method, rest = self.fill(request.line).split(" ")
-        # `//` leaves the bucket out.
-        target = rest[1:] if rest.startswith("//") else f"/{self.bucket}{rest}"
+        # `^` leaves the bucket out.
+        target = rest[1:] if rest.startswith("^") else f"/{self.bucket}{rest}"
         body = self.fill(request.body).encode() if isinstance(request.body, str) else request.body
         headers = {name: self.fill(value) for name, value in request.headers.items()}
         headers = ({"content-md5": digest("md5", body)} if body else {}) | headers

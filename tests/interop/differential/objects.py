@@ -1,7 +1,6 @@
 """Requests to objects: the options of minio-go's put, get, copy, remove and multipart calls."""
 
 import base64
-import bz2
 import gzip
 import io
 import tarfile
@@ -109,7 +108,7 @@ PUTS = [
     put("sse-customer-over-http", CUSTOMER),
     put("archive-tar", EXTRACT, "x.tar", tar("one", "d/two")),
     put("archive-gzip", EXTRACT, "x.tgz", gzip.compress(tar("one"), mtime=0)),
-    put("archive-bzip2", EXTRACT, "x.tbz", bz2.compress(tar("one"))),
+    put("archive-types", EXTRACT, "x.tar", tar("one.html")),
     put("archive-mtime", EXTRACT, "x.tar", tar("one", mtime=1_577_880_000)),
     put("archive-prefix", EXTRACT | {"x-amz-meta-minio-snowball-prefix": "in"}, "x.tar", tar("one")),
     put("archive-broken", EXTRACT, "x.tar", b"not an archive" * 100),
