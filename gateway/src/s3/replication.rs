@@ -18,7 +18,7 @@ use holdfast_wire::object::Object;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{DeliveryState, ReplicationLink, ReplicationRefusal, SiteRole, VersionDelivery};
 use holdfast_wire::request::Refusal;
-use http::StatusCode;
+use http::{StatusCode, header};
 use quick_cache::sync::Cache;
 use s3s::dto::{
     DeleteBucketReplicationInput, DeleteBucketReplicationOutput, GetBucketReplicationInput, GetBucketReplicationOutput,
@@ -27,8 +27,8 @@ use s3s::dto::{
 use s3s::{S3Request, S3Response, S3Result};
 use tokio::time::{Instant, timeout};
 
-use super::S3Service;
 use super::unconfigured::MissingConfiguration;
+use super::{ResponseStatus, S3Service};
 
 /// How long a request to an object waits for the current record of its bucket.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -132,7 +132,13 @@ pub async fn delete(
             return Err(custom("InvalidBucketState", StatusCode::CONFLICT, message));
         }
     }
-    Ok(S3Response::new(DeleteBucketReplicationOutput {}))
+    let mut response = S3Response::new(DeleteBucketReplicationOutput {});
+    // MinIO answers 200, and `mc replicate rm` reports S3's 204 as a failure.
+    let agent = req.headers.get(header::USER_AGENT).and_then(|agent| agent.to_str().ok());
+    if s3.config.minio.is_some() || agent.is_some_and(|agent| agent.contains(" minio-go/")) {
+        response.extensions.insert(ResponseStatus(StatusCode::OK));
+    }
+    Ok(response)
 }
 
 fn replicator(s3: &S3Service) -> S3Result<Replicator> {
