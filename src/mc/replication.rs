@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::call::{self, Call, Reply};
+use super::error::McError;
 use crate::admin::{Admin, AdminError};
 use crate::cluster::status::replication::observe;
 use crate::resource::remote::{self, request::has_bucket};
@@ -59,7 +60,7 @@ pub enum TargetError {
 }
 
 pub async fn set_target(call: &mut Call<'_>) -> Reply {
-    call.subject = call.query("bucket");
+    call.subject = bucket_name(call);
     let target: Target = call.decrypted().await?;
     if call.query("update") == "true" {
         return Err(TargetError::Update.into());
@@ -70,19 +71,20 @@ pub async fn set_target(call: &mut Call<'_>) -> Reply {
     Ok(call::json(StatusCode::OK, &minio::target_arn(&to.remote, &to.bucket).into()))
 }
 
-/// Lists the destination of one bucket or of all.
+/// Lists a bucket's destination. It is contacted, so all buckets cannot be listed at once.
 pub async fn list_targets(call: &Call<'_>) -> Reply {
-    let (name, admin) = (call.query("bucket"), call.admin());
-    let buckets = if name.is_empty() { admin.buckets().await? } else { vec![admin.bucket(&name).await?] };
-    let remotes = remote::all(admin).await?;
-    let described = buckets.iter().map(|bucket| describe(admin, bucket, &remotes));
-    let targets: Vec<_> = futures::future::join_all(described).await.into_iter().flatten().collect();
+    let (name, admin) = (bucket_name(call), call.admin());
+    if name.is_empty() {
+        return Err(McError::Argument("Name a bucket, or list all with `holdfast replicate status`"));
+    }
+    let (bucket, remotes) = (admin.bucket(&name).await?, remote::all(admin).await?);
+    let targets: Vec<_> = describe(admin, &bucket, &remotes).await.into_iter().collect();
     Ok(call::json(StatusCode::OK, &targets.into()))
 }
 
 /// `mc replicate rm --id` sends this after it has removed the rule. The remote stays, because it is the operator's.
 pub async fn remove_target(call: &mut Call<'_>) -> Reply {
-    call.subject = call.query("bucket");
+    call.subject = bucket_name(call);
     call.admin().bucket(&call.subject).await?;
     Ok(call::empty(StatusCode::NO_CONTENT))
 }
@@ -126,6 +128,11 @@ pub async fn metrics(admin: &Admin, name: &str, version: MetricsVersion) -> Resu
         MetricsVersion::Second => json!({ "uptime": uptime, "currStats": current }),
     };
     Ok(call::json(StatusCode::OK, &metrics))
+}
+
+/// `mc` passes on whatever follows the bucket's name on its command line.
+fn bucket_name(call: &Call<'_>) -> String {
+    call.query("bucket").split('/').next().unwrap_or_default().to_owned()
 }
 
 /// Finds the allowed destination that a target describes. A replicated bucket keeps its own.
