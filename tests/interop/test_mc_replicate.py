@@ -3,7 +3,7 @@
 import json
 import subprocess
 
-from fixtures import MC_ALIASES, Test, dropin, mc, mc_command, minio
+from fixtures import MC_ALIASES, Test, dropin, holdfast, mc, mc_command, minio
 from relay import Relay
 from stores import ACCESS_KEY, ENVIRONMENT, SECRET_KEY, file_with, until
 
@@ -34,7 +34,7 @@ class McReplicate(Test):
         mc(*self.add, "--id", "all", "--priority", "1")
         self.put(dropin, "new", b"new")
         self.wait_for({"old": b"old", "new": b"new"})
-        self.assertIn(f"Remote Bucket: 127.0.0.1:{minio.port}/{self.bucket}", mc("replicate", "ls", self.source))
+        self.assertIn(f"Remote Bucket: 127.0.0.1:{minio.port}/{self.bucket}", mc("replicate", "ls", f"{self.source}/"))
 
         def is_reported():
             (status,) = printed("replicate", "status", self.source)
@@ -59,7 +59,13 @@ class McReplicate(Test):
         self.assertIn("not set", mc("replicate", "ls", self.source, status=1))
         self.assertEqual(json.loads(dropin.cli("replicate", "status", self.bucket, "--json")), [])
         with open(file_with(exported)) as file:
-            subprocess.run(mc_command("replicate", "import", self.source), env=ENVIRONMENT | MC_ALIASES, stdin=file, capture_output=True, check=True)
+            subprocess.run(
+                mc_command("replicate", "import", self.source),
+                env=ENVIRONMENT | MC_ALIASES,
+                stdin=file,
+                capture_output=True,
+                check=True,
+            )
         self.assertEqual(rules(), {"all": "Enabled", "logs": "Disabled"})
 
     def test_mc_reaches_only_what_an_operator_has_allowed(self):
@@ -80,6 +86,14 @@ class McReplicate(Test):
         self.assertIn("`holdfast remote add`", mc(*update, status=1))
         self.assertEqual(requests, [])
         self.assertNotIn(str(relay.server_port), dropin.cli("remote", "list"))
+
+    def test_mc_replicates_under_the_name_holdfast(self):
+        self.create(holdfast, {"old": b"old"})
+        self.create(minio)
+        holdfast.add_remote(f"to-{self.bucket}", minio.url, f"--for={self.bucket}")
+        mc("replicate", "add", f"holdfast/{self.bucket}", *self.add[3:])
+        self.wait_for({"old": b"old"})
+        mc("replicate", "rm", f"holdfast/{self.bucket}", "--all", "--force")
 
     def test_mc_shows_the_usage(self):
         self.create(dropin, {"a": b"1", "b": b"22"}, versioned=True)

@@ -26,15 +26,29 @@ LISTINGS = {
     "list-unsorted": "?list-type=2&unsorted=true",
     "list-versions-unversioned": "?versions&prefix=a",
 }
-UNSET = "location policy policyStatus tagging versioning lifecycle encryption object-lock notification replication cors acl"
+UNSET = (
+    "location policy policyStatus tagging versioning lifecycle encryption object-lock notification replication cors acl"
+)
 UNSET += " website logging accelerate requestPayment"
 
 CASES = [
     raw("bucket-create", "PUT ", given=ABSENT),
     raw("bucket-create-again", "PUT ", given=EMPTY),
-    raw("bucket-create-region", "PUT ", body=xml("CreateBucketConfiguration", elements(LocationConstraint="eu-west-1")), given=ABSENT, probes=["GET ?location"]),
+    raw(
+        "bucket-create-region",
+        "PUT ",
+        body=xml("CreateBucketConfiguration", elements(LocationConstraint="eu-west-1")),
+        given=ABSENT,
+        probes=["GET ?location"],
+    ),
     raw("bucket-create-locked", "PUT ", LOCK, given=ABSENT, probes=LOCK_STATE),
-    raw("bucket-create-public", "PUT ", {"x-amz-acl": "public-read"}, given=ABSENT, probes=[Request("GET ", signed=False)]),
+    raw(
+        "bucket-create-public",
+        "PUT ",
+        {"x-amz-acl": "public-read"},
+        given=ABSENT,
+        probes=[Request("GET ", signed=False)],
+    ),
     raw("bucket-create-bad-name", "PUT _B", given=ABSENT),
     raw("force-create", "PUT ", {"x-minio-force-create": "true"}, given=ABSENT),
     raw("force-create-again", "PUT ", {"x-minio-force-create": "true"}),
@@ -52,8 +66,14 @@ CASES = [
     raw("list-versions-after", "GET ?versions&key-marker=a&delimiter=%2F", given=VERSIONED),
     raw("list-deleted-folder", "GET ?list-type=2&delimiter=%2F", given=VERSIONED),
     *(raw(f"unset-{name}", f"GET ?{name}") for name in UNSET.split()),
-    *(raw(f"remove-{name}", f"DELETE ?{name}", given=EMPTY) for name in "policy tagging lifecycle encryption replication".split()),
-    *(raw(f"unset-{name.partition('=')[0]}", f"GET ?{name}") for name in ("replication-metrics=2", "replication-check", "replication-reset-status")),
+    *(
+        raw(f"remove-{name}", f"DELETE ?{name}", given=EMPTY)
+        for name in "policy tagging lifecycle encryption replication".split()
+    ),
+    *(
+        raw(f"unset-{name.partition('=')[0]}", f"GET ?{name}")
+        for name in ("replication-metrics=2", "replication-check", "replication-reset-status")
+    ),
     raw("preflight", "OPTIONS /a", {"origin": "http://app", "access-control-request-method": "PUT"}, signed=False),
     raw("health-live", "GET ^/minio/health/live", signed=False),
 ]

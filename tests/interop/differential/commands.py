@@ -23,7 +23,9 @@ def mc(name, line, fields="", given=PLAIN, probes=()):
         words = context.fill(line).replace("@", f"store/{context.bucket}").split()
         command = "mc", f"--config-dir={stores.file_with('')}.mc", "--json", *words
         variables = stores.ENVIRONMENT | {"MC_HOST_store": host}
-        done = subprocess.run(command, env=variables, cwd=FILES, input="piped", capture_output=True, text=True, timeout=stores.TIMEOUT)
+        done = subprocess.run(
+            command, env=variables, cwd=FILES, input="piped", capture_output=True, text=True, timeout=stores.TIMEOUT
+        )
         # Some commands report an error and exit with 0.
         if done.returncode or '"status":"error"' in done.stdout:
             assert isinstance(context.store, stores.MinIOMode), f"MinIO must accept every command: {done}"

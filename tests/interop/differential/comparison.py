@@ -127,7 +127,10 @@ class Pair:
         contexts = self.unchanged(case.given) if reads else self.prepare(case.given)
         theirs, ours = (case.action(context) for context in contexts)
         states = [None if reads else context.state(case.probes) for context in contexts]
-        in_response, in_state = facts.differences(theirs.facts, ours.facts, ".response"), facts.differences(*states, ".state")
+        in_response, in_state = (
+            facts.differences(theirs.facts, ours.facts, ".response"),
+            facts.differences(*states, ".state"),
+        )
         if theirs.succeeded and not ours.succeeded:
             before = None if reads else self.unchanged(case.given)[1].state(case.probes)
             if len({re.sub(r"case-\d+", "", str(state)) for state in (before, states[1])}) == 1:

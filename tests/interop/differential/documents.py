@@ -70,7 +70,9 @@ def encryption(name, **default):
 
 def lock(name, given, **retention):
     rule = elements(Rule=elements(DefaultRetention=elements(**retention))) if retention else ""
-    return configure(name, "object-lock", "ObjectLockConfiguration", elements(ObjectLockEnabled="Enabled") + rule, given)
+    return configure(
+        name, "object-lock", "ObjectLockConfiguration", elements(ObjectLockEnabled="Enabled") + rule, given
+    )
 
 
 def versions(name, status, more="", given=EMPTY):
@@ -81,7 +83,9 @@ BUCKET = "arn:aws:s3:::$bucket"
 PUBLIC = (*PLAIN, Request("PUT ?policy", body=json.dumps({"Version": "2012-10-17", "Statement": [allow()]})))
 FILTER = "".join(elements(FilterRule=elements(Name=name, Value="x")) for name in ("prefix", "suffix"))
 REPLICATE = elements(Status="Enabled", Priority=1, DeleteMarkerReplication=elements(Status="Disabled"), Filter="")
-REPLICATE += elements(DeleteReplication=elements(Status="Disabled"), Destination=elements(Bucket="arn:minio:replication::x:copy"))
+REPLICATE += elements(
+    DeleteReplication=elements(Status="Disabled"), Destination=elements(Bucket="arn:minio:replication::x:copy")
+)
 
 CASES = [
     *(lifecycle(name, rule) for name, rule in RULES.items()),
@@ -129,7 +133,13 @@ CASES = [
     raw("bucket-tags", "PUT ?tagging", body=tags(team="a b"), given=EMPTY),
     configure("cors", "cors", "CORSConfiguration", elements(CORSRule=elements(AllowedMethod="GET", AllowedOrigin="*"))),
     configure("website", "website", "WebsiteConfiguration", elements(IndexDocument=elements(Suffix="index.html"))),
-    configure("replication-unknown-target", "replication", "ReplicationConfiguration", elements(Role="", Rule=REPLICATE), VERSIONED),
+    configure(
+        "replication-unknown-target",
+        "replication",
+        "ReplicationConfiguration",
+        elements(Role="", Rule=REPLICATE),
+        VERSIONED,
+    ),
     raw("bucket-acl-private", "PUT ?acl", {"x-amz-acl": "private"}, given=EMPTY),
     raw("bucket-acl-public", "PUT ?acl", {"x-amz-acl": "public-read"}, given=EMPTY),
 ]

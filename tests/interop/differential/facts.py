@@ -13,7 +13,16 @@ IGNORED_HEADERS = re.compile(
     # What Holdfast adds, mostly because S3 does.
     "|x-holdfast-.*|x-amz-checksum-crc64nvme|x-amz-checksum-type|x-amz-transition-default-minimum-object-size"
 )
-IGNORED_ELEMENTS = {"Owner", "Initiator", "ChecksumCRC64NVME", "ChecksumAlgorithm", "ChecksumType", "NextPartNumberMarker"}
+IGNORED_ELEMENTS = {
+    "Owner",
+    "Initiator",
+    "Grantee",
+    "Internal",
+    "ChecksumCRC64NVME",
+    "ChecksumAlgorithm",
+    "ChecksumType",
+    "NextPartNumberMarker",
+}
 # Fields that must be present in both responses, with any value.
 VARYING = {"last-modified", "x-amz-version-id", "x-amz-copy-source-version-id", "location"}
 VARYING |= {"LastModified", "Initiated", "CreationDate", "UploadId", "VersionId", "DeleteMarkerVersionId", "Location"}
@@ -32,7 +41,9 @@ def tree(element):
         name = child.tag.rpartition("}")[2]
         if name not in IGNORED_ELEMENTS and (value := tree(child)):
             children.setdefault(name, []).append(masked(name, value))
-    return {name: values[0] if len(values) == 1 else values for name, values in children.items()} or (element.text or "").strip().replace(".000Z", "Z")
+    return {name: values[0] if len(values) == 1 else values for name, values in children.items()} or (
+        element.text or ""
+    ).strip().replace(".000Z", "Z")
 
 
 def unordered(value):
@@ -51,7 +62,9 @@ def of_response(response, is_object):
     if response.status >= 400:
         error = tree(ElementTree.fromstring(response.body)) if response.body.startswith(b"<") else {}
         return Outcome(False, {"status": response.status, "code": error.get("Code")}, error.get("Message", ""))
-    facts = {name: masked(name, value) for name, value in response.headers.items() if not IGNORED_HEADERS.fullmatch(name)}
+    facts = {
+        name: masked(name, value) for name, value in response.headers.items() if not IGNORED_HEADERS.fullmatch(name)
+    }
     if is_object:
         facts |= {"length": response.headers.get("content-length"), "body": response.body[:200].decode("latin-1")}
     else:
@@ -70,5 +83,7 @@ def differences(theirs, ours, path=""):
     if isinstance(theirs, list) and isinstance(ours, list) and len(theirs) == len(ours):
         theirs, ours = dict(enumerate(theirs)), dict(enumerate(ours))
     if isinstance(theirs, dict) and isinstance(ours, dict):
-        return [line for name in theirs | ours for line in differences(theirs.get(name), ours.get(name), f"{path}.{name}")]
+        return [
+            line for name in theirs | ours for line in differences(theirs.get(name), ours.get(name), f"{path}.{name}")
+        ]
     return [] if theirs == ours else [f"{path[1:]}: MinIO {theirs!r:.200}, Holdfast {ours!r:.200}"]

@@ -7,8 +7,24 @@ import tarfile
 import zipfile
 import zlib
 
-from .case import EMPTY, ETAG, FUTURE, GOVERNED, LOCKED, PAST, PLAIN, RICH, TEXT, UPLOADING, VERSIONED
-from .case import Request, digest, elements, raw, xml
+from .case import (
+    EMPTY,
+    ETAG,
+    FUTURE,
+    GOVERNED,
+    LOCKED,
+    PAST,
+    PLAIN,
+    RICH,
+    TEXT,
+    UPLOADING,
+    VERSIONED,
+    Request,
+    digest,
+    elements,
+    raw,
+    xml,
+)
 
 
 def tar(*names, mtime=0):
@@ -17,7 +33,8 @@ def tar(*names, mtime=0):
             member = tarfile.TarInfo(name)
             member.size, member.mtime = len(TEXT), mtime
             archive.addfile(member, io.BytesIO(TEXT))
-    return data.getvalue()
+    # Without padding, because MinIO's ETag covers only as much as it has happened to read.
+    return data.getvalue()[: 1024 * (len(names) + 1)]
 
 
 def zipped():
@@ -35,7 +52,9 @@ def copy(name, headers, key="new", source="a", **more):
 
 
 def delete_many(name, *objects, more="", headers={}, **options):
-    return raw(name, "POST ?delete", headers, xml("Delete", more + "".join(elements(Object=it) for it in objects)), **options)
+    return raw(
+        name, "POST ?delete", headers, xml("Delete", more + "".join(elements(Object=it) for it in objects)), **options
+    )
 
 
 def upload(name, line, headers={}, body=b""):
@@ -118,7 +137,12 @@ PUTS = [
     put("replica-etag", {"x-minio-source-etag": "0" * 32, "x-minio-source-replication-request": "true"}),
     put("replica-status", {"x-amz-replication-status": "REPLICA"}, given=VERSIONED),
     put("replica-version", {}, f"new?versionId={FOREIGN_VERSION}", given=VERSIONED),
-    raw("replica-marker", f"DELETE /a?versionId={FOREIGN_VERSION}", {"x-minio-source-deletemarker": "true"}, given=VERSIONED),
+    raw(
+        "replica-marker",
+        f"DELETE /a?versionId={FOREIGN_VERSION}",
+        {"x-minio-source-deletemarker": "true"},
+        given=VERSIONED,
+    ),
 ]
 
 READS = [
@@ -129,14 +153,27 @@ READS = [
     raw("get-prefix", "GET /dir/"),
     raw("get-no-bucket", "GET /a", given=()),
     raw("get-anonymous", "GET /a", signed=False),
-    *(raw(f"get-range-{name}", "GET /a", {"range": f"bytes={value}"}) for name, value in
-      {"middle": "2-4", "open": "7-", "suffix": "-3", "long": "5-99", "beyond": "10-", "backwards": "5-2", "several": "0-1,3-4"}.items()),
+    *(
+        raw(f"get-range-{name}", "GET /a", {"range": f"bytes={value}"})
+        for name, value in {
+            "middle": "2-4",
+            "open": "7-",
+            "suffix": "-3",
+            "long": "5-99",
+            "beyond": "10-",
+            "backwards": "5-2",
+            "several": "0-1,3-4",
+        }.items()
+    ),
     raw("get-if-match", "GET /a", {"if-match": ETAG}),
     raw("get-if-match-fails", "GET /a", {"if-match": '"0"'}),
     raw("get-if-none-match", "GET /a", {"if-none-match": ETAG}),
     raw("get-if-modified", "GET /a", {"if-modified-since": PAST}),
     raw("get-if-unmodified-fails", "GET /a", {"if-unmodified-since": PAST}),
-    raw("get-overrides", "GET /a?response-content-type=a%2Fb&response-content-disposition=inline&response-cache-control=x"),
+    raw(
+        "get-overrides",
+        "GET /a?response-content-type=a%2Fb&response-content-disposition=inline&response-cache-control=x",
+    ),
     raw("get-part", "GET /a?partNumber=1"),
     raw("get-part-beyond", "GET /a?partNumber=2"),
     raw("get-custom-parameter", "GET /a?x-trace=1"),
@@ -157,7 +194,9 @@ READS = [
 
 COPIES = [
     copy("copy", {}),
-    copy("copy-replace-metadata", {"x-amz-metadata-directive": "REPLACE", "content-type": "a/b", "x-amz-meta-new": "1"}),
+    copy(
+        "copy-replace-metadata", {"x-amz-metadata-directive": "REPLACE", "content-type": "a/b", "x-amz-meta-new": "1"}
+    ),
     copy("copy-replace-tags", {"x-amz-tagging-directive": "REPLACE", "x-amz-tagging": "c=d"}),
     copy("copy-onto-itself", {}, "a"),
     copy("copy-onto-itself-replace", {"x-amz-metadata-directive": "REPLACE", "content-type": "a/b"}, "a"),
@@ -199,7 +238,11 @@ UPLOADS = [
     raw("upload-create", "POST /big?uploads", RICH, given=EMPTY),
     upload("upload-part", "PUT /big?partNumber=2&uploadId=$upload", body=b"more"),
     upload("upload-part-10001", "PUT /big?partNumber=10001&uploadId=$upload", body=b"more"),
-    upload("upload-part-copy", "PUT /big?partNumber=2&uploadId=$upload", {"x-amz-copy-source": "/$bucket/a", "x-amz-copy-source-range": "bytes=1-3"}),
+    upload(
+        "upload-part-copy",
+        "PUT /big?partNumber=2&uploadId=$upload",
+        {"x-amz-copy-source": "/$bucket/a", "x-amz-copy-source-range": "bytes=1-3"},
+    ),
     upload("upload-complete", COMPLETE, body=parts((1, ETAG))),
     upload("upload-complete-if-absent", COMPLETE, {"if-none-match": "*"}, parts((1, ETAG))),
     upload("upload-complete-wrong-etag", COMPLETE, body=parts((1, '"0"'))),
@@ -219,8 +262,18 @@ ATTRIBUTES = [
     raw("legal-hold-put", "PUT /a?legal-hold", body=xml("LegalHold", elements(Status="ON")), given=LOCKED),
     raw("legal-hold-unset", "GET /a?legal-hold", given=LOCKED),
     raw("legal-hold-unlocked", "PUT /a?legal-hold", body=xml("LegalHold", elements(Status="ON"))),
-    raw("retention-extend", "PUT /a?retention", body=xml("Retention", elements(Mode="GOVERNANCE", RetainUntilDate="2091" + FUTURE[4:])), given=LOCKED),
-    raw("retention-shorten", "PUT /a?retention", body=xml("Retention", elements(Mode="GOVERNANCE", RetainUntilDate="2089" + FUTURE[4:])), given=LOCKED),
+    raw(
+        "retention-extend",
+        "PUT /a?retention",
+        body=xml("Retention", elements(Mode="GOVERNANCE", RetainUntilDate="2091" + FUTURE[4:])),
+        given=LOCKED,
+    ),
+    raw(
+        "retention-shorten",
+        "PUT /a?retention",
+        body=xml("Retention", elements(Mode="GOVERNANCE", RetainUntilDate="2089" + FUTURE[4:])),
+        given=LOCKED,
+    ),
     raw("retention-clear", "PUT /a?retention", BYPASS, xml("Retention", ""), LOCKED),
 ]
 

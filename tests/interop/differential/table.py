@@ -17,7 +17,9 @@ def listed():
 
 def problems(results, entries):
     """Says where the table and the results disagree. Every case that a pattern matches must differ in the listed way."""
-    found = [f"listed, but not a case: {name}" for name, _ in entries if not any(fnmatchcase(r.name, name) for r in results)]
+    found = [
+        f"listed, but not a case: {name}" for name, _ in entries if not any(fnmatchcase(r.name, name) for r in results)
+    ]
     for result in results:
         kinds = {kind for pattern, kind in entries if fnmatchcase(result.name, pattern)}
         if (kinds or {"same"}) != {result.kind}:
