@@ -186,7 +186,7 @@ image: toolchain
 interop: toolchain tools build-slow-tests
 	[ -x "$(TOOLS)/interop/bin/garage" ] && [ -x "$(TOOLS)/interop/bin/vault" ] || \
 	  micromamba $$([ -d "$(TOOLS)/interop/conda-meta" ] && echo install || echo create) --yes --quiet --prefix "$(TOOLS)/interop" \
-	  --override-channels --channel conda-forge minio-server minio-client seaweedfs garage vault
+	  --override-channels --channel conda-forge minio-server=2025.01.20.14.49.07 minio-client seaweedfs garage vault
 	.ci/openbao "$(TOOLS)/interop/bin"
 	.ci/nats "$(TOOLS)/interop/bin"
 	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 300 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)

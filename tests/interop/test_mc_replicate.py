@@ -1,4 +1,4 @@
-"""`mc replicate` and the figures that `mc` shows, with Holdfast under the name `minio` and a real MinIO as the destination."""
+"""`mc replicate` and the figures that `mc` shows, with a real MinIO as the destination."""
 
 import json
 import subprocess
@@ -48,7 +48,9 @@ class McReplicate(Test):
         dropin.s3.delete_object(Bucket=self.bucket, Key="old")
         self.wait_for({"new": b"new"})
 
-        rules = lambda: {line["rule"]["ID"]: line["rule"]["Status"] for line in printed("replicate", "ls", self.source)}  # noqa: E731
+        def rules():
+            return {line["rule"]["ID"]: line["rule"]["Status"] for line in printed("replicate", "ls", self.source)}
+
         mc("replicate", "add", f"{self.source}/logs/", *self.add[3:], "--id", "logs", "--priority", "2")
         mc("replicate", "update", self.source, "--id", "logs", "--state", "disable")
         self.assertEqual(rules(), {"all": "Enabled", "logs": "Disabled"})

@@ -1,14 +1,14 @@
-"""Sends the same requests to a real MinIO and to Holdfast under the name `minio`, and compares the responses and the state.
+"""Sends the same requests to a real MinIO and to Holdfast under the name `minio`, and compares responses and state.
 
-The cases follow the headers, query parameters and documents in the sources of minio-go, minio-py and `mc`. Every case that
-differs must be in the table of docs/minio.md. `make interop ARGS='differential [PATTERN…]'` shows how each one differs.
+The cases follow the headers, query parameters and documents in the sources of minio-go, minio-py and `mc`. Every case
+that differs must be in the table of docs/minio.md. `make interop ARGS='differential [PATTERN…]'` shows the details.
 """
 
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from fnmatch import fnmatchcase
 
-from . import buckets, commands, documents, objects, sdk, table
+from . import buckets, commands, documents, objects, sdk
 from .comparison import Pair
 
 CASES = [*objects.CASES, *buckets.CASES, *documents.CASES, *sdk.CASES, *commands.CASES]
@@ -24,7 +24,8 @@ def compare(cases=CASES):
 def summary(results):
     kinds = Counter(result.kind for result in results)
     different = len(results) - kinds["same"] - kinds["refused"]
-    return f"{len(results)} requests: {kinds['same']} the same, {kinds['refused']} refused by design, {different} different"
+    counts = f"{kinds['same']} the same, {kinds['refused']} refused by design, {different} different"
+    return f"{len(results)} requests: {counts}"
 
 
 def main(patterns):

@@ -70,8 +70,8 @@ class Context:
 @dataclass
 class Result:
     name: str
-    # `same`; `refused` if only Holdfast refuses, and changes nothing; `accepted` if only MinIO refuses; `other error` if
-    # both refuse in different ways; otherwise `different`; and `broken` if the case could not be run.
+    # `same`; `refused` if only Holdfast refuses, and changes nothing; `accepted` if only MinIO refuses; `other error`
+    # if both refuse in different ways; otherwise `different`; and `broken` if the case could not be run.
     kind: str
     details: list
 

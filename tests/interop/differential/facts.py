@@ -8,8 +8,8 @@ from .case import Outcome
 
 # Headers that describe the server or the connection.
 IGNORED_HEADERS = re.compile(
-    "date|server|connection|content-length|transfer-encoding|vary|accept-ranges|strict-transport-security|x-xss-protection"
-    "|x-content-type-options|x-ratelimit-.*|x-amz-request-id|x-amz-id-2|x-amz-bucket-region|x-amz-bucket-arn"
+    "date|server|connection|content-length|transfer-encoding|vary|accept-ranges|strict-transport-security"
+    "|x-xss-protection|x-content-type-options|x-ratelimit-.*|x-amz-request-id|x-amz-id-2|x-amz-bucket-region|x-amz-bucket-arn"
     # What Holdfast adds, mostly because S3 does.
     "|x-holdfast-.*|x-amz-checksum-crc64nvme|x-amz-checksum-type|x-amz-transition-default-minimum-object-size"
 )
@@ -35,7 +35,7 @@ def masked(name, value):
 
 
 def tree(element):
-    """Groups children by name, because clients depend only on the order within a name. Empty elements count as absent."""
+    """Groups children by name, because only the order within a name matters. Empty elements count as absent."""
     children = {}
     for child in element:
         name = child.tag.rpartition("}")[2]

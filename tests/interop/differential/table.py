@@ -16,7 +16,7 @@ def listed():
 
 
 def problems(results, entries):
-    """Says where the table and the results disagree. Every case that a pattern matches must differ in the listed way."""
+    """Says where the table and the results disagree. Every case that a pattern matches must differ as listed."""
     found = [
         f"listed, but not a case: {name}" for name, _ in entries if not any(fnmatchcase(r.name, name) for r in results)
     ]
