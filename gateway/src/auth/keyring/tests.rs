@@ -244,3 +244,48 @@ async fn a_session_of_the_cluster_before_a_restore_has_ended() {
     );
     assert!(ring.identify(&old.access_key, Some(&old.token)).await.is_err());
 }
+
+/// The identities of a site with this link.
+struct Paired(Arc<Known>, Mutex<SiteLink>);
+
+#[async_trait::async_trait]
+impl IdentitySource for Paired {
+    async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
+        self.0.newer(known).await
+    }
+
+    async fn poll(
+        &self,
+        known: u64,
+        _: Option<&SiteLink>,
+    ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
+        let newer = self.newer(known).await?;
+        Ok((newer, Some(self.1.lock().clone())))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fenced_site_accepts_only_callers_that_the_other_site_cannot_revoke() {
+    let (plain, known, clock) = ring();
+    known.change(vec![ann(true), key(true, None), role("r")]);
+    let site = Arc::new(Paired(known, Mutex::new(SiteLink::new("west".into(), "SITE".into(), 0))));
+    let ring = Keyring::new(plain.root().clone(), &ClusterSecret::new("secret"), clock, Some(site.clone()));
+    let provenance = Provenance { version: 1, user: Some("ann".to_owned()), ..Provenance::default() };
+    let claims = SessionClaims { role: "r".into(), expires_ms: 5000, provenance, ..SessionClaims::default() };
+    let session = ring.sessions().issue(&OsRandom, &claims);
+    for (role, local, expected) in [
+        (SiteRole::Standby, &[][..], [true, true]),
+        (SiteRole::Fenced, &[], [false, false]),
+        (SiteRole::Fenced, &["r"], [false, false]),
+        (SiteRole::Fenced, &["ann"], [true, false]),
+        (SiteRole::Fenced, &["ann", "r"], [true, true]),
+    ] {
+        site.1.lock().role = role;
+        site.1.lock().scope.local = local.iter().map(|name: &&str| name.to_string()).collect();
+        ring.refresh().await;
+        let by_key = ring.identify("AKANN", None).await.is_ok();
+        let by_session = ring.identify(&session.access_key, Some(&session.token)).await.is_ok();
+        assert_eq!([by_key, by_session], expected, "{role} {local:?}");
+        assert!(ring.identify("AKROOT", None).await.is_ok());
+    }
+}
