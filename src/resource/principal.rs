@@ -4,11 +4,14 @@ use holdfast_gateway_iam::policy::principal::Principals;
 use holdfast_gateway_iam::records;
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, Role};
+use holdfast_wire::request::{Response, RootRefusal, RootRequest, TrailingField};
+use holdfast_wire::site::SiteRefusal;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::admin::{Admin, AdminError};
+use crate::cluster::OperationError;
 use crate::command::output::cell;
 use crate::resource::policy::document;
 use crate::resource::{bucket, key};
@@ -138,6 +141,15 @@ pub struct PrincipalRemoval {
 pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<PrincipalRemoval, AdminError> {
     let before = admin.identities().await?;
     principal.check_exists(&before)?;
+    // The root group would refuse only the last step, after the policies of excluded buckets had lost their grants.
+    let (Principal::User(own) | Principal::Role(own)) = principal;
+    if let Response::Identities(_, TrailingField(Some(site))) =
+        admin.cluster.root(RootRequest::Identities { known: u64::MAX }).await?
+        && !site.takes_changes()
+        && !site.scope.is_local(own)
+    {
+        return Err(OperationError::Refused(RootRefusal::Site(SiteRefusal::Follows(site.role))).into());
+    }
     let (id, mut removed) = (records::owner_id(&before, &principal.owner()), PrincipalRemoval::default());
     for bucket in admin.buckets().await? {
         let (name, stored) = (bucket.name.as_str(), bucket.document(Document::Policy));
@@ -146,7 +158,6 @@ pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<Principal
         if erased(stored).as_deref() != stored && bucket::policy::edit(admin, name, erased).await? {
             removed.changed_bucket_policies.push(name.to_owned());
         }
-        let (Principal::User(own) | Principal::Role(own)) = principal;
         let mentions = |text: String| ['"', '/'].iter().any(|before| text.contains(&format!("{before}{own}\"")));
         removed.still_named_in_buckets.extend(erased(stored).is_some_and(mentions).then(|| name.to_owned()));
     }
