@@ -314,9 +314,11 @@ fn same_object(earlier: Option<DecisionSubject>, later: DecisionSubject) -> S3Re
 /// Whether no parameter can change the decision about an operation.
 fn is_decided_by_path(operation: Operation) -> bool {
     let has_keys = |action| ActionKey::ALL.iter().any(|key| key.actions().is_some() && key.applies_to(action));
-    operation.row().needs.iter().all(|need| {
-        need.on == RequirementTarget::Bucket && need.when == RequirementCondition::Always && !has_keys(need.action)
-    })
+    // No policy decides about the other site's key.
+    !operation.is_of_partner()
+        && operation.row().needs.iter().all(|need| {
+            need.on == RequirementTarget::Bucket && need.when == RequirementCondition::Always && !has_keys(need.action)
+        })
 }
 
 /// Notes a denial for the audit log, and returns the error for the caller.
