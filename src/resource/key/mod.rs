@@ -4,15 +4,19 @@ pub mod command;
 mod model;
 pub mod routes;
 
+use holdfast_cluster::router::RouteError;
 use holdfast_gateway::auth::session;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_iam::records;
-use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange};
+use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange, IdentityRefusal};
+use holdfast_wire::request::RootRefusal;
+use holdfast_wire::site::SiteChange;
 use serde_json::Value;
 
 pub use self::model::{CreateKeyRequest, CreatedKey, KeySpec};
-use crate::admin::{Admin, AdminError, InvalidInput};
+use crate::admin::{Admin, AdminError, InvalidInput, MAX_ATTEMPTS};
 use crate::resource::policy::document;
+use crate::resource::site;
 use crate::text::is_invisible;
 use crate::text::timestamp;
 
@@ -174,6 +178,9 @@ pub async fn sign_out(admin: &Admin, user: &str) -> Result<bool, AdminError> {
 }
 
 async fn reseal(admin: &Admin, sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<u8>>) -> Result<bool, AdminError> {
+    if site::link(admin).await?.is_some_and(|link| !link.takes_changes()) {
+        return reseal_at_standby(admin, sealed).await;
+    }
     admin
         .change_identities(|now| {
             let again = |(id, key): (&String, &AccessKey)| {
@@ -183,6 +190,26 @@ async fn reseal(admin: &Admin, sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<
             Ok(now.keys.iter().filter_map(again).collect())
         })
         .await
+}
+
+/// A site that follows another cannot change replicated keys, but their encrypted form is its own.
+async fn reseal_at_standby(
+    admin: &Admin,
+    sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<u8>>,
+) -> Result<bool, AdminError> {
+    for _ in 0..MAX_ATTEMPTS {
+        let now = admin.identities().await?;
+        let again = |(id, key): (&String, &AccessKey)| Some((id.clone(), sealed(&records::context_of(&now, id), key)?));
+        let keys: Vec<_> = now.keys.iter().filter_map(again).collect();
+        if keys.is_empty() {
+            return Ok(false);
+        }
+        match admin.cluster.router().change_site(SiteChange::Reseal { expect: now.version, sealed: keys }).await {
+            Err(RouteError::Root(RootRefusal::Identity(IdentityRefusal::Moved))) => {}
+            changed => return changed.map(|_| true).map_err(site::route_failure),
+        }
+    }
+    Err(AdminError::Contention)
 }
 
 #[cfg(test)]

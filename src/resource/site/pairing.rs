@@ -90,6 +90,11 @@ pub async fn connect(admin: &Admin, partner: &PartnerSpec) -> Result<SiteState, 
 /// Conflicts are part of the result. Unless the pair has begun, the cluster is left as it was.
 pub async fn start(admin: &Admin, request: &StartSiteRequest) -> Result<ScopeView, AdminError> {
     let (partner, replicator, trial) = (&request.partner, replicator(admin)?, request.to_start(true)?);
+    if admin.root().is_none() {
+        return Err(AdminError::conflict(
+            "this node does not know the root access key ID, which both sites must share; run the command on a gateway",
+        ));
+    }
     let before = partner.check(admin).await?;
     if let Some(link) = link(admin).await?.filter(|link| !link.is_waiting()) {
         check_repetition(&link, request)?;

@@ -1,10 +1,11 @@
 //! Promotes a site, and says beforehand what a forced promotion may lose.
 
 use holdfast_gateway_sync::site::{SiteError, SitePromotionFacts};
+use holdfast_wire::site::SiteRefusal;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{failure, replicator};
+use super::{failure, replicator, required_link};
 use crate::admin::{Admin, AdminError};
 use crate::resource::cluster::workers::duration;
 use crate::resource::replication::promotion::{PromoteRequest, PromotionKind};
@@ -75,8 +76,7 @@ impl SiteFacts {
             format!("complete up to {}, {} ago", point.complete_until, duration((point.age_seconds * 1000.0) as u64))
         };
         let settings = self.settings.as_ref().map_or_else(|| "of unknown age".to_owned(), until);
-        let mut all =
-            vec![format!("Users, keys and settings are {settings}. A key that was revoked later works here.")];
+        let mut all = vec![format!("Users, keys and settings are {settings}. Later revocations are missing.")];
         all.extend(self.objects.iter().zip(&self.oldest_bucket).map(|(point, bucket)| {
             format!("Objects are {}, in the bucket that is furthest behind ({bucket}).", until(point))
         }));
@@ -92,6 +92,9 @@ impl SiteFacts {
 }
 
 pub async fn facts(admin: &Admin) -> Result<SiteFacts, AdminError> {
+    if required_link(admin).await?.is_waiting() {
+        return Err(AdminError::conflict(SiteRefusal::Waiting));
+    }
     Ok(SiteFacts::of(&replicator(admin)?.promotion_facts().await.map_err(failure)?))
 }
 

@@ -10,7 +10,9 @@ impl SiteReplicator {
     /// Returns what this standby lacks in order to take over from a primary whose root access key ID is `root_key`.
     /// The primary's operator reads the texts.
     pub(super) async fn rehearse_site(&self, link: &SiteLink, root_key: &str) -> Vec<String> {
-        let mut obstacles = Vec::from_iter(conflicts::of_root_keys(root_key, &self.root_key));
+        // A storage node does not know the root key, which was compared when the pair began.
+        let mismatch = conflicts::of_root_keys(root_key, &self.root_key).filter(|_| !root_key.is_empty());
+        let mut obstacles = Vec::from_iter(mismatch);
         obstacles.extend(link.next_era(None).is_none().then(|| SiteRefusal::NoEraLeft.to_string()));
         if let Err(cause) = self.call_back(link).await {
             obstacles

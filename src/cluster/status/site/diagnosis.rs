@@ -21,7 +21,7 @@ impl ClusterStatus {
             SiteState::Waiting if site.is_silent() => {
                 self.problem(Health::Degraded, format!("this site has never heard from its primary {partner}"));
                 self.todo(format!(
-                    "at site {partner}, run `holdfast site start`, or `holdfast site status` if you have"
+                    "at site {partner}, run `holdfast site start`; if it is already the primary, `holdfast site status` there says why nothing arrives"
                 ));
             }
             SiteState::Waiting => self.doing(format!("this site is waiting to become the standby of {partner}")),
