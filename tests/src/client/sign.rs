@@ -123,7 +123,9 @@ impl Signer {
 
 /// The names of the headers that get signed, sorted.
 fn signed_names(headers: &HeaderMap) -> Vec<&str> {
-    let is_signed = |name: &&str| *name == HOST.as_str() || name.starts_with("x-amz-") || *name == "content-md5";
+    let is_signed = |name: &&str| {
+        *name == HOST.as_str() || name.starts_with("x-amz-") || name.starts_with("x-minio-") || *name == "content-md5"
+    };
     let mut names: Vec<&str> = headers.keys().map(HeaderName::as_str).filter(is_signed).collect();
     names.sort_unstable();
     names
