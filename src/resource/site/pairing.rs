@@ -124,6 +124,7 @@ fn check_repetition(link: &SiteLink, request: &StartSiteRequest) -> Result<(), A
             return Ok(());
         }
         SiteRole::Primary => "`holdfast site exclude` and `holdfast site local` change what is replicated",
+        SiteRole::Fenced => "`holdfast site demote` makes it the standby, and `holdfast site promote` the primary",
         _ => "`holdfast site promote` makes it the primary",
     };
     Err(AdminError::conflict(format!("this site is already paired with {remote}, and its role is {role}; {advice}")))

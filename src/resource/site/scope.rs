@@ -44,7 +44,7 @@ pub struct ScopeView {
     pub outcome: ScopeResult,
     /// What must be resolved first, one sentence each.
     pub conflicts: Vec<String>,
-    /// The buckets that are replicated.
+    /// The buckets that are replicated. A change of the local identities lists none.
     pub buckets: Vec<String>,
     /// Those of them whose existing pairs are taken over without copying.
     pub adopted: Vec<String>,
@@ -144,7 +144,11 @@ pub async fn change(admin: &Admin, edit: ScopeEdit, request: &ScopeRequest) -> R
     let scope = edit.applied(link.scope.clone(), &request.patterns)?;
     let withdrawn = withdrawn(&link.scope, &scope, &admin.identities().await?, &admin.buckets().await?);
     let changed = replicator(admin)?.set_scope(scope, request.adopt, request.dry_run).await.map_err(failure)?;
-    Ok(ScopeView { withdrawn, ..changed.into() })
+    let view = ScopeView { withdrawn, ..changed.into() };
+    Ok(match edit {
+        ScopeEdit::Exclude | ScopeEdit::Include => view,
+        ScopeEdit::Local | ScopeEdit::Share => ScopeView { buckets: Vec::new(), unpaired: Vec::new(), ..view },
+    })
 }
 
 /// What the scope `before` replicates, and `after` does not.

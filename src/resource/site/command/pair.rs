@@ -133,7 +133,9 @@ impl StartArgs {
         let view: ScopeView = client.request("/v1/site/start", &request).await?;
         let to = printable(&request.partner.name);
         let conclusion = match view.outcome {
-            ScopeResult::Already => format!("This site is already the primary of {to}."),
+            ScopeResult::Already => {
+                format!("This site is already the primary. `holdfast site status` shows when {to} is complete.")
+            }
             _ => format!(
                 "This site is now the primary, and {to} is its standby. `holdfast site status` shows when {to} is \
                  complete."

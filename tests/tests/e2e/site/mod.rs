@@ -5,6 +5,7 @@ mod buckets;
 mod check;
 mod forced;
 mod planned;
+mod provision;
 mod restored;
 mod start;
 
