@@ -7,6 +7,7 @@ use holdfast_wire::request::Write;
 
 use super::{BUCKET, Shard, THUMBS};
 use crate::index::command::Command;
+use crate::index::feed::FeedExtent;
 use crate::index::record;
 use crate::index::tests::support::{inline, pull_all, put_object};
 
@@ -27,13 +28,14 @@ impl Shard {
 fn sequencers_continue_above_the_start() {
     let mut shard = Shard::with_readers(&[THUMBS]);
     let plain = shard.put("a");
-    let released = record::encode(&shard.feed().extent).len();
+    assert_eq!(shard.feed().extent.position.0, None);
+    assert_eq!(record::encode(&FeedExtent::default()).len(), 12, "the version and the fields of format 3");
     shard.extend(Some(SequenceStart { era: Era(2), time_ms: 1000 }), false);
     let sequencers = [shard.put("a"), shard.put("a")].map(|change| change.sequencer());
     let start = 1000 * POSITIONS_PER_MS;
     assert_eq!(sequencers, [start, start + 1].map(|position| format!("002{position:013X}0000")));
     assert!(plain.extension.is_none() && plain.sequencer() < sequencers[0]);
-    assert_eq!(record::encode(&shard.feed().extent).len(), released + 4, "a plain feed stores no position");
+    assert_eq!(record::decode(&record::encode(&shard.feed().extent)), Ok(shard.feed().extent));
 
     // A restored shard continues at a log index that is above the start.
     let restored = SequenceStart { era: Era(0), time_ms: 1000 }.sequence(Era(3), start + 500, start + 2);

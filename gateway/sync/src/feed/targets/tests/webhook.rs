@@ -114,7 +114,7 @@ async fn an_endpoint_gets_no_request_while_it_has_asked_for_a_pause() {
     for (status, seconds) in [
         ("429 Wait\r\nretry-after: 120", 120),
         ("503 Wait\r\nretry-after: 99999999999999999999999", 3600),
-        ("503 Wait\r\nretry-after: Fri, 31 Dec 2999 23:59:59 GMT", 3600),
+        ("503 Wait\r\nretry-after: Tue, 31 Dec 2999 23:59:59 GMT", 3600),
         ("410 Gone", 600),
         ("429 Wait\r\nretry-after: 2", 2),
         ("429 Wait\r\nretry-after: soon", 0),
