@@ -155,7 +155,14 @@ impl Job for ReplicationJob {
     }
 
     async fn pending(&self) -> Result<Vec<ReplicationWork>, RouteError> {
-        let due = self.replicator.router().replications(ProgressSelection::Due(self.replicator.now_ms())).await?;
+        let (router, now_ms) = (self.replicator.router(), self.replicator.now_ms());
+        let mut due = router.replications(ProgressSelection::Due(now_ms)).await?;
+        // The demotion of a site makes the jobs of all its buckets due, and their reports would prolong the pause.
+        if !due.is_empty()
+            && let Some(site) = router.site().await?.filter(|it| it.role == SiteRole::Demoting && now_ms < it.until_ms)
+        {
+            due.retain(|progress| site.scope.excludes(progress.name.as_str()));
+        }
         let next_report = Instant::now();
         let work = |mut progress: ReplicationProgress| {
             if history::is_older_release_reporting(&progress) && progress.contact_ms.is_some() {
