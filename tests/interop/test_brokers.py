@@ -25,13 +25,13 @@ class OwnCluster(Test):
         self.addCleanup(self.cluster.kill)
         until(lambda: self.create(self.cluster))
 
-    def add(self, *flags, name="queue", **options):
-        return self.cluster.cli("remote", "add", name, "--for=*", *flags, **options)
+    def add(self, *flags, **options):
+        return self.cluster.cli("remote", "add", "queue", "--for=*", *flags, **options)
 
-    def notify(self, events=("s3:ObjectCreated:*",), name="queue", **rule):
+    def notify(self, events=("s3:ObjectCreated:*",), store=None, **rule):
         """Sets the rule without a test event."""
-        rules = {"QueueConfigurations": [{"QueueArn": f"arn:aws:sqs:us-east-1:0:{name}", "Events": events} | rule]}
-        self.cluster.s3.put_bucket_notification_configuration(
+        rules = {"QueueConfigurations": [{"QueueArn": "arn:aws:sqs:us-east-1:0:queue", "Events": events} | rule]}
+        (store or self.cluster).s3.put_bucket_notification_configuration(
             Bucket=self.bucket, NotificationConfiguration=rules, SkipDestinationValidation=True
         )
 
@@ -111,6 +111,7 @@ class Brokers(OwnCluster):
     def test_kafka_with_a_login_and_a_quota_stores_each_event_once(self):
         for mechanism in "plain", "scram-sha-256", "scram-sha-512":
             kafka, keys = ScriptedKafka(mechanism), [f"{mechanism}-{number}" for number in range(5)]
+            self.addCleanup(kafka.server_close)
             self.addCleanup(kafka.shutdown)
             flags = f"--kafka=kafkas://127.0.0.1:{kafka.port}", "--topic=s3", f"--endpoint-ca={kafka.certificate}"
             flags += "--user=ann", f"--sasl={mechanism}"

@@ -2,12 +2,13 @@
 
 import http.client
 import json
+import re
 from contextlib import closing
 from datetime import datetime
 
 from aws_lambda_powertools.utilities.data_classes import S3Event
 from aws_lambda_powertools.utilities.parser.models import S3Model
-from stores import TIMEOUT, send, until
+from stores import ACCESS_KEY, TIMEOUT, Holdfast, send, until
 from test_brokers import OwnCluster
 from webhook import Webhook
 
@@ -19,7 +20,7 @@ NAMES = """ObjectCreated:Put ObjectCreated:Post ObjectCreated:Copy ObjectCreated
 
 
 class Records(OwnCluster):
-    variables = {"HOLDFAST_LIFECYCLE_DAY_SECONDS": "1", "HOLDFAST_CHANGES_MAX": "256KiB"}
+    variables = {"HOLDFAST_LIFECYCLE_DAY_SECONDS": "1", "HOLDFAST_CHANGES_MAX": "64KiB"}
 
     def setUp(self):
         super().setUp()
@@ -35,8 +36,9 @@ class Records(OwnCluster):
         key = at | {"Key": "a b+é"}
         version = {"VersionId": s3.put_object(**key, Body=b"")["VersionId"]}
         s3.copy_object(**at, Key="expiring", CopySource=key)
-        form = s3.generate_presigned_post(self.bucket, "form")["fields"]
-        parts = [f'name="{name}"\r\n\r\n{value}' for name, value in form.items()] + ['name="file"; filename="f"\r\n\r\n1']
+        # An anonymous writer has no name.
+        s3.put_bucket_acl(**at, ACL="public-read-write")
+        parts = 'name="key"\r\n\r\nform', 'name="file"; filename="f"\r\n\r\n1'
         body = "".join(f"--edge\r\nContent-Disposition: form-data; {part}\r\n" for part in parts) + "--edge--\r\n"
         posted = send(self.cluster.port, "POST", f"/{self.bucket}", {"content-type": "multipart/form-data; boundary=edge"}, body)
         self.assertEqual(posted.status, 204, posted.body)
@@ -74,6 +76,8 @@ class Records(OwnCluster):
         self.webhook.status = 500
         for number in range(100):
             self.put(self.cluster, f"{number:0900}")
+        until(lambda: re.search(rb"^holdfast_feed_lost_total.* [1-9]", send(self.cluster.ops, "GET", "/metrics").body, re.M) is not None)
+        self.webhook.status = 200
         until(lambda: "Lost" in json.dumps(self.records()))
         self.assertEqual({record["eventName"] for record in self.records()}, set(NAMES.split()))
         for message in [pulled, *(message for _, message in list(self.webhook.requests))]:
@@ -116,6 +120,37 @@ class Records(OwnCluster):
         for key in keys:
             sequencers = [each["sequencer"] for each in objects if each["key"] == key]
             self.assertEqual(sequencers, sorted(set(sequencers)), key)
+
+    def test_sequencers_rise_across_failovers_and_the_deletion_of_a_pair(self):
+        east, west, requests = self.cluster, Holdfast("west-of-sequencers", HOLDFAST_SHARDS="1"), []
+        west.start()
+        self.addCleanup(west.kill)
+        for site, partner in (east, west), (west, east):
+            until(partner.s3.list_buckets)
+            until(lambda: site.add_remote("partner", partner.url, f"--for={self.bucket}"))
+            site.cli("remote", "add", "queue", "--for=*", f"--webhook={self.webhook.url}")
+
+        def write(site):
+            self.notify(store=site)
+            until(lambda: requests.append(self.put(site, "k")["ResponseMetadata"]["RequestId"]))
+            until(lambda: requests[-1] in json.dumps(self.records()))
+
+        for _ in range(2):
+            write(east)
+            west.cli("bucket", "create", self.bucket, f"--standby-of=partner/{self.bucket}", f"--key={ACCESS_KEY}")
+            east.cli("replicate", "start", self.bucket, "--to=partner")
+            until(lambda: east.cli("replicate", "demote", self.bucket))
+            west.cli("replicate", "promote", self.bucket)
+            write(west)
+            for site in west, east:
+                site.cli("replicate", "stop", self.bucket, "--force", "--yes")
+                site.s3.delete_object(Bucket=self.bucket, Key="k")
+                until(lambda: site.s3.delete_bucket(Bucket=self.bucket))
+            self.create(east)
+        found = {record["responseElements"]["x-amz-request-id"]: record["s3"]["object"] for record in self.records()}
+        sequencers = [found[request]["sequencer"] for request in requests]
+        self.assertEqual(sequencers, sorted(set(sequencers)))
+        self.assertEqual([sequencer[:3] for sequencer in sequencers], ["000", "001", "002", "003"])
 
     def test_metadata_is_that_of_the_version_and_only_for_its_readers(self):
         def allow(action, resource, **more):
