@@ -16,6 +16,8 @@ VARYING = {"eventTime", "sequencer", "versionId", "x-amz-request-id", "x-amz-id-
 VARYING |= {"principalId", "awsRegion", "region", "userAgent"}
 # Fields that only MinIO has, because a change does not hold the HTTP exchange.
 ONLY_MINIO = {"content-length", "x-minio-deployment-id", "x-minio-origin-endpoint"}
+# MinIO also has these in `userMetadata`, although reading them takes permissions of their own.
+ONLY_MINIO |= {f"x-amz-object-lock-{name}" for name in ("mode", "retain-until-date", "legal-hold")}
 
 
 def comparable(value, omitted=()):
