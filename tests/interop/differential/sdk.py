@@ -96,11 +96,10 @@ def snowball(client, bucket, **options):
     client.upload_snowball_objects(bucket, members, **options)
 
 
-def event(client, bucket):
+def event(client, bucket, **headers):
     subscribe(client.store, bucket, "s3:ObjectCreated:*")
-    client.put_object(
-        bucket, "a b+c", io.BytesIO(TEXT), len(TEXT), "text/plain", {"Color": "red", "Cache-Control": "no-cache"}
-    )
+    metadata = {"Color": "red", "Cache-Control": "no-cache"} | headers
+    client.put_object(bucket, "a b+c", io.BytesIO(TEXT), len(TEXT), "text/plain", metadata)
     stores.until(lambda: bool(client.store.webhook.messages(bucket)))
     (message,) = client.store.webhook.messages(bucket)
     (record,) = message["Records"]
@@ -186,4 +185,5 @@ CASES = [
     call("snowball", snowball, EMPTY),
     call("snowball-compressed", lambda *at: snowball(*at, compression=True), EMPTY),
     call("event", event, EMPTY),
+    call("event-storage-class", lambda *at: event(*at, **{"x-amz-storage-class": "REDUCED_REDUNDANCY"}), EMPTY),
 ]
