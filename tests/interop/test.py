@@ -19,6 +19,7 @@ from test_brokers import Brokers  # noqa: F401
 from test_clients import Clients  # noqa: F401
 from test_differential import Differential  # noqa: F401
 from test_events import Events  # noqa: F401
+from test_extensions import Extensions  # noqa: F401
 from test_failover import Failover  # noqa: F401
 from test_import import Import  # noqa: F401
 from test_kms import Kms, KmsOpenBao  # noqa: F401

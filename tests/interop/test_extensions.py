@@ -1,0 +1,116 @@
+"""Forced deletes and archive uploads where they meet users, quotas, remote buckets and migrations."""
+
+import io
+import json
+import os
+import tarfile
+
+import minio as sdk
+from botocore.exceptions import ClientError
+from fixtures import Test, minio
+from minio.commonconfig import SnowballObject
+from stores import ACCESS_KEY, ENCRYPTION_KEY, SECRET_KEY, MinIOMode, file_with, run, until
+
+FORCE = {"x-minio-force-delete": "true"}
+EXTRACT = {"x-amz-meta-snowball-auto-extract": "true"}
+
+
+def archive(files):
+    with io.BytesIO() as buffer:
+        with tarfile.open(fileobj=buffer, mode="w") as tar:
+            for name, content in files.items():
+                entry = tarfile.TarInfo(name)
+                entry.size = len(content)
+                tar.addfile(entry, io.BytesIO(content))
+        return buffer.getvalue()
+
+
+def keys(store, bucket):
+    listing = store.s3.list_object_versions(Bucket=bucket)
+    return sorted(entry["Key"] for entry in listing.get("Versions", []) + listing.get("DeleteMarkers", []))
+
+
+class Extensions(Test):
+    def setUp(self):
+        super().setUp()
+        self.ours = MinIOMode(f"extensions-{self.bucket}", HOLDFAST_ENCRYPTION_KEYS=ENCRYPTION_KEY)
+        self.ours.start()
+        self.addCleanup(self.ours.kill)
+        until(self.ours.s3.list_buckets)
+
+    def expect(self, status, method, path, headers, body=b""):
+        response = self.ours.request(method, f"/{self.bucket}{path}", headers, body)
+        self.assertEqual(response.status, status, response.body)
+        return response.body.decode()
+
+    def mc(self, *arguments, **options):
+        hosts = {"root": f"{ACCESS_KEY}:{SECRET_KEY}", "ann": "ann:ann-secret"}
+        hosts = {f"MC_HOST_{name}": f"http://{key}@127.0.0.1:{self.ours.port}" for name, key in hosts.items()}
+        return run("mc", *arguments, **hosts | options)
+
+    def test_a_remote_bucket_gets_ordinary_requests(self):
+        self.create(minio, {"dir/a": b"1", "dir/+ b": b"2", "other": b"3"}, versioned=True)
+        self.ours.add_remote("old", minio.url)
+        self.ours.cli("bucket", "create", self.bucket, "--on", "old", "--existing", self.bucket)
+        large = os.urandom(300_000)
+        self.expect(200, "PUT", "/batch.tar", EXTRACT, archive({"dir/a": b"4", "new": large}))
+        self.assertEqual(keys(minio, self.bucket), ["dir/+ b", "dir/a", "dir/a", "new", "other"])
+        self.assertEqual(self.read("new", minio), large)
+        self.expect(204, "DELETE", "/dir/", FORCE)
+        self.assertEqual(keys(minio, self.bucket), ["new", "other"])
+
+    def test_a_migration_does_not_bring_back_what_was_deleted(self):
+        self.create(minio, {"dir/a": b"1", "dir/b": b"2", "other": b"3"}, versioned=True)
+        self.put(minio, "dir/a")
+        self.ours.add_remote("old", minio.url)
+        self.ours.cli("migrate", self.bucket, "--from", "old")
+        self.assertIn("migrat", self.expect(405, "DELETE", "", FORCE))
+        self.expect(204, "DELETE", "/dir", FORCE)
+        self.expect(200, "PUT", "/batch.tar", EXTRACT, archive({"new": b"4"}))
+        self.ours.cli("migrate", "finish", self.bucket)
+        self.assertEqual(keys(self.ours, self.bucket), ["new", "other"])
+
+    def test_files_get_the_encryption_of_their_archive_and_count_towards_the_quota(self):
+        self.create(self.ours)
+        client = sdk.Minio(f"127.0.0.1:{self.ours.port}", ACCESS_KEY, SECRET_KEY, secure=False)
+        files = {"ü/a b": b"1", "large": os.urandom(6 << 20)}
+        objects = [SnowballObject(name, data=io.BytesIO(data), length=len(data)) for name, data in files.items()]
+        client.upload_snowball_objects(self.bucket, objects, sse=sdk.sse.SseS3(), compression=True)
+        for name, content in files.items():
+            stored = self.ours.s3.get_object(Bucket=self.bucket, Key=name)
+            self.assertEqual((stored["Body"].read() == content, stored["ServerSideEncryption"]), (True, "AES256"))
+        self.ours.cli("bucket", "quota", self.bucket, "--objects", "3")
+        self.assertIn("QuotaExceeded", self.expect(403, "PUT", "/batch.tar", EXTRACT, archive({"a": b"", "b": b""})))
+        self.assertLessEqual(len(keys(self.ours, self.bucket)), 3)
+
+    def test_a_user_needs_the_rights_that_minio_asks_for(self):
+        self.create(self.ours, {"ann/a": b"1", "bob/a": b"2"})
+        self.mc("admin", "user", "add", "root", "ann", "ann-secret")
+        client = sdk.Minio(f"127.0.0.1:{self.ours.port}", "ann", "ann-secret", secure=False, region="us-east-1")
+
+        def allow(name, effect, actions, resources):
+            arns = [f"arn:aws:s3:::{self.bucket}{resource}" for resource in resources]
+            policy = {"Version": "2012-10-17", "Statement": [{"Effect": effect, "Action": actions, "Resource": arns}]}
+            self.mc("admin", "policy", "create", "root", name, file_with(json.dumps(policy)))
+            self.mc("admin", "policy", "attach", "root", name, "--user", "ann")
+
+        def force(key=None):
+            try:
+                return client._execute("DELETE", self.bucket, key, headers=dict(FORCE)).status
+            except sdk.S3Error as error:
+                return error.response.status
+
+        allow("own", "Allow", ["s3:DeleteObject"], ["/ann/*"])
+        self.assertEqual((force("bob/"), force("ann/"), keys(self.ours, self.bucket)), (403, 204, ["bob/a"]))
+        allow("all", "Allow", ["s3:DeleteObject", "s3:DeleteBucket"], ["", "/*"])
+        self.assertEqual((force(), keys(self.ours, self.bucket)), (403, ["bob/a"]))
+        allow("force", "Allow", ["s3:ForceDeleteBucket"], [""])
+        self.assertEqual(force(), 204)
+        self.assertRaises(ClientError, keys, self.ours, self.bucket)
+
+    def test_a_rule_keeps_the_newest_versions_whatever_their_age(self):
+        self.create(self.ours, versioned=True)
+        self.mc("ilm", "rule", "add", "--noncurrent-expire-newer", "2", f"root/{self.bucket}")
+        for _ in range(6):
+            self.put(self.ours, "k")
+        until(lambda: keys(self.ours, self.bucket) == ["k"] * 3)
