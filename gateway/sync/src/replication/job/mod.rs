@@ -37,6 +37,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// which keep the job also store the latest report.
 const PASS_WAIT: Duration = Duration::from_millis(1500);
 
+/// One poll starts this many jobs, or a quarter of those that wait if that is more.
+const STARTS_MIN: usize = 16;
+
 /// The time from the end of one pass to the start of the weekly one, in milliseconds.
 const WEEK_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
@@ -163,6 +166,7 @@ impl Job for ReplicationJob {
         {
             due.retain(|progress| site.scope.excludes(progress.name.as_str()));
         }
+        let due = spread(due);
         let next_report = Instant::now();
         let work = |mut progress: ReplicationProgress| {
             if history::is_older_release_reporting(&progress) && progress.contact_ms.is_some() {
@@ -202,6 +206,16 @@ impl Job for ReplicationJob {
     }
 }
 
+/// Keeps the jobs that have a worker, and those that have waited longest. The buckets of a site become due together,
+/// and would otherwise load the root group in bursts for good.
+fn spread(due: Vec<ReplicationProgress>) -> Vec<ReplicationProgress> {
+    let (mut kept, mut waiting): (Vec<_>, Vec<_>) = due.into_iter().partition(|progress| progress.worker.is_some());
+    waiting.sort_by_key(|progress| progress.due_ms);
+    waiting.truncate(STARTS_MIN.max(waiting.len() / 4));
+    kept.append(&mut waiting);
+    kept
+}
+
 /// The pass that is requested or running, or else a new weekly one if that is due.
 fn next_pass(progress: &ReplicationProgress, round: u64, now_ms: u64) -> Option<ReplicationPass> {
     let last_ms = progress.last_pass.as_ref().and_then(|pass| pass.ended_ms).unwrap_or(progress.started_ms);
@@ -211,7 +225,21 @@ fn next_pass(progress: &ReplicationProgress, round: u64, now_ms: u64) -> Option<
 
 #[cfg(test)]
 mod tests {
+    use holdfast_gateway_protocol::fixtures::bucket;
+
     use super::*;
+
+    #[test]
+    fn a_poll_starts_a_share_of_the_jobs_that_have_waited_longest() {
+        let started = |count: u64| {
+            let idle = ReplicationProgress::new(&bucket(), 0);
+            let job = |due_ms| ReplicationProgress { due_ms, worker: (due_ms == count).then_some(1), ..idle.clone() };
+            spread((0..=count).rev().map(job).collect()).iter().map(|job| job.due_ms).collect::<Vec<u64>>()
+        };
+        assert_eq!(started(3), [3, 0, 1, 2]);
+        assert_eq!(started(40), Vec::from_iter([40].into_iter().chain(0..16)));
+        assert_eq!(started(1000).len(), 251);
+    }
 
     #[test]
     fn a_weekly_pass_begins_a_week_after_the_last_one_and_never_replaces_another() {
