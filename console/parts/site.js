@@ -27,7 +27,7 @@ export function showSite(box, site) {
   const facts = { Role: role, "Other site": site.partner, ...(role === "waiting" ? {} : lags), "Last contact": last_contact ? exact(last_contact) : "never" };
   const troubles = [...unpaired_buckets.map(({ bucket, reason }) => `Bucket ${bucket} is unpaired: ${reason}.`),
     incomplete_buckets.length > 0 && `Buckets without a complete copy: ${count(incomplete_buckets.length)}.`, site.error && `Last error: ${site.error}`];
-  replace(box, el("h2", {}, "Second site"), hint(ROLES[role]),
+  replace(box, el("h2", {}, "Second site"), role === "fenced" ? el("p", { class: "trouble" }, ROLES[role]) : hint(ROLES[role]),
     el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => el("div", {}, el("dt", {}, label), el("dd", {}, value)))),
     troubles.map((text) => text && el("p", { class: "trouble" }, text)));
 }

@@ -62,6 +62,7 @@ fn check_text(check: &LastSiteCheck) -> String {
     let age = duration(check.age_seconds as u64 * 1000);
     match check.problems {
         0 => format!("passed {age} ago"),
+        1 => format!("failed {age} ago: {}", check.first_problems.join("; ")),
         count => format!("failed {age} ago ({count} problems): {}", check.first_problems.join("; ")),
     }
 }

@@ -5,6 +5,7 @@ mod diagnosis;
 #[cfg(test)]
 pub mod tests;
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use holdfast_gateway_sync::site::{SiteStatus, is_known_ready};
@@ -140,6 +141,7 @@ impl SiteView {
         });
         let incomplete_buckets: Vec<_> = incomplete.map(|member| member.name.to_string()).collect();
         let of_bucket = || members.iter().find_map(|it| Some(format!("bucket {}: {}", it.name, it.error.as_ref()?)));
+        let unpaired: BTreeSet<_> = status.unpaired.iter().map(|(name, _)| name).collect();
         let blocked = link.blocked.iter().map(|name| UnpairedBucket {
             bucket: name.to_string(),
             reason: "the primary's bucket has no copy, because another bucket has its name here".to_owned(),
@@ -159,7 +161,7 @@ impl SiteView {
             last_contact: link.contact_ms.map(timestamp::format),
             contact_age_seconds: seconds(now_ms.saturating_sub(link.contact_ms.unwrap_or(0).max(link.since_ms))),
             error: link.job.error.clone().or_else(|| link.job.waiting.clone()).or_else(of_bucket),
-            paired_buckets: members.len() as u64,
+            paired_buckets: members.iter().filter(|member| !unpaired.contains(&member.name)).count() as u64,
             incomplete_buckets,
             unpaired_buckets,
             excluded_buckets: status.excluded.iter().map(ToString::to_string).collect(),
