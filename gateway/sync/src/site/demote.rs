@@ -10,7 +10,7 @@ use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{ReplicationBacklog, ReplicationLink, SiteRole};
-use holdfast_wire::site::{SiteChange, SiteDifference, SiteLink, SiteMember, SiteRefusal};
+use holdfast_wire::site::{SiteChange, SiteDifference, SiteLink, SiteMember, SiteRefusal, UnpairedReason};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
@@ -114,6 +114,27 @@ impl SiteReplicator {
         Ok(obstacles)
     }
 
+    /// Names the buckets and keys that the other site would lack after a switch, although they are not excluded.
+    async fn left_behind(&self) -> Result<Vec<String>, SiteError> {
+        let (link, buckets) = (self.link().await?, self.router().buckets().await?);
+        // A site that does not respond is an obstacle of its own.
+        let skipped_keys = self.probe().await.map(|report| report.skipped_keys).unwrap_or_default();
+        let unpaired = buckets.iter().filter(|bucket| bucket.configuration.relations.site.is_none());
+        let mut found = Vec::new();
+        for bucket in unpaired {
+            if let Some(reason) = UnpairedReason::of(&link, bucket) {
+                found.push(format!(
+                    "bucket {} is not paired, because {reason} (`site exclude` leaves it here)",
+                    bucket.name
+                ));
+            }
+        }
+        for key in skipped_keys {
+            found.push(format!("the other site lacks the access key {key:?}, because a local key there has its ID"));
+        }
+        Ok(found)
+    }
+
     async fn bucket_obstacle(&self, bucket: &Bucket) -> Option<String> {
         let cause = match Box::pin(self.replicator.check_failover(bucket)).await.err()? {
             ControlError::NotDemoted(blocker) => blocker.to_string(),
@@ -134,7 +155,8 @@ impl SiteReplicator {
         }
         // While it is demoting, an earlier attempt is still under way, or its gateway is gone.
         if link.role == SiteRole::Primary {
-            let obstacles = self.switch_obstacles(&link).await.unwrap_or_else(|error| vec![error.to_string()]);
+            let mut obstacles = self.switch_obstacles(&link).await.unwrap_or_else(|error| vec![error.to_string()]);
+            obstacles.extend(self.left_behind().await?);
             if !obstacles.is_empty() {
                 return Err(SiteError::NotDemoted(obstacles));
             }

@@ -68,7 +68,9 @@ pub enum SiteError {
     StillDemoting,
     #[error("bucket {name}: {cause}")]
     Bucket { name: BucketName, cause: Box<ControlError> },
-    #[error("the versions of bucket {bucket} cannot be kept in {name:?}, which is not a valid bucket name")]
+    #[error(
+        "the versions of bucket {bucket} cannot be kept in {name:?}, which is not a valid name; choose a shorter prefix"
+    )]
     KeepName { bucket: BucketName, name: String },
     #[error("only a primary can check a failover, and {}", where_to_check(*.role, .partner))]
     NotChecked { role: SiteRole, partner: String },

@@ -43,6 +43,7 @@ pub use self::demote::SiteDemotion;
 pub use self::error::SiteError;
 pub use self::job::SiteJob;
 pub use self::promote::{SitePromotion, SitePromotionFacts};
+pub use self::rejoin::keep_name;
 pub use self::server::ServedCall;
 pub use self::start::{ScopeChange, ScopeOutcome, SiteStart};
 pub use self::status::{MemberStatus, SiteStatus, status};

@@ -19,7 +19,7 @@ pub struct SitePromotionFacts {
     pub settings_ms: Option<u64>,
     /// Every write before this time is here, except in the `incomplete` buckets; `None` if there is no other bucket.
     pub objects_ms: Option<u64>,
-    /// The bucket that has that time.
+    /// The bucket that lags most.
     pub oldest_bucket: Option<BucketName>,
     /// The buckets that may lack writes of any age, including those that this site could not create.
     pub incomplete: Vec<BucketName>,
@@ -146,7 +146,8 @@ impl SiteReplicator {
             role: link.role,
             now_ms,
             settings_ms: link.complete_ms,
-            objects_ms: oldest.map(|(time_ms, _)| time_ms),
+            // A bucket that was created after the last snapshot is missing altogether.
+            objects_ms: oldest.map(|(time_ms, _)| link.complete_ms.map_or(time_ms, |it| it.min(time_ms))),
             oldest_bucket: oldest.map(|(_, name)| name.clone()),
             incomplete: incomplete.chain(&link.blocked).cloned().collect(),
             buckets: members.len() as u64,

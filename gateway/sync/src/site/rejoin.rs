@@ -11,12 +11,16 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{AdoptionPlan, SiteAdoption, SiteChange, SiteLink, SiteMember, SiteRefusal, SiteSettings};
+use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
 use super::protocol::{SiteAnswer, SiteCall, validate_snapshot};
 use super::secrets::PlainSnapshot;
 use super::{SiteDemotion, SiteError, SiteReplicator};
 use crate::replication::control::{Demotion, DemotionOutcome, DivergentVersion, OnDivergence};
+
+/// The maximum length of a bucket's name.
+const NAME_LEN_MAX: usize = 63;
 
 type NamedVersions = mpsc::Sender<(BucketName, DivergentVersion)>;
 
@@ -116,8 +120,33 @@ impl SiteReplicator {
     }
 }
 
+/// The name of the bucket that keeps the versions of `bucket`: `PREFIX-BUCKET`. If that is too long, its end is replaced
+/// by a hash of the bucket's name.
+pub fn keep_name(prefix: &str, bucket: &str) -> String {
+    if prefix.len() + 1 + bucket.len() <= NAME_LEN_MAX {
+        return format!("{prefix}-{bucket}");
+    }
+    let hash = hex::encode(&Sha256::digest(bucket.as_bytes())[..4]);
+    let head: String = bucket.chars().take(NAME_LEN_MAX.saturating_sub(prefix.len() + hash.len() + 2)).collect();
+    format!("{prefix}-{}-{hash}", head.trim_end_matches(['.', '-']))
+}
+
 fn for_bucket(divergence: &OnDivergence, bucket: &BucketName) -> Result<OnDivergence, SiteError> {
     let OnDivergence::KeepIn(prefix) = divergence else { return Ok(divergence.clone()) };
-    let name = format!("{prefix}-{bucket}");
+    let name = keep_name(prefix.as_str(), bucket.as_str());
     name.parse().map(OnDivergence::KeepIn).map_err(|_| SiteError::KeepName { bucket: bucket.clone(), name })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_bucket_has_a_valid_name_of_its_own_to_be_kept_in() {
+        assert_eq!(keep_name("kept", "photos"), "kept-photos");
+        let long = ["a".repeat(58), "a".repeat(59), "a".repeat(63), format!("{}.{}", "a".repeat(48), "b".repeat(14))];
+        let names: std::collections::BTreeSet<_> = long.iter().map(|bucket| keep_name("kept", bucket)).collect();
+        assert_eq!(names.len(), long.len());
+        assert!(names.iter().all(|name| name.starts_with("kept-a") && name.parse::<BucketName>().is_ok()), "{names:?}");
+    }
 }

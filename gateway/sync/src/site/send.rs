@@ -101,12 +101,12 @@ impl SiteReplicator {
         Ok((settings, PlainSnapshot::open(snapshot, &self.seal)))
     }
 
-    /// Fences a primary whose partner responds and is in a later era. A gateway does so before it first uses the
-    /// identities, because a site that was down may have keys that the other has revoked since.
+    /// Fences a primary whose partner responds and has a later era or later settings. A gateway does so before it first
+    /// uses the identities, because a site that was down or rolled back may have keys that are revoked.
     pub async fn fence_if_superseded(&self, link: &SiteLink) {
         let check = async {
             let report = self.partner(&link.remote).await?.probe().await?;
-            if report.era > link.era {
+            if report.era > link.era || report.adopted > Some(link.offered) {
                 self.transition(SiteChange::Meet { report, offer: None }).await?;
             }
             Ok::<(), SiteError>(())

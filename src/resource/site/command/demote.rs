@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
+use holdfast_gateway_sync::site::keep_name;
 use holdfast_wire::id::BucketName;
 use serde::{Deserialize, Serialize};
 
@@ -80,16 +81,16 @@ fn conclusion(view: &SiteDemotionView, keep_in: Option<&str>) -> String {
         DemotionKind::AlreadyStandby => text += "This site is already a standby.\n",
         DemotionKind::Switched => {
             text += &format!(
-                "Demoted to standby in {:.1} s. The other site has every write and every setting.\nNeither site takes \
-                 writes until you run `holdfast site promote` at the other site.\n",
+                "Demoted to standby in {:.1} s. The other site has every replicated write and setting.\nNeither site \
+                 takes writes until you run `holdfast site promote` at the other site.\n",
                 view.paused_ms.unwrap_or(0) as f64 / 1000.0
             );
         }
         DemotionKind::Rejoined => {
             let kept: Vec<_> = view.buckets.iter().filter(|it| it.demotion.kept > 0).collect();
             for BucketDemotion { bucket, demotion } in &kept {
-                let (prefix, count) = (keep_in.unwrap_or_default(), demotion.kept);
-                text += &format!("Object versions kept in bucket {prefix}-{bucket}: {count}\n");
+                let (name, count) = (keep_name(keep_in.unwrap_or_default(), bucket), demotion.kept);
+                text += &format!("Object versions kept in bucket {name}: {count}\n");
             }
             text += match (kept.is_empty(), view.buckets.is_empty() && view.differences.is_empty()) {
                 (false, _) => {
