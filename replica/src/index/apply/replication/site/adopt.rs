@@ -103,6 +103,10 @@ impl LinkedSite<'_, '_> {
             linked.bucket.configuration.relations.site = Some(SiteMember { detached: false, ..theirs.member });
             linked.bucket.created_ms = theirs.created_ms;
             theirs.access.store_in(&mut linked.bucket);
+            // Object Lock cannot be turned off, but a default retention that the primary lacks must not stay.
+            if let Some(lock) = &mut linked.bucket.configuration.lock {
+                lock.default = None;
+            }
             linked.adopt(theirs.shared);
             Ok(())
         })

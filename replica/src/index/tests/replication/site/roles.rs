@@ -1,5 +1,7 @@
 //! A site and its buckets change their role together, and two sites never both write unless an operator forces it.
 
+use holdfast_wire::configuration::Versioning;
+use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
 use holdfast_wire::replication::Era;
 
 use super::*;
@@ -88,6 +90,18 @@ fn a_superseded_site_is_fenced_and_rejoins_with_the_settings_of_the_other() {
     east.adopt(&west.snapshot(), true).unwrap();
     assert!(east.role() == SiteRole::Standby && east.index.identities().users.is_empty());
     assert_eq!(east.bucket_link("unsent").role, SiteRole::Fenced);
+}
+
+#[test]
+fn a_site_that_rejoins_gives_up_a_default_retention_that_it_has_not_sent() {
+    let (mut east, mut west) = Site::pair();
+    let default = Some(DefaultRetention { mode: LockMode::Compliance, period: Period::Days(1) });
+    east.configure("photos", BucketChange::Versioning(Versioning::Enabled)).unwrap();
+    east.configure("photos", BucketChange::Lock(BucketLock { default })).unwrap();
+    west.change(west.promotion(false)).unwrap();
+    east.adopt(&west.snapshot(), false).unwrap();
+    east.adopt(&west.snapshot(), true).unwrap();
+    assert_eq!(east.bucket("photos").configuration.lock, Some(BucketLock::default()));
 }
 
 #[test]
