@@ -29,6 +29,8 @@ use crate::call::{CallerIdentity, Intent, ObjectName};
 const ONLY_AS_MINIO: &str = "Holdfast deletes contents by force only when it is started under the name minio. Delete \
                              them first, for example with `mc rm --recursive --force --versions`.";
 const LOCKED: &str = "A forced delete is forbidden in a bucket with Object Lock. Delete the versions one by one.";
+/// A batch is sent once its document has this size. Escaped keys can make a whole page too large for one request.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// Deletes `target` and everything below it. `a` includes `a/b`, but not `ab`.
 pub async fn object(steps: &Steps<'_>, target: &ObjectName) -> S3Result<()> {
@@ -179,7 +181,15 @@ impl<'a> Purge<'a> {
                 element(&mut objects, "VersionId", id);
             }
             objects.push_str("</Object>");
+            if objects.len() >= BATCH_BYTES {
+                self.delete_batch(std::mem::take(&mut objects)).await?;
+            }
         }
+        self.delete_batch(objects).await
+    }
+
+    /// Sends DeleteObjects with these `Object` elements.
+    async fn delete_batch(&self, objects: String) -> S3Result<()> {
         if objects.is_empty() {
             return Ok(());
         }
