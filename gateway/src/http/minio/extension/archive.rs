@@ -81,7 +81,7 @@ pub async fn extract(steps: &Steps<'_>, body: ClientBody, permit: Option<&mut Ad
         bytes = stream::iter(chunks.into_iter().map(Ok)).boxed();
     }
     let source = StreamReader::new(bytes.fuse().map_err(io::Error::other));
-    let mut extraction = Extraction { steps, waiting: Vec::new(), stored: 0 };
+    let mut extraction = Extraction { steps, waiting: Vec::new(), stored: 0, skipped: None };
     let extracted = match TarReader::open(source).await {
         Ok(reader) => extraction.run(reader).await,
         Err(error) => Err(unreadable(error)),
@@ -111,6 +111,8 @@ struct Extraction<'a> {
     /// Small files with different keys, which are stored together.
     waiting: Vec<(Parts, Bytes)>,
     stored: u64,
+    /// The error of the first file that was skipped.
+    skipped: Option<S3Error>,
 }
 
 impl Extraction<'_> {
@@ -146,7 +148,9 @@ impl Extraction<'_> {
                 self.waiting.push((head, content.unwrap_or_default()));
             }
         }
-        self.flush().await
+        self.flush().await?;
+        // If every file is refused, the fault is that of the request, such as an unknown encryption key.
+        self.skipped.take().filter(|_| self.stored == 0).map_or(Ok(()), Err)
     }
 
     /// The head of the PutObject for an entry; `None` for the archive's own directory.
@@ -216,10 +220,15 @@ impl Extraction<'_> {
 
     /// A client may ask to skip files that are refused, but never those that a retry could store.
     fn count(&mut self, result: S3Result<Bytes>) -> S3Result<()> {
-        let is_final = |error: &S3Error| error.status_code().is_some_and(|status| matches!(status.as_u16(), 400 | 403));
+        let is_final = |error: &S3Error| {
+            error.status_code().is_some_and(|status| matches!(status.as_u16(), 400 | 403))
+                && error.code().as_str() != "QuotaExceeded"
+        };
         match result {
             Ok(_) => self.stored += 1,
-            Err(error) if is_final(&error) && self.option(ARCHIVE_IGNORE_ERRORS).eq_ignore_ascii_case("true") => {}
+            Err(error) if is_final(&error) && self.option(ARCHIVE_IGNORE_ERRORS).eq_ignore_ascii_case("true") => {
+                self.skipped.get_or_insert(error);
+            }
             Err(error) => return Err(error),
         }
         Ok(())
