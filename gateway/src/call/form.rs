@@ -9,6 +9,11 @@ pub struct LargeFormFile {
     pub max_len: u64,
 }
 
+impl LargeFormFile {
+    /// The line break after the last boundary is optional. Without it, a file exceeds `max_len` by this many bytes.
+    pub const OPTIONAL_END: u64 = 2;
+}
+
 /// Form fields by lower-case name. A repeated field becomes a list, as in policy conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FormFields(BTreeMap<String, String>);

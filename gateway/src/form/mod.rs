@@ -29,7 +29,7 @@ use s3s_multipart::Error;
 use self::file::ReceivedFile;
 use self::policy::SizeRange;
 use crate::auth::{Keyring, slashes};
-use crate::call::{Call, FormFields};
+use crate::call::{Call, FormFields, LargeFormFile};
 
 /// The reason why a form is rejected.
 #[derive(Debug)]
@@ -86,7 +86,8 @@ impl FormValidator {
             let policy = policy::PostPolicy::parse(policy)?;
             sizes = policy.sizes();
             // Other fields may follow the file, so its size is checked again while it is read.
-            let size = if file.min_len() > sizes.most { file.max_len() } else { file.max_len().min(sizes.most) };
+            let may_fit = file.min_len() <= sizes.most && file.max_len() + LargeFormFile::OPTIONAL_END >= sizes.least;
+            let size = if may_fit { file.max_len().max(sizes.least).min(sizes.most) } else { file.max_len() };
             policy.judge(&fields, bucket, size, now_ms)?;
         }
         let plain = plain::NormalizedForm::of(&fields, self.random.as_ref())?;

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use holdfast_gateway_protocol::error_xml::element;
 use holdfast_gateway_protocol::xml::writing;
+use holdfast_gateway_store::BYTES_MAX;
 use http::{HeaderName, HeaderValue, StatusCode, header};
 use s3s::dto::{ETag, PostObjectInput, PostObjectOutput, PutObjectInput, PutObjectOutput};
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result};
@@ -94,13 +95,21 @@ pub async fn object(s3: &S3Service, mut req: S3Request<PostObjectInput>) -> S3Re
     let advise = |mut error: S3Error| {
         // A remote store must be told the length before the first byte.
         if is_large && *error.code() == S3ErrorCode::IncompleteBody {
-            error.set_message("In a remote bucket, a file of more than 1 MiB must be the last field of its form.");
+            error.set_message(
+                "In a remote bucket, a file of more than 1 MiB must be followed only by the last boundary of its form \
+                 and one line break.",
+            );
         }
         error
     };
     let put = match s3.post_remote(&mut req).await.map_err(advise)? {
         Some(put) => put,
-        None => put::object(s3, req.map_input(put_input)).await?,
+        None => {
+            if let Some(len) = req.input.content_length.as_mut().filter(|_| is_large) {
+                *len += (BYTES_MAX as i64 - *len).clamp(0, LargeFormFile::OPTIONAL_END as i64);
+            }
+            put::object(s3, req.map_input(put_input)).await?
+        }
     };
     let mut headers = put.headers;
     for (name, value) in told(&put.output) {
