@@ -9,7 +9,7 @@ import minio as sdk
 from botocore.exceptions import ClientError
 from fixtures import Test, minio
 from minio.commonconfig import SnowballObject
-from stores import ACCESS_KEY, ENCRYPTION_KEY, SECRET_KEY, MinIOMode, file_with, run, until
+from stores import ACCESS_KEY, ENCRYPTION_KEY, SECRET_KEY, MinIOMode, file_with, run, send, until
 
 FORCE = {"x-minio-force-delete": "true"}
 EXTRACT = {"x-amz-meta-snowball-auto-extract": "true"}
@@ -82,6 +82,35 @@ class Extensions(Test):
         self.ours.cli("bucket", "quota", self.bucket, "--objects", "3")
         self.assertIn("QuotaExceeded", self.expect(403, "PUT", "/batch.tar", EXTRACT, archive({"a": b"", "b": b""})))
         self.assertLessEqual(len(keys(self.ours, self.bucket)), 3)
+
+    def test_ignoring_errors_hides_neither_a_wrong_request_nor_a_full_bucket(self):
+        self.create(self.ours)
+        lenient = EXTRACT | {"x-amz-meta-minio-snowball-ignore-errors": "true"}
+        files = archive({name: b"1" for name in "abc"})
+        unknown_key = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "none"}
+        for wrong in {"x-amz-storage-class": "NONE"}, unknown_key:
+            self.assertIn("archive: 0.", self.expect(400, "PUT", "/batch.tar", lenient | wrong, files))
+        self.ours.cli("bucket", "quota", self.bucket, "--objects", "2")
+        self.assertIn("QuotaExceeded", self.expect(403, "PUT", "/batch.tar", lenient, files))
+
+    def test_keys_that_are_long_in_xml_are_deleted_too(self):
+        self.create(self.ours)
+        self.expect(200, "PUT", "/batch.tar", EXTRACT, archive({f"dir/{'&' * 1000}{at}": b"" for at in range(430)}))
+        self.expect(204, "DELETE", "/dir/", FORCE)
+        self.assertEqual(keys(self.ours, self.bucket), [])
+
+    def test_a_form_need_not_end_with_a_line_break(self):
+        self.create(self.ours)
+        for size in 5, 2 << 20:
+            form = self.ours.s3.generate_presigned_post(self.bucket, "k", None, [["content-length-range", size, size]])
+            form = form["fields"]
+            part = '--edge\r\nContent-Disposition: form-data; name="{}"\r\n\r\n{}\r\n'.format
+            for length, status in (size, 204), (size - 1, 400), (size + 1, 400):
+                body = "".join(part(*field) for field in (form | {"file": "x" * length}).items()) + "--edge--"
+                kind = {"content-type": "multipart/form-data; boundary=edge"}
+                response = send(self.ours.port, "POST", f"/{self.bucket}", kind, body.encode())
+                self.assertEqual(response.status, status, response.body)
+            self.assertEqual(self.read("k", self.ours), b"x" * size)
 
     def test_a_user_needs_the_rights_that_minio_asks_for(self):
         self.create(self.ours, {"ann/a": b"1", "bob/a": b"2"})
