@@ -4,7 +4,7 @@ import json
 import subprocess
 
 from fixtures import MC_ALIASES, Test, dropin, holdfast, mc, mc_command, minio
-from relay import Relay
+from relay import Relay, error
 from stores import ACCESS_KEY, ENVIRONMENT, SECRET_KEY, file_with, until
 
 
@@ -27,6 +27,90 @@ class McReplicate(Test):
 
     def wait_for(self, expected):
         until(lambda: self.assertEqual(self.contents(minio), expected))
+
+    def history(self, key):
+        """The data of a key's versions at the destination, oldest first."""
+        listed = minio.s3.list_object_versions(Bucket=self.bucket, Prefix=key).get("Versions", [])
+        return [self.read(key, minio, VersionId=it["VersionId"]) for it in reversed(listed) if it["Key"] == key]
+
+    def wait_for_history(self, key, *expected):
+        until(lambda: self.assertEqual(self.history(key), list(expected)))
+
+    def write(self, key, *bodies):
+        """Writes versions at the source, waits for their copies, and returns their IDs."""
+        before = self.history(key)
+        versions = [self.put(dropin, key, body)["VersionId"] for body in bodies]
+        self.wait_for_history(key, *before, *bodies)
+        return versions
+
+    def remove(self, key, version):
+        dropin.s3.delete_object(Bucket=self.bucket, Key=key, VersionId=version)
+
+    def test_a_removed_version_loses_its_copies_and_nothing_else(self):
+        self.prepare()
+        self.put(minio, "k", b"2")
+        self.allow()
+        mc(*self.add, "--id", "all", "--priority", "1")
+        # mc reads the first rule and writes it back.
+        keeping = "--id", "kept", "--priority", "2", "--replicate", "delete-marker,existing-objects"
+        mc("replicate", "add", f"{self.source}/kept", *self.add[3:], *keeping)
+        rules = [line["rule"] for line in printed("replicate", "ls", self.source)]
+        self.assertEqual([it["ID"] for it in rules if it["DeleteReplication"]["Status"] == "Enabled"], ["all"])
+
+        self.remove("kept", self.write("kept", b"1", b"2")[1])
+        self.wait_for_history("kept", b"1", b"2", b"1")
+
+        first, second, third, fourth = self.write("k", b"1", b"2", b"2", b"4")
+        self.remove("k", second)
+        self.wait_for_history("k", b"2", b"1", b"2", b"4")
+        self.remove("k", fourth)
+        self.wait_for_history("k", b"2", b"1", b"2")
+        marker = dropin.s3.delete_object(Bucket=self.bucket, Key="k")["VersionId"]
+        self.wait_for({"kept": b"1"})
+        self.remove("k", marker)
+        self.wait_for_history("k", b"2", b"1", b"2", b"2")
+        self.remove("k", first)
+        self.remove("k", third)
+        self.wait_for_history("k", b"2")
+
+    def test_a_locked_copy_parks_the_removal(self):
+        self.create(dropin, versioned=True)
+        minio.s3.create_bucket(Bucket=self.bucket, ObjectLockEnabledForBucket=True)
+        self.allow()
+        mc(*self.add)
+        _, second = self.write("k", b"1", b"2")
+        copy = {"Bucket": self.bucket, "Key": "k"}
+        copy["VersionId"] = minio.s3.head_object(**copy)["VersionId"]
+        minio.s3.put_object_legal_hold(**copy, LegalHold={"Status": "ON"})
+        self.remove("k", second)
+        until(lambda: self.assertIn("is locked at the destination", dropin.cli("parked", self.bucket)))
+        self.assertEqual(self.history("k"), [b"1", b"2", b"1"])
+        preview = dropin.cli("replicate", "start", self.bucket, status=1)
+        self.assertIn(f"loses version {copy['VersionId']}", preview)
+        minio.s3.put_object_legal_hold(**copy, LegalHold={"Status": "OFF"})
+        dropin.cli("parked", self.bucket, "--retry")
+        self.wait_for_history("k", b"1", b"1")
+
+    def test_removals_are_cheap_and_survive_a_lost_response(self):
+        self.prepare()
+        lookups, removals = [], []
+
+        def script(request):
+            if "versionId" in request.query and request.command == "HEAD":
+                lookups.append(request.query["versionId"])
+            elif "versionId" in request.query and request.command == "DELETE":
+                removals.append(request.forward())
+                return error(500, "InternalError") if len(removals) == 1 else removals[-1]
+
+        relay = Relay(minio, script)
+        self.allow(relay.url)
+        mc(*self.add[:4], f"{relay.url.replace('//', f'//{ACCESS_KEY}:{SECRET_KEY}@')}/{self.bucket}")
+        bodies = [b"same"] * 20 + [b"last"]
+        for version in self.write("k", *bodies)[:20]:
+            self.remove("k", version)
+        self.wait_for_history("k", b"last")
+        self.assertEqual(len(removals), 20)
+        self.assertLessEqual(len(lookups), 2 * len(bodies))
 
     def test_mc_adds_shows_changes_and_removes_rules(self):
         self.prepare({"old": b"old"})

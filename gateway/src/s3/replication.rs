@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::error::{custom, not_implemented, of_replication, of_route};
-use holdfast_gateway_protocol::xml::stored;
+use holdfast_gateway_protocol::xml::{delete_replication, stored, writing};
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_gateway_sync::replication::rules::{ReplicationRules, minio};
 use holdfast_wire::bucket::Bucket;
@@ -28,7 +28,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use tokio::time::{Instant, timeout};
 
 use super::unconfigured::MissingConfiguration;
-use super::{ResponseStatus, S3Service};
+use super::{ResponseDocument, ResponseStatus, S3Service};
 
 /// How long a request to an object waits for the current record of its bucket.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -78,7 +78,13 @@ pub async fn get(
         (None, _) => return Err(MissingConfiguration::Replication.error()),
     };
     minio::restore(&mut configuration);
-    Ok(S3Response::new(GetBucketReplicationOutput { replication_configuration: Some(configuration) }))
+    let extended = delete_replication::unfold(&stored::write(&configuration)?);
+    let mut response = S3Response::new(GetBucketReplicationOutput { replication_configuration: Some(configuration) });
+    if let Some(document) = extended {
+        let document = format!(r#"<?xml version="1.0" encoding="UTF-8"?>{document}"#);
+        response.extensions.insert(ResponseDocument(writing::finished(document.as_bytes())));
+    }
+    Ok(response)
 }
 
 pub async fn put(

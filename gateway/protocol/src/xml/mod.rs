@@ -7,6 +7,7 @@
 //!  bytes ─▶ encoding: text ─▶ shape: limits ─▶ reading: elements and text, each known to the schema ─▶ s3s
 //! ```
 
+pub mod delete_replication;
 pub mod encoding;
 pub mod malformed;
 pub mod reading;
@@ -48,7 +49,7 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
             let text = encoding::of_xml(document).map_err(|error| unreadable("MalformedXML", &error))?;
             shape::check(&text, BodyLimit::of(operation).elements).map_err(exceeded)?;
             let plain = match reading::plain(&text, known) {
-                Ok(plain) if operation == Operation::PutBucketReplication => without_delete_replication(&plain),
+                Ok(plain) if operation == Operation::PutBucketReplication => delete_replication::fold(&plain),
                 // s3s would allocate hundreds of bytes for each empty part, before the caller is authorized.
                 Ok(plain)
                     if operation == Operation::CompleteMultipartUpload
@@ -66,26 +67,6 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
         }
         None => Err(GuardRefusal::not_implemented(RefusalCause::Document).with("Operation", operation.name())),
     }
-}
-
-/// Removes MinIO's `DeleteReplication` from a normalized document. MinIO's clients always send the element, and s3s
-/// does not know it. It may be enabled only for a target of `mc replicate add`, whose default that is.
-fn without_delete_replication(plain: &str) -> Result<String, reading::XmlReadError> {
-    let is_of_mc = plain.contains("<Bucket>arn:minio:replication:");
-    let mut pieces = plain.split("<DeleteReplication>");
-    let mut kept = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let (inner, rest) = piece.split_once("</DeleteReplication>").ok_or(reading::XmlReadError::Malformed)?;
-        let is_accepted = match inner.trim() {
-            "" | "<Status></Status>" | "<Status>Disabled</Status>" => true,
-            other => is_of_mc && other == "<Status>Enabled</Status>",
-        };
-        if !is_accepted {
-            return Err(reading::XmlReadError::Unknown("Rule/DeleteReplication".to_owned()));
-        }
-        kept.push_str(rest);
-    }
-    Ok(kept)
 }
 
 /// The text of a document, as far as its encoding is known.

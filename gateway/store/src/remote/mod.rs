@@ -24,6 +24,7 @@ mod sign;
 mod sink;
 pub mod store;
 pub mod upload;
+mod versions;
 mod walk;
 
 pub use self::exchange::{RemoteResponse, RequestPayload};

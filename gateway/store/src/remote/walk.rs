@@ -83,7 +83,17 @@ impl<'a> ListScope<'a> {
     }
 
     /// Lists the entries of one key. `limit` is the size of the first page.
-    pub async fn entries(self, key: &str, mut limit: u32) -> Result<Vec<RemoteListEntry>, RemoteRequestError> {
+    pub async fn entries(self, key: &str, limit: u32) -> Result<Vec<RemoteListEntry>, RemoteRequestError> {
+        Ok(self.entries_within(key, limit, usize::MAX).await?.unwrap_or_default())
+    }
+
+    /// Like [`entries`](Self::entries); `None` if they do not end within this many pages.
+    pub async fn entries_within(
+        self,
+        key: &str,
+        mut limit: u32,
+        mut pages: usize,
+    ) -> Result<Option<Vec<RemoteListEntry>>, RemoteRequestError> {
         // In byte order, a key comes first among those that start with it. In a directory, its siblings may precede it.
         let by_directory = self.store.lists_by_directory() && !key.ends_with('/');
         let end = if by_directory { format!("{key}/") } else { key.to_owned() };
@@ -97,9 +107,12 @@ impl<'a> ListScope<'a> {
             if passed {
                 break;
             }
-            limit = MANY;
+            (limit, pages) = (MANY, pages.saturating_sub(1));
+            if pages == 0 && walk.next.is_some() {
+                return Ok(None);
+            }
         }
-        Ok(entries)
+        Ok(Some(entries))
     }
 }
 

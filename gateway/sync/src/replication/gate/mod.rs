@@ -22,6 +22,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::feed::{Change, PAGE_MAX};
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
+use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::Summary;
 use holdfast_wire::placement::{self, HashRange};
 use holdfast_wire::replication::{ListedRecord, RecordPage, ReplicationLink};
@@ -41,6 +42,9 @@ const CONSENT_WITHIN_MS: u64 = 3000;
 
 const NOT_OLDER: &str = "the destination has an object that may be newer; `holdfast replicate start BUCKET` names such \
                          objects, and replaces them with --yes";
+
+pub const COPY_LOCKED: &str = "the copy of a removed version is locked at the destination; it is removed when its \
+                               retention has ended and it has no legal hold";
 
 const PROOF_NOT_REACHED: &str = "sending would replace something at the other side, and the change that allows it may be \
                                  further back in a long backlog; this is retried automatically";
@@ -149,6 +153,22 @@ impl Replicator {
             Err(ReplicationError::Unsendable(PROOF_NOT_REACHED))
         } else {
             Err(ReplicationError::Unsendable(NOT_OLDER))
+        }
+    }
+
+    /// Fails unless a version of an ordinary bucket, which has this lock, may be removed for good.
+    pub(super) fn clear_removal(
+        &self,
+        change: &Change,
+        loss: &Loss,
+        lock: &ObjectLock,
+    ) -> Result<(), ReplicationError> {
+        if !loss.is_proven_by(Proof::Change(change)) {
+            Err(ReplicationError::Unsendable(NOT_OLDER))
+        } else if lock.holds(self.now_ms(), false) {
+            Err(ReplicationError::Unsendable(COPY_LOCKED))
+        } else {
+            Ok(())
         }
     }
 

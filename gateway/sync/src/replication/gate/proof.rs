@@ -28,6 +28,9 @@ pub enum Loss {
         /// When it was written, by the store's clock.
         modified_ms: u64,
     },
+    /// A version of an ordinary bucket is removed for good. This bucket of this cluster has copied it from the version
+    /// with this sequence number and ETag.
+    Copy { source: Seq, etag: String },
 }
 
 /// A reason why a loss is intended.
@@ -76,7 +79,7 @@ impl Loss {
     pub fn summary(&self) -> Option<&Summary> {
         match self {
             Self::Version(summary) | Self::Lock(summary, _) => Some(summary),
-            Self::Object { .. } => None,
+            Self::Object { .. } | Self::Copy { .. } => None,
         }
     }
 
@@ -94,6 +97,7 @@ impl Loss {
             (Self::Object { modified_ms, .. }, Proof::Named { until_ms }) => *modified_ms <= until_ms,
             (Self::Version(_) | Self::Lock(..), Proof::Replacement(_) | Proof::Named { .. }) => false,
             (Self::Object { .. }, Proof::Repair { .. }) => false,
+            (Self::Copy { .. }, Proof::Replacement(_) | Proof::Repair { .. } | Proof::Named { .. }) => false,
         }
     }
 
@@ -126,6 +130,9 @@ impl Loss {
                 precedes(*seq, change) && (writes || removes && reaches)
             }
             Self::Object { source: None, modified_ms } => (writes || removes) && *modified_ms <= change.time_ms,
+            Self::Copy { source, etag } => {
+                kind == Removed && named == VersionId::Of(*source) && change.etag == *etag && precedes(*source, change)
+            }
         }
     }
 }
@@ -188,6 +195,20 @@ mod tests {
         assert!(!is_caused(&loss, ChangeKind::Removed, 900, Some(version(4).version())));
         let other_write = Loss::Version(Summary { etag: "other".to_owned(), ..version(5) });
         assert!(!is_caused(&other_write, ChangeKind::Removed, 900, id));
+    }
+
+    #[test]
+    fn only_a_clients_removal_of_that_very_version_proves_that_its_copy_may_go() {
+        let (source, id) = (version(5).seq, Some(VersionId::Of(version(5).seq)));
+        let loss = Loss::Copy { source, etag: String::new() };
+        assert!(is_caused(&loss, ChangeKind::Removed, 9, id));
+        assert!(!is_caused(&loss, ChangeKind::Expired, 9, id) && !is_caused(&loss, ChangeKind::Removed, 4, id));
+        for other in [None, Some(VersionId::Null), Some(VersionId::Of(version(6).seq))] {
+            assert!(!is_caused(&loss, ChangeKind::Removed, 9, other), "{other:?}");
+        }
+        assert!(!is_caused(&Loss::Copy { source, etag: "other".to_owned() }, ChangeKind::Removed, 9, id));
+        assert!(!loss.is_proven_by(Proof::Named { until_ms: u64::MAX }));
+        assert!(!loss.is_proven_by(Proof::Replacement(&version(9))));
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use holdfast_gateway_protocol::document::tags;
 use holdfast_gateway_protocol::document_limits::{KMS_KEY_ID_BYTES, RULE_ID_CHARS, RULE_PREFIX_BYTES, RULES};
 use holdfast_gateway_protocol::error::not_implemented;
+use holdfast_gateway_protocol::xml::delete_replication;
 use holdfast_gateway_store::STORAGE_CLASSES;
 use s3s::dto::{Destination, ReplicationConfiguration, ReplicationRule, ReplicationRuleFilter, Tag};
 use s3s::{S3Error, S3Result, s3_error};
@@ -114,6 +115,7 @@ fn rule(given: ReplicationRule) -> S3Result<SelectionRule> {
         prefix,
         tags,
         delete_markers,
+        delete_versions: given.destination.account.as_deref() == Some(delete_replication::ACCOUNT),
         existing_objects: status(existing)?.unwrap_or(true),
         storage_class: storage_class(&given.destination)?,
         kms_objects,

@@ -95,6 +95,7 @@ mod tests {
         let document = stored::write(&configuration).unwrap();
         let rules = ReplicationRules::parse(&document).unwrap();
         assert!(rules.destination() == "copy" && rules.takes_everything() && rules.rules[0].kms_objects);
+        assert!(rules.removes_versions("a"));
         assert_eq!(shown_arn(Some(&document), "copy"), arn);
         assert_eq!(shown_arn(Some(&ReplicationRules::everything("copy")), "copy"), "arn:aws:s3:::copy");
     }

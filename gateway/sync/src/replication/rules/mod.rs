@@ -35,6 +35,8 @@ pub struct SelectionRule {
     tags: Vec<(String, String)>,
     /// `None` in a rule of the first schema version, which has no such element.
     delete_markers: Option<bool>,
+    /// MinIO's `DeleteReplication`.
+    delete_versions: bool,
     existing_objects: bool,
     /// The storage class of the copies; `None` keeps that of each object.
     pub storage_class: Option<String>,
@@ -130,6 +132,14 @@ impl ReplicationRules {
     /// Whether a client's delete of this key is sent. A delete marker has no tags.
     pub fn deletes(&self, key: &str) -> bool {
         self.rule_for(key, &[]).is_some_and(|rule| rule.delete_markers == Some(true))
+    }
+
+    /// Whether a client's removal of a version of this key is sent. That version's tags are no longer known, so every
+    /// rule that could have been the matching one must say so.
+    pub fn removes_versions(&self, key: &str) -> bool {
+        let last = self.with_prefix_of(key).position(|rule| rule.tags.is_empty());
+        let mut possible = self.with_prefix_of(key).take(last.map_or(usize::MAX, |at| at + 1)).peekable();
+        possible.peek().is_some() && possible.all(|rule| rule.delete_versions)
     }
 
     fn with_prefix_of(&self, key: &str) -> impl Iterator<Item = &SelectionRule> {

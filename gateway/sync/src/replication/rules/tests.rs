@@ -17,6 +17,12 @@ pub fn parsed(rules: &str) -> ReplicationRules {
     ReplicationRules::parse(&configuration(rules)).unwrap()
 }
 
+/// The rule with an enabled `DeleteReplication`, as it is stored.
+pub fn removing(rule: &str) -> String {
+    let account = holdfast_gateway_protocol::xml::delete_replication::ACCOUNT;
+    rule.replace("</Destination>", &format!("<Account>{account}</Account></Destination>"))
+}
+
 pub fn change(kind: ChangeKind, key: &str, index: u64, version: Option<VersionId>) -> Change {
     let (id, key) = (ChangeId { index, number: 0 }, key.parse().unwrap());
     Change {
@@ -67,6 +73,26 @@ fn lifecycle_and_acl_changes_are_never_taken_and_deletes_only_on_request() {
         assert_eq!(taken(&without, "a", None), [Put]);
         assert_eq!(taken(&without, "a", Some(VersionId::Null)), [Put, Removed]);
     }
+}
+
+#[test]
+fn versions_are_removed_only_if_every_rule_that_could_match_says_so() {
+    let (all, tagged) = (|priority| rule(priority, "", "Enabled", ""), |priority| rule(priority, TAG, "Disabled", ""));
+    for (rules, expected) in [
+        (all(1), false),
+        (all(1).replace("</Bucket>", "</Bucket><Account>123456789012</Account>"), false),
+        (removing(&all(1)), true),
+        (removing(&all(1)).replacen("Enabled", "Disabled", 1), false),
+        (removing(&rule(1, "<Prefix>b</Prefix>", "Enabled", "")), false),
+        (removing(&tagged(1)), true),
+        ([removing(&all(2)), tagged(1)].concat(), true),
+        ([removing(&all(1)), tagged(2)].concat(), false),
+        ([removing(&all(1)), all(2)].concat(), false),
+        ([all(1), removing(&tagged(2))].concat(), false),
+    ] {
+        assert_eq!(parsed(&rules).removes_versions("a"), expected, "{rules}");
+    }
+    assert!(!ReplicationRules::parse(&ReplicationRules::everything("copy")).unwrap().removes_versions("a"));
 }
 
 #[test]

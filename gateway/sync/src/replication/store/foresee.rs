@@ -3,9 +3,9 @@
 use holdfast_gateway_store::ObjectHead;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{Change, ChangeKind};
-use holdfast_wire::id::{ObjectKey, VersionId};
+use holdfast_wire::id::ObjectKey;
 use holdfast_wire::object::Object;
-use holdfast_wire::replication::ReplicationLink;
+use holdfast_wire::replication::{KeyView, ReplicationLink};
 
 use super::mark::{self, CopyRelation};
 use super::plan::{self, StoreStep};
@@ -47,10 +47,41 @@ impl Replicator {
         link: &ReplicationLink,
         rules: &ReplicationRules,
         change: &Change,
+    ) -> Result<Vec<ForeseenEffect>, ReplicationError> {
+        let view = self.view_for(bucket, change).await?;
+        let mut effects = Vec::from_iter(self.foresee_step(bucket, link, rules, change, &view).await?);
+        if plan::removes_copies(change, &view, rules) {
+            let removal = |what: String, modified_ms: u64| ForeseenEffect {
+                key: change.key.clone(),
+                kind: EffectKind::Destroys,
+                what,
+                modified_ms,
+            };
+            let lost = |name: &str| format!("loses {name} for good, by a removal that has not been sent yet");
+            match Box::pin(self.removed_copies(bucket, &link.other, rules, change)).await {
+                // What stops the search now may have ended when the change is sent.
+                Err(ReplicationError::Unsendable(_)) => effects.push(removal(lost("any copy of a removed version"), 0)),
+                copies => {
+                    for copy in copies? {
+                        effects
+                            .push(removal(lost(&format!("version {}", copy.id)), copy.head.object.summary.modified_ms));
+                    }
+                }
+            }
+        }
+        Ok(effects)
+    }
+
+    async fn foresee_step(
+        &self,
+        bucket: &Bucket,
+        link: &ReplicationLink,
+        rules: &ReplicationRules,
+        change: &Change,
+        view: &KeyView,
     ) -> Result<Option<ForeseenEffect>, ReplicationError> {
         let (key, proof) = (&change.key, Some(Proof::Change(change)));
-        let view = self.router().key_view(bucket, key, &[change.version.unwrap_or(VersionId::Null)]).await?;
-        let Some(step) = plan::step(change, &view, rules, link) else { return Ok(None) };
+        let Some(step) = plan::step(change, view, rules, link) else { return Ok(None) };
         Ok(match (step, self.current_in_store(link, key).await?) {
             (StoreStep::Delete, None) => None,
             (StoreStep::Delete, Some(there)) => {

@@ -96,6 +96,14 @@ pub fn loss_of(site: SiteId, there: &ObjectHead) -> Loss {
     Loss::Object { source, modified_ms: there.object.summary.modified_ms }
 }
 
+/// What is lost if a version of the destination is removed; `None` unless it is an unmodified copy that `site` has made.
+pub fn loss_of_version(site: SiteId, there: &ObjectHead) -> Option<Loss> {
+    let mark = SourceMark::on(there).filter(|mark| mark.site == site)?;
+    let mut source = there.clone();
+    mark.etag.clone_into(&mut source.object.summary.etag);
+    may_have_same_data(&source, there).then(|| Loss::Copy { source: mark.seq, etag: mark.etag.to_owned() })
+}
+
 /// Whether a local object is one of this bucket's own copies that has been written back to it.
 pub fn has_returned(site: SiteId, here: &ObjectHead) -> bool {
     SourceMark::valid_on(here).is_some_and(|mark| mark.site == site)
@@ -181,6 +189,20 @@ mod tests {
         let mut edited = copy(SITE, &old);
         edited.object.summary.etag = "b".repeat(32);
         assert_eq!(relation(SITE, &old, &edited), CopyRelation::Other);
+    }
+
+    #[test]
+    fn only_an_unmodified_copy_of_this_site_can_be_removed() {
+        let here = version(1, "a");
+        let loss = Loss::Copy { source: here.object.summary.seq, etag: "a".repeat(32) };
+        assert_eq!(loss_of_version(SITE, &copy(SITE, &here)), Some(loss.clone()));
+        assert_eq!(loss_of_version(OTHER, &copy(SITE, &here)), None, "after a restore");
+        assert_eq!(loss_of_version(SITE, &here), None, "an equal object without a mark");
+        let mut there = copy(SITE, &here);
+        there.object.summary.etag = "b".repeat(32);
+        assert_eq!(loss_of_version(SITE, &there), None, "the mark was kept on other data");
+        there.encryption = ServerEncryption::Kms;
+        assert_eq!(loss_of_version(SITE, &there), Some(loss));
     }
 
     #[test]

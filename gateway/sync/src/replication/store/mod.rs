@@ -6,13 +6,14 @@
 //! ```
 //!
 //! A key's changes arrive in order, and each sends only its own version. The last one therefore leaves the same
-//! object current on both sides.
+//! object current on both sides. A rule can also ask for the [`removal`] of the copies of a removed version.
 
 mod compare;
 mod drift;
 mod foresee;
 mod mark;
 mod plan;
+mod removal;
 mod source;
 
 use holdfast_gateway_store::remote::request::has_dot_segments;
@@ -24,14 +25,16 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{Change, ChangeKind};
 use holdfast_wire::id::VersionId;
 use holdfast_wire::remote::RemoteBucket;
-use holdfast_wire::replication::ReplicationLink;
+use holdfast_wire::replication::{KeyView, ReplicationLink};
 use tokio_util::sync::CancellationToken;
 
 pub use self::compare::StoreComparison;
 use self::drift::AttributeDrift;
 use self::mark::CopyRelation;
 use self::plan::{StoreStep, UploadPolicy};
+pub use self::removal::KnownMarks;
 use self::source::ViewedVersion;
+use super::gate::COPY_LOCKED;
 use super::rules::ReplicationRules;
 use super::{ReplicationError, Replicator};
 
@@ -48,9 +51,35 @@ impl Replicator {
         rules: &ReplicationRules,
         change: &Change,
     ) -> Result<Option<u64>, ReplicationError> {
-        let (key, named, mut rereads) = (change.key.as_str(), [change.version.unwrap_or(VersionId::Null)], 0);
+        let view = self.view_for(bucket, change).await?;
+        if !plan::removes_copies(change, &view, rules) {
+            return self.send_step(bucket, link, rules, change, view).await;
+        }
+        // The removal comes first, because it usually uncovers the right copy. A locked copy is covered meanwhile.
+        let removed = match Box::pin(self.remove_copies(bucket, &link.other, rules, change)).await {
+            Err(error) if !matches!(error, ReplicationError::Unsendable(COPY_LOCKED)) => return Err(error),
+            removed => removed,
+        };
+        let sent = self.send_step(bucket, link, rules, change, view).await?;
+        removed.map(|()| sent.or(Some(0)))
+    }
+
+    /// Reads a change's key with its version, or the `null` version if it has none.
+    async fn view_for(&self, bucket: &Bucket, change: &Change) -> Result<KeyView, ReplicationError> {
+        Ok(self.router().key_view(bucket, &change.key, &[change.version.unwrap_or(VersionId::Null)]).await?)
+    }
+
+    /// Brings the destination's current object in line with a change.
+    async fn send_step(
+        &self,
+        bucket: &Bucket,
+        link: &ReplicationLink,
+        rules: &ReplicationRules,
+        change: &Change,
+        mut view: KeyView,
+    ) -> Result<Option<u64>, ReplicationError> {
+        let (key, mut rereads) = (change.key.as_str(), 0);
         loop {
-            let view = self.router().key_view(bucket, &change.key, &named).await?;
             let sent = match plan::step(change, &view, rules, link) {
                 None => return Ok(None),
                 Some(StoreStep::Delete) => {
@@ -66,6 +95,7 @@ impl Replicator {
                 Err(ReplicationError::Store(StoreError::Replaced)) if rereads < REREADS_MAX => rereads += 1,
                 sent => return sent.map(Some),
             }
+            view = self.view_for(bucket, change).await?;
         }
     }
 

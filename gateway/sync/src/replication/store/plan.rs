@@ -80,6 +80,14 @@ pub fn step<'a>(
     Some(StoreStep::Version { object, rule, upload: if is_selected { upload } else { UploadPolicy::Never } })
 }
 
+/// Whether the change also removes the copies of its version. No mark names a delete marker, which has no ETag, or says
+/// that its version was the `null` version.
+pub fn removes_copies(change: &Change, view: &KeyView, rules: &ReplicationRules) -> bool {
+    let is_named = matches!(change.version, Some(VersionId::Of(_))) && !change.etag.is_empty();
+    let is_gone = view.named.first().is_some_and(|(_, object)| object.is_none());
+    change.kind == ChangeKind::Removed && is_named && is_gone && rules.removes_versions(change.key.as_str())
+}
+
 /// Whether a version was written after a change, so that its own change follows. Migrated versions have no position
 /// in a shard's log, and precede all changes.
 fn is_after(version: &Summary, change: &Change) -> bool {
@@ -101,7 +109,7 @@ mod tests {
     use holdfast_wire::replication::ReadPoint;
 
     use super::*;
-    use crate::replication::rules::tests::{NEW_ONLY, TAG, change, parsed};
+    use crate::replication::rules::tests::{NEW_ONLY, TAG, change, parsed, removing};
 
     fn seq(index: u64) -> Seq {
         Seq { group: GroupId(1), index }
@@ -188,6 +196,23 @@ mod tests {
         assert_eq!(planned(ChangeKind::Removed, Some(VersionId::Null), &[version(10)]), "10 UnlessCurrent");
         assert_eq!(planned(ChangeKind::Removed, id(20), &[version(10), version(30)]), "nothing");
         assert_eq!(planned(ChangeKind::Removed, Some(VersionId::Null), &[version(60)]), "nothing");
+    }
+
+    #[test]
+    fn copies_are_removed_only_for_a_clients_removal_of_a_version_with_an_id() {
+        let removes = |rules: &str, kind, version: Option<VersionId>, etag: &str, left: Option<Object>| {
+            let named = vec![(version.unwrap_or(VersionId::Null), left)];
+            let view = KeyView { as_of: ReadPoint::default(), newest: None, named, previous: Default::default() };
+            removes_copies(&Change { etag: etag.to_owned(), ..change(kind, "k", 50, version) }, &view, &parsed(rules))
+        };
+        let keeping = rule(1, "", "Enabled", "");
+        let rules = removing(&keeping);
+        assert!(removes(&rules, ChangeKind::Removed, id(10), "e", None));
+        assert!(!removes(&keeping, ChangeKind::Removed, id(10), "e", None));
+        assert!(!removes(&rules, ChangeKind::Expired, id(10), "e", None));
+        assert!(!removes(&rules, ChangeKind::Removed, id(10), "", None));
+        assert!(!removes(&rules, ChangeKind::Removed, Some(VersionId::Null), "e", None));
+        assert!(!removes(&rules, ChangeKind::Removed, id(10), "e", Some(version(10))));
     }
 
     #[test]
