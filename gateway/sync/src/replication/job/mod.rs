@@ -37,8 +37,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// which keep the job also store the latest report.
 const PASS_WAIT: Duration = Duration::from_millis(1500);
 
-/// One poll starts this many jobs, or a quarter of those that wait if that is more.
-const STARTS_MIN: usize = 16;
+/// The number of passes, and of jobs that only report, up to which a poll starts more than one.
+const PASSES_MAX: usize = 16;
+const REPORTS_MAX: usize = 32;
 
 /// The time from the end of one pass to the start of the weekly one, in milliseconds.
 const WEEK_MS: u64 = 7 * 24 * 60 * 60 * 1000;
@@ -206,13 +207,16 @@ impl Job for ReplicationJob {
     }
 }
 
-/// Keeps the jobs that have a worker, and those that have waited longest. The buckets of a site become due together,
-/// and would otherwise load the root group in bursts for good.
+/// Keeps the jobs that have a worker, and as many of those that have waited longest as there is room for. The buckets of
+/// a site become due together, and would overload the root group. One always starts, because a pass can take days.
 fn spread(due: Vec<ReplicationProgress>) -> Vec<ReplicationProgress> {
     let (mut kept, mut waiting): (Vec<_>, Vec<_>) = due.into_iter().partition(|progress| progress.worker.is_some());
     waiting.sort_by_key(|progress| progress.due_ms);
-    waiting.truncate(STARTS_MIN.max(waiting.len() / 4));
-    kept.append(&mut waiting);
+    for (has_pass, limit) in [(true, PASSES_MAX), (false, REPORTS_MAX)] {
+        let is_of_kind = |progress: &&ReplicationProgress| progress.pass.is_some() == has_pass;
+        let room = limit.saturating_sub(kept.iter().filter(is_of_kind).count()).max(1);
+        kept.extend(waiting.iter().filter(is_of_kind).take(room).cloned());
+    }
     kept
 }
 
@@ -230,15 +234,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_poll_starts_a_share_of_the_jobs_that_have_waited_longest() {
-        let started = |count: u64| {
-            let idle = ReplicationProgress::new(&bucket(), 0);
-            let job = |due_ms| ReplicationProgress { due_ms, worker: (due_ms == count).then_some(1), ..idle.clone() };
-            spread((0..=count).rev().map(job).collect()).iter().map(|job| job.due_ms).collect::<Vec<u64>>()
+    fn a_poll_starts_the_jobs_that_have_waited_longest_and_have_room() {
+        let jobs = |count: u64, worker: Option<u64>, has_pass: bool| -> Vec<ReplicationProgress> {
+            let pass = has_pass.then(|| ReplicationPass::new(PassCause::Start, 1, 0, 0));
+            let model = ReplicationProgress { worker, pass, ..ReplicationProgress::new(&bucket(), 0) };
+            (0..count).rev().map(|due_ms| ReplicationProgress { due_ms, ..model.clone() }).collect()
         };
-        assert_eq!(started(3), [3, 0, 1, 2]);
-        assert_eq!(started(40), Vec::from_iter([40].into_iter().chain(0..16)));
-        assert_eq!(started(1000).len(), 251);
+        let started = |due: Vec<ReplicationProgress>| -> Vec<u64> {
+            spread(due).iter().filter(|job| job.worker.is_none()).map(|job| job.due_ms).collect()
+        };
+        assert_eq!(started(jobs(1000, None, true)), Vec::from_iter(0..16));
+        assert_eq!(started([jobs(30, Some(1), false), jobs(9, None, false)].concat()), [0, 1]);
+        let busy = [jobs(20, Some(1), true), jobs(9, None, true), jobs(3, None, false)].concat();
+        assert_eq!(started(busy), [0, 0, 1, 2], "long passes hold back neither reports nor all other passes");
     }
 
     #[test]
