@@ -6,6 +6,9 @@ import os
 import tarfile
 
 import minio as sdk
+from botocore.auth import S3SigV4QueryAuth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 from fixtures import Test, minio
 from minio.commonconfig import SnowballObject
@@ -92,6 +95,25 @@ class Extensions(Test):
             self.assertIn("archive: 0.", self.expect(400, "PUT", "/batch.tar", lenient | wrong, files))
         self.ours.cli("bucket", "quota", self.bucket, "--objects", "2")
         self.assertIn("QuotaExceeded", self.expect(403, "PUT", "/batch.tar", lenient, files))
+
+    def test_an_open_archive_stores_nothing_after_its_sender_is_disabled(self):
+        self.create(self.ours)
+        self.mc("admin", "user", "add", "root", "ann", "ann-secret")
+        self.mc("admin", "policy", "attach", "root", "readwrite", "--user", "ann")
+        first, rest = archive({"before": os.urandom(1 << 20)})[: (1 << 20) + 512], archive({"after": b"1"})
+        headers = EXTRACT | {"x-amz-meta-minio-snowball-ignore-errors": "true"}
+        request = AWSRequest("PUT", f"{self.ours.url}/{self.bucket}/batch.tar", headers)
+        S3SigV4QueryAuth(Credentials("ann", "ann-secret"), "s3", "us-east-1").add_auth(request)
+
+        def body():
+            yield first
+            until(lambda: keys(self.ours, self.bucket) == ["before"])
+            self.mc("admin", "user", "disable", "root", "ann")
+            yield rest
+
+        headers["content-length"] = len(first + rest)
+        response = send(self.ours.port, "PUT", request.url.removeprefix(self.ours.url), headers, body())
+        self.assertEqual((response.status, keys(self.ours, self.bucket)), (403, ["before"]), response.body)
 
     def test_keys_that_are_long_in_xml_are_deleted_too(self):
         self.create(self.ours)

@@ -23,7 +23,7 @@ use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-pub use self::standing::{FeedGrant, StandingAccess};
+pub use self::standing::{FeedGrant, StandingAccess, StandingCaller};
 use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};
 use super::facts::CallerContext;
 use super::keyring::Keyring;

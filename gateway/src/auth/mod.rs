@@ -20,7 +20,7 @@ pub(crate) mod slashes;
 pub(crate) mod superseded;
 mod upload;
 
-pub use self::access::{AccessChecker, FeedGrant, StandingAccess};
+pub use self::access::{AccessChecker, FeedGrant, StandingAccess, StandingCaller};
 pub use self::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 pub use self::keyring::{IdentitySource, Keyring, SecretProvider};
 pub use self::keys::{KeyError, RootKey};

@@ -10,6 +10,7 @@ use holdfast_wire::object::Upload;
 use s3s::{S3Result, s3_error};
 
 use super::{AccessChecker, denied, reject, token};
+use crate::auth::Keyring;
 use crate::auth::authorize::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::auth::directory::Fingerprint;
 use crate::auth::facts::CallerContext;
@@ -19,11 +20,34 @@ use crate::call::{Call, CallerIdentity, Params};
 /// Whoever may configure notifications can have the names and addresses of writers sent to a target anyway.
 const SEE_WRITERS: &str = "s3:PutBucketNotification";
 
+/// The caller of a long request, tied to the secret key with which it began.
+pub struct StandingCaller {
+    keyring: Arc<Keyring>,
+    secret: Option<Fingerprint>,
+}
+
+impl StandingCaller {
+    pub fn of(checker: &AccessChecker, call: &Call) -> Self {
+        let secret = call.who().and_then(CallerIdentity::access_key).and_then(|key| checker.keyring.mark(key));
+        Self { keyring: checker.keyring.clone(), secret }
+    }
+
+    /// The caller with its current policies. Fails once its key or session no longer works.
+    pub async fn identify(&self, call: &Call) -> S3Result<CallerIdentity> {
+        let Some(key) = call.who().and_then(CallerIdentity::access_key) else {
+            return Ok(CallerIdentity::Anonymous);
+        };
+        let who = self.keyring.identify(key, token(&call.head.headers, &call.head.uri).as_deref()).await?;
+        // The secret was replaced or re-encrypted. The signature of the client's next request shows which.
+        if self.keyring.mark(key) == self.secret { Ok(who) } else { Err(slow_down()) }
+    }
+}
+
 /// The access of an authorized request, tied to the secret key and the bucket with which it began.
 pub struct StandingAccess {
     checker: AccessChecker,
     call: Arc<Call>,
-    secret: Option<Fingerprint>,
+    caller: StandingCaller,
     /// `None` during the first check.
     bucket: Option<BucketId>,
 }
@@ -40,8 +64,7 @@ pub struct FeedGrant {
 
 impl StandingAccess {
     pub async fn open(checker: AccessChecker, call: Arc<Call>) -> S3Result<(Self, FeedGrant)> {
-        let secret = call.who().and_then(CallerIdentity::access_key).and_then(|key| checker.keyring.mark(key));
-        let access = Self { checker, call, secret, bucket: None };
+        let access = Self { caller: StandingCaller::of(&checker, &call), checker, call, bucket: None };
         let grant = access.check().await?;
         Ok((Self { bucket: Some(grant.bucket.id), ..access }, grant))
     }
@@ -98,16 +121,12 @@ impl StandingAccess {
     }
 
     async fn identify(&self) -> S3Result<CallerIdentity> {
-        let (keyring, head) = (&self.checker.keyring, &self.call.head);
-        let Some(key) = self.call.who().and_then(CallerIdentity::access_key) else {
-            return Ok(CallerIdentity::Anonymous);
-        };
-        if head.expires_ms().is_some_and(|expires_ms| expires_ms < keyring.now_ms()) {
+        let is_signed = self.call.who().and_then(CallerIdentity::access_key).is_some();
+        let now_ms = self.checker.keyring.now_ms();
+        if is_signed && self.call.head.expires_ms().is_some_and(|expires_ms| expires_ms < now_ms) {
             return Err(denied("Request has expired"));
         }
-        let who = keyring.identify(key, token(&head.headers, &head.uri).as_deref()).await?;
-        // The secret was replaced or re-encrypted. The signature of the client's next request shows which.
-        if keyring.mark(key) == self.secret { Ok(who) } else { Err(slow_down()) }
+        self.caller.identify(&self.call).await
     }
 }
 

@@ -149,8 +149,13 @@ impl Extraction<'_> {
             }
         }
         self.flush().await?;
-        // If every file is refused, the fault is that of the request, such as an unknown encryption key.
-        self.skipped.take().filter(|_| self.stored == 0).map_or(Ok(()), Err)
+        match self.skipped.take() {
+            None => Ok(()),
+            // The fault is that of the request, such as an unknown encryption key.
+            Some(error) if self.stored == 0 => Err(error),
+            // Files must not count as skipped because the caller's key or session has ended.
+            Some(_) => self.steps.identify().await.map(drop),
+        }
     }
 
     /// The head of the PutObject for an entry; `None` for the archive's own directory.

@@ -20,6 +20,7 @@ use http::{HeaderValue, Response, StatusCode, header};
 use s3s::S3Result;
 
 use self::steps::Steps;
+use crate::auth::StandingCaller;
 use crate::call::Call;
 use crate::front::Client;
 use crate::http::body::ResponseContent;
@@ -35,7 +36,8 @@ pub async fn respond(
     completion: &mut Completion,
 ) -> S3Result<Response<ResponseContent>> {
     let target = &call.permit()?.intent().target;
-    let steps = Steps { shared: &completion.shared, client, call, bucket: &target.bucket };
+    let caller = StandingCaller::of(&completion.shared.access, call);
+    let steps = Steps { shared: &completion.shared, client, call, caller, bucket: &target.bucket };
     let mut response = Response::new(ResponseContent::Whole(Bytes::new()));
     match extension {
         MinioExtension::ExtractArchive => {

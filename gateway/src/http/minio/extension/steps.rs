@@ -12,7 +12,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, header};
 use s3s::{Body, S3Error, S3ErrorCode, S3Result, s3_error};
 
-use crate::auth::sign;
+use crate::auth::{StandingCaller, sign};
 use crate::call::{Call, CallerIdentity, Intent, SignedHead};
 use crate::front::Client;
 use crate::guard;
@@ -36,6 +36,7 @@ pub struct Steps<'a> {
     pub shared: &'a Arc<GatewayShared>,
     pub client: &'a Client,
     pub call: &'a Call,
+    pub caller: StandingCaller,
     pub bucket: &'a str,
 }
 
@@ -60,8 +61,9 @@ impl Steps<'_> {
     /// Makes a request as the caller, and returns the body of its response. It is authorized, counted and logged like
     /// any other.
     pub async fn send(&self, parts: Parts, body: Body) -> S3Result<Bytes> {
+        let who = self.identify().await?;
         let mut completion = Completion::new(self.shared.clone(), self.client, &parts);
-        let call = self.call_for(&parts, completion.id, self.caller()?);
+        let call = self.call_for(&parts, completion.id, who);
         let mut response = match call {
             Ok(call) => {
                 (completion.operation, completion.call) = (call.operation.counted(), Some(call.clone()));
@@ -89,7 +91,7 @@ impl Steps<'_> {
 
     /// Whether the caller may do all of a batch, which is not carried out. A denial is noted for the audit log.
     pub async fn allows(&self, parts: &Parts, intent: Intent) -> S3Result<bool> {
-        let call = self.call_for(parts, self.call.id, self.caller()?)?;
+        let call = self.call_for(parts, self.call.id, self.identify().await?)?;
         let allowed = match self.shared.access.authorize(&call, intent).await {
             Ok(permit) => !permit.allowed().contains(&false),
             Err(error) if *error.code() == S3ErrorCode::AccessDenied => false,
@@ -99,8 +101,9 @@ impl Steps<'_> {
         Ok(allowed)
     }
 
-    fn caller(&self) -> S3Result<CallerIdentity> {
-        self.call.who().cloned().ok_or_else(|| s3_error!(AccessDenied))
+    /// The caller as of now. A client chooses the files of an archive while it sends them, which can take hours.
+    pub async fn identify(&self) -> S3Result<CallerIdentity> {
+        self.caller.identify(self.call).await
     }
 
     /// The record of a step that has passed the guard. Policies see the signature of the caller's request in it.
