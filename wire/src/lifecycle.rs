@@ -72,7 +72,7 @@ pub enum Expiration {
 /// When a noncurrent version expires. Both conditions must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noncurrent {
-    /// The number of days since it became noncurrent. With 0, which only MinIO's rules have, age does not count.
+    /// The number of days since it became noncurrent. Only MinIO's rules can have 0, which ends at the next midnight.
     pub days: u32,
     /// The number of newer noncurrent versions that must exist.
     pub newer: u32,
@@ -130,7 +130,7 @@ impl Lifecycle {
         let rules = self.enabled().filter(move |rule| rule.filter.takes(key, summary, tags));
         rules.filter_map(move |rule| {
             let Noncurrent { days, newer } = rule.noncurrent?;
-            Some((if days == 0 { since_ms } else { self.after(since_ms, days) }, newer))
+            Some((self.after(since_ms, days), newer))
         })
     }
 
@@ -216,6 +216,7 @@ mod tests {
         assert_eq!(all.upload("p", 10), Some(4 * DAY));
         assert_eq!(all.current("p", &object(0, 0), &[]), None);
         let by_count = lifecycle(vec![Rule { noncurrent: Some(Noncurrent { days: 0, newer: 2 }), ..rule("a", "") }]);
-        assert_eq!(by_count.noncurrent("p", &object(0, 0), &[], 10).collect::<Vec<_>>(), [(10, 2)]);
+        // Replicas of older releases apply such a rule too, and must get the same time.
+        assert_eq!(by_count.noncurrent("p", &object(0, 0), &[], 10).collect::<Vec<_>>(), [(DAY, 2)]);
     }
 }
