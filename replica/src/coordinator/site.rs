@@ -66,7 +66,9 @@ pub(super) async fn change(
             }
         }
     }
-    Ok(Response::Site(root.index().site().map(|link| Box::new((*link).clone()))))
+    // A later link may be that of a demotion which some shard lacks, and whose empty backlog proves nothing yet.
+    let installed = if is_adoption { root.index().site() } else { after };
+    Ok(Response::Site(installed.map(|link| Box::new((*link).clone()))))
 }
 
 fn shared_quotas(coordinator: &Coordinator, buckets: &[Arc<Bucket>]) -> SharedQuotas {
