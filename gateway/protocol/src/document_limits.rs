@@ -151,7 +151,8 @@ limits! {
     }
     "Message between paired sites" {
         // A snapshot has all replicated identities, and the settings of all buckets.
-        SITE_BYTES = 64 * MIB, "bytes";
+        // With its secrets encrypted, it must fit one batch of log entries at the standby, which is limited to 64 MiB.
+        SITE_BYTES = 32 * MIB, "bytes";
     }
     "Admin API request" {
         ADMIN_BYTES = 64 * KIB, "bytes";
