@@ -1,122 +1,45 @@
 //! Deletes a user or a role permanently: a later holder of the name inherits no session, bucket, object or grant.
 
-use holdfast_gateway_iam::policy::principal::Principals;
 use holdfast_gateway_iam::records;
+pub use holdfast_gateway_iam::removal::{Principal, TRUSTS_NOBODY};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, Role};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use holdfast_wire::request::{Response, RootRefusal, RootRequest, TrailingField};
-use holdfast_wire::site::SiteRefusal;
+use holdfast_wire::site::{SiteMember, SiteRefusal, SiteScope};
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::command::output::cell;
-use crate::resource::policy::document;
 use crate::resource::{bucket, key};
 
-/// The trust policy of a role that has been given none.
-pub const TRUSTS_NOBODY: &str =
-    r#"{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":"*","Action":"*"}}"#;
-
-/// A user or a role, by name.
-#[derive(Clone, Copy, Debug)]
-pub enum Principal<'a> {
-    User(&'a str),
-    Role(&'a str),
+fn check_exists(principal: Principal<'_>, now: &Identities) -> Result<(), AdminError> {
+    let (kind, name) = match principal {
+        Principal::User(name) => (EntityKind::User, name),
+        Principal::Role(name) => (EntityKind::Role, name),
+    };
+    if now.has(kind, name) { Ok(()) } else { Err(AdminError::NoSuch { kind, name: name.to_owned() }) }
 }
 
-impl Principal<'_> {
-    /// The name as it appears in a bucket's owner.
-    fn owner(self) -> String {
-        match self {
-            Self::User(name) => name.to_owned(),
-            Self::Role(name) => format!("role/{name}"),
+/// The changes that remove a principal from the identities. A site that `follows` another changes only local roles.
+fn changes(principal: Principal<'_>, now: &Identities, follows: Option<&SiteScope>) -> Vec<IdentityChange> {
+    let mut changes = records::mark_removed(now, &principal.owner());
+    for (name, role) in now.roles.iter().filter(|(name, _)| follows.is_none_or(|scope| scope.is_local(name))) {
+        if !matches!(principal, Principal::Role(own) if own == name) {
+            changes.extend(principal.erase_from_role(role).map(|role| IdentityChange::Role(name.clone(), Some(role))));
         }
     }
-
-    fn check_exists(self, now: &Identities) -> Result<(), AdminError> {
-        match self {
-            Self::User(name) if !now.users.contains_key(name) => {
-                Err(AdminError::NoSuch { kind: EntityKind::User, name: name.to_owned() })
-            }
-            Self::Role(name) if !now.roles.contains_key(name) => {
-                Err(AdminError::NoSuch { kind: EntityKind::Role, name: name.to_owned() })
-            }
-            Self::User(_) | Self::Role(_) => Ok(()),
+    match principal {
+        Principal::User(name) => {
+            let own = now.keys.iter().filter(|(_, key)| key.user == name);
+            changes.extend(own.flat_map(|(id, _)| key::remove(now, id)));
+            changes.push(IdentityChange::User(name.to_owned(), None));
         }
+        Principal::Role(name) => changes.push(IdentityChange::Role(name.to_owned(), None)),
     }
-
-    fn is_named_by(self, kind: &str, text: &str) -> bool {
-        let principal = match kind {
-            "AWS" => Principals::parse_aws(text),
-            "CanonicalUser" => return text.split(';').next() == Some(&self.owner()),
-            _ => None,
-        };
-        match (self, principal) {
-            (Self::User(name), Some(Principals::User(named)))
-            | (Self::Role(name), Some(Principals::Role(named) | Principals::Session(named, _))) => name == named,
-            _ => false,
-        }
-    }
-
-    /// A policy without the grants to this principal and its exemptions from denials. Denials that name it stay. The
-    /// text is unchanged if there were none, and `None` if no statement is left.
-    fn erase_from(self, policy: &str) -> Option<String> {
-        let Ok(mut document) = serde_json::from_str::<Value>(policy) else { return Some(policy.to_owned()) };
-        let before = document::list(&document["Statement"]).to_vec();
-        let after: Vec<Value> = before.iter().filter_map(|statement| self.erase_from_statement(statement)).collect();
-        if after == before {
-            return Some(policy.to_owned());
-        }
-        document["Statement"] = Some(after).filter(|after| !after.is_empty())?.into();
-        Some(document.to_string())
-    }
-
-    fn erase_from_statement(self, statement: &Value) -> Option<Value> {
-        let (mut statement, allows) = (statement.clone(), statement["Effect"] == "Allow");
-        let element = if allows { "Principal" } else { "NotPrincipal" };
-        let Some(kinds) = statement.get_mut(element).and_then(Value::as_object_mut) else { return Some(statement) };
-        kinds.retain(|kind, listed| {
-            let is_other = |name: &&Value| !name.as_str().is_some_and(|text| self.is_named_by(kind, text));
-            let others: Vec<Value> = document::list(listed).iter().filter(is_other).cloned().collect();
-            let any = !others.is_empty();
-            if others.len() < document::list(listed).len() {
-                *listed = others.into();
-            }
-            any
-        });
-        match (kinds.is_empty(), allows) {
-            (false, _) => {}
-            (true, true) => return None,
-            (true, false) => {
-                statement.as_object_mut()?.remove(element);
-                statement["Principal"] = json!("*");
-            }
-        }
-        Some(statement)
-    }
-
-    /// The changes that remove it from the identities.
-    fn changes(self, now: &Identities) -> Vec<IdentityChange> {
-        let mut changes = records::mark_removed(now, &self.owner());
-        for (name, role) in &now.roles {
-            let trust = self.erase_from(&role.trust).unwrap_or_else(|| TRUSTS_NOBODY.to_owned());
-            if trust != role.trust && !matches!(self, Self::Role(own) if own == name) {
-                changes.push(IdentityChange::Role(name.clone(), Some(Role { trust, ..role.clone() })));
-            }
-        }
-        match self {
-            Self::User(name) => {
-                let own = now.keys.iter().filter(|(_, key)| key.user == name);
-                changes.extend(own.flat_map(|(id, _)| key::remove(now, id)));
-                changes.push(IdentityChange::User(name.to_owned(), None));
-            }
-            Self::Role(name) => changes.push(IdentityChange::Role(name.to_owned(), None)),
-        }
-        changes
-    }
+    changes
 }
 
 /// What the removal of a user or role has affected.
@@ -131,8 +54,8 @@ pub struct PrincipalRemoval {
     /// The roles whose trust policies no longer name it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed_trust_policies: Vec<String>,
-    /// The buckets whose policies still mention its name, in a denial or a condition. That applies to a later holder of
-    /// the name.
+    /// The buckets whose policies still mention its name, in a denial, a condition or a policy that the primary site
+    /// decides. That applies to a later holder of the name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub still_named_in_buckets: Vec<String>,
 }
@@ -140,21 +63,24 @@ pub struct PrincipalRemoval {
 /// Removes a user or a role. Bucket policies are changed first, so that repeating an interrupted removal completes it.
 pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<PrincipalRemoval, AdminError> {
     let before = admin.identities().await?;
-    principal.check_exists(&before)?;
+    check_exists(principal, &before)?;
     // The root group would refuse only the last step, after the policies of excluded buckets had lost their grants.
     let (Principal::User(own) | Principal::Role(own)) = principal;
-    if let Response::Identities(_, TrailingField(Some(site))) =
-        admin.cluster.root(RootRequest::Identities { known: u64::MAX }).await?
-        && !site.takes_changes()
-        && !site.scope.is_local(own)
-    {
+    let site = match admin.cluster.root(RootRequest::Identities { known: u64::MAX }).await? {
+        Response::Identities(_, TrailingField(site)) => site.filter(|site| !site.takes_changes()),
+        _ => None,
+    };
+    if let Some(site) = site.as_ref().filter(|site| !site.scope.is_local(own)) {
         return Err(OperationError::Refused(RootRefusal::Site(SiteRefusal::Follows(site.role))).into());
     }
+    let follows = site.as_ref().map(|site| &site.scope);
     let (id, mut removed) = (records::owner_id(&before, &principal.owner()), PrincipalRemoval::default());
     for bucket in admin.buckets().await? {
         let (name, stored) = (bucket.name.as_str(), bucket.document(Document::Policy));
         removed.owned_buckets.extend((bucket.owner == id).then(|| name.to_owned()));
-        let erased = |policy: Option<&str>| principal.erase_from(policy?);
+        let is_frozen = follows.is_some() && SiteMember::of(&bucket).is_some();
+        let erased =
+            |policy: Option<&str>| if is_frozen { policy.map(str::to_owned) } else { principal.erase_from(policy?) };
         if erased(stored).as_deref() != stored && bucket::policy::edit(admin, name, erased).await? {
             removed.changed_bucket_policies.push(name.to_owned());
         }
@@ -165,8 +91,8 @@ pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<Principal
         IdentityChange::Role(name, Some(_)) => Some(name),
         _ => None,
     };
-    removed.changed_trust_policies = principal.changes(&before).into_iter().filter_map(trusting).collect();
-    admin.change_identities(|now| principal.check_exists(now).map(|()| principal.changes(now))).await?;
+    removed.changed_trust_policies = changes(principal, &before, follows).into_iter().filter_map(trusting).collect();
+    admin.change_identities(|now| check_exists(principal, now).map(|()| changes(principal, now, follows))).await?;
     Ok(removed)
 }
 
@@ -190,26 +116,28 @@ pub fn report(response: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::identity::Role;
+
     use super::*;
 
-    const ANN: &str = "arn:aws:iam:::user/ann";
-    const BOB: &str = "arn:aws:iam::000000000000:user/bob";
-
-    fn erased(statement: &Value) -> Option<Value> {
-        let text = Principal::User("ann").erase_from(&json!({ "Statement": statement }).to_string())?;
-        Some(document::list(&serde_json::from_str::<Value>(&text).unwrap()["Statement"])[0].clone())
-    }
-
     #[test]
-    fn grants_and_exemptions_are_removed_and_denials_stay() {
-        let allow = |principal: Value| json!({ "Effect": "Allow", "Principal": principal });
-        assert_eq!(erased(&allow(json!({ "AWS": [ANN, BOB] }))), Some(allow(json!({ "AWS": [BOB] }))));
-        assert_eq!(erased(&allow(json!({ "AWS": ANN, "CanonicalUser": "ann" }))), None);
-        let exempt = json!({ "Effect": "Deny", "NotPrincipal": { "AWS": ANN } });
-        assert_eq!(erased(&exempt), Some(json!({ "Effect": "Deny", "Principal": "*" })));
-        let role = allow(json!({ "AWS": "arn:aws:iam:::role/ann" }));
-        for kept in [json!({ "Effect": "Deny", "Principal": { "AWS": ANN } }), allow(json!("*")), role] {
-            assert_eq!(erased(&kept), Some(kept));
-        }
+    fn a_site_that_follows_changes_only_its_local_roles() {
+        let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam:::user/own"}}}"#.to_owned();
+        let role = Role { trust, policies: [].into(), session_max_s: 3600 };
+        let roles = ["own-role", "shared"].map(|name| (name.to_owned(), role.clone())).into();
+        let now = Identities { roles, ..Identities::default() };
+        let changed = |follows: Option<&SiteScope>| -> Vec<String> {
+            let all = changes(Principal::User("own"), &now, follows);
+            all.iter()
+                .map(IdentityChange::entity)
+                .filter(|it| it.0 == EntityKind::Role)
+                .map(|it| it.1.to_owned())
+                .collect()
+        };
+        assert_eq!(changed(None), ["own-role", "shared"]);
+        assert_eq!(
+            changed(Some(&SiteScope { local: ["own*".to_owned()].into(), ..SiteScope::default() })),
+            ["own-role"]
+        );
     }
 }

@@ -6,3 +6,4 @@ pub mod ownership;
 pub mod policy;
 pub mod public_access;
 pub mod records;
+pub mod removal;

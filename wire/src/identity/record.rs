@@ -50,6 +50,16 @@ impl<'a> RecordSubject<'a> {
 }
 
 impl IdentityChange {
+    /// The user or `role/NAME` whose name loses its present holder through this change.
+    pub fn ended_owner(&self) -> Option<String> {
+        match self {
+            Self::User(name, None) => Some(name.clone()),
+            Self::Role(name, None) => Some(format!("role/{name}")),
+            Self::Policy(name, _) => name.strip_prefix(REMOVED_RECORD).map(str::to_owned),
+            _ => None,
+        }
+    }
+
     /// Ends the sessions of a user or `role/NAME` that began at or before this version of the identities.
     pub fn end_sessions(owner: &str, version: u64) -> Self {
         let text = format!(r#"{{"Id":"{version}","Statement":{{"Action":"*","Effect":"Deny","Resource":"*"}}}}"#);

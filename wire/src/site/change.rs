@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CrossReference, PATTERNS_MAX, SettingsVersion, SiteBucket, SiteCheckState, SiteJobLease, SitePeer, SiteScope,
+    AccessSettings, CrossReference, PATTERNS_MAX, SettingsVersion, SiteBucket, SiteCheckState, SiteJobLease, SitePeer,
+    SiteScope,
 };
 use crate::id::{BucketId, ClusterId};
 use crate::identity::IdentityChange;
@@ -126,6 +127,17 @@ pub struct SiteAdoption {
     pub buckets: Vec<SiteBucket>,
     /// The standby's members that the snapshot lacks.
     pub missing: Vec<BucketId>,
+    /// The standby's own buckets that lose grants. Only gateways interpret policies, so a plan has none.
+    pub erasures: Vec<GrantErasure>,
+}
+
+/// The access settings of a bucket that is not replicated, without what a later holder of a name would inherit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantErasure {
+    pub bucket: BucketId,
+    /// The revision from which `access` is derived; `None` to replace any.
+    pub expect: Option<u64>,
+    pub access: AccessSettings,
 }
 
 /// The reason why the root group rejects a change that concerns a pair of sites.

@@ -22,7 +22,7 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
-pub use self::change::{SiteAdoption, SiteChange, SiteConfirmation, SiteRefusal};
+pub use self::change::{GrantErasure, SiteAdoption, SiteChange, SiteConfirmation, SiteRefusal};
 pub use self::check::{SiteCheckState, SiteCheckSummary};
 pub use self::link::{SettingsVersion, SiteJobLease, SiteLink, SitePeer};
 pub use self::member::{SiteMember, UnpairedReason};

@@ -94,6 +94,7 @@ impl SiteSettings {
             skipped_keys: BTreeSet::new(),
             buckets: Vec::new(),
             missing: Vec::new(),
+            erasures: Vec::new(),
         };
         let mut plan =
             AdoptionPlan { adoption, differences: Vec::new(), conflicts: Vec::new(), adopted_pairs: Vec::new() };

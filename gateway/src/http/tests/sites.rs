@@ -4,10 +4,12 @@
 use std::time::Duration;
 
 use holdfast_cluster::router::Router;
+use holdfast_gateway_iam::records;
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence, PromotionOutcome};
 use holdfast_gateway_sync::site::{ScopeOutcome, SiteError, SiteReplicator, SiteStart, status};
 use holdfast_test_node::{BUCKET, TestNode, store};
+use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{AccessKey, IdentityChange, User};
 use holdfast_wire::remote::{self, Remote};
@@ -176,6 +178,25 @@ async fn an_object_waits_for_the_settings_that_preceded_it() {
     east.send_settings().await;
     eventually("the object arrives", async || west.as_root("GET", "/photos/secret").await == 200).await;
     assert_eq!(west.as_user("GET", "/photos/secret").await, 403);
+}
+
+#[tokio::test]
+async fn a_later_holder_of_a_name_inherits_no_grant_at_the_standby() {
+    let (east, west) = paired().await;
+    let ann = || IdentityChange::User("ann".to_owned(), Some(User { enabled: true, policies: [].into() }));
+    east.node.change_identities(vec![ann()]).await;
+    east.send_settings().await;
+    let grant = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam:::user/ann"},
+        "Action":"s3:ListBucket","Resource":"arn:aws:s3:::bucket"}}"#;
+    let change = BucketChange::Document(Document::Policy, Some(grant.to_owned()));
+    west.router.change_bucket(&BUCKET.parse().unwrap(), change).await.unwrap();
+    eventually("the grant works", async || west.as_user("GET", "/bucket").await == 200).await;
+
+    let mut changes = records::mark_removed(&east.router.site_settings().await.unwrap().identities, "ann");
+    changes.extend([IdentityChange::User("ann".to_owned(), None), ann(), east.new_key("ann", (USER_KEY, USER_SECRET))]);
+    east.node.change_identities(changes).await;
+    east.send_settings().await;
+    assert_eq!(west.send((USER_KEY, USER_SECRET), "GET", "/bucket").await.code(), "AccessDenied");
 }
 
 #[tokio::test]

@@ -18,6 +18,7 @@ mod check;
 mod conflicts;
 mod demote;
 mod error;
+mod grants;
 mod job;
 mod partner;
 mod promote;

@@ -4,7 +4,7 @@ use holdfast_wire::site::{AdoptionPlan, SiteAdoption, SiteChange, SiteLink, Site
 
 use super::protocol::SiteAnswer;
 use super::secrets::PlainSnapshot;
-use super::{SiteError, SiteReplicator, conflicts};
+use super::{SiteError, SiteReplicator, conflicts, grants};
 
 /// How often an adoption is planned again because another change has come first.
 const ATTEMPTS: u32 = 10;
@@ -38,9 +38,15 @@ impl SiteReplicator {
         snapshot: &PlainSnapshot,
         decide: impl Fn(&SiteSettings, AdoptionPlan) -> Result<SiteAdoption, SiteError>,
     ) -> Result<SiteLink, SiteError> {
-        for _ in 0..ATTEMPTS {
+        for attempt in 1..=ATTEMPTS {
             let (own, plan) = self.plan(snapshot).await?;
-            match self.transition(SiteChange::Adopt(Box::new(decide(&own, plan)?))).await {
+            let mut adoption = decide(&own, plan)?;
+            grants::erase(&own, &mut adoption);
+            // Whoever keeps changing a bucket must not delay a revocation for ever.
+            if attempt == ATTEMPTS {
+                adoption.erasures.iter_mut().for_each(|erasure| erasure.expect = None);
+            }
+            match self.transition(SiteChange::Adopt(Box::new(adoption))).await {
                 Err(SiteError::Refused(SiteRefusal::Moved)) => {}
                 result => return result,
             }

@@ -6,18 +6,29 @@ use std::collections::BTreeSet;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Configuration;
 use holdfast_wire::id::{BucketId, ClusterId};
-use holdfast_wire::identity::{EntityKind, IdentityChange, REMOVED_RECORD};
+use holdfast_wire::identity::IdentityChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteId, SiteRole};
-use holdfast_wire::site::{SiteAdoption, SiteBucket, SiteMember, SiteRefusal};
+use holdfast_wire::site::{GrantErasure, SiteAdoption, SiteBucket, SiteMember, SiteRefusal};
 
 use super::{Decision, LinkedSite, check_patterns};
 
 impl LinkedSite<'_, '_> {
     pub(super) fn adopt(&mut self, adoption: SiteAdoption) -> Decision {
-        let SiteAdoption { from, version, read_ms, rejoin, expect, scope, identities, skipped_keys, buckets, missing } =
-            adoption;
+        let SiteAdoption {
+            from,
+            version,
+            read_ms,
+            rejoin,
+            expect,
+            scope,
+            identities,
+            skipped_keys,
+            buckets,
+            missing,
+            erasures,
+        } = adoption;
         let compared = (self.link.changed, self.draft.identities().version);
         if from == self.cluster() {
             return Err(SiteRefusal::SameCluster.into());
@@ -54,6 +65,7 @@ impl LinkedSite<'_, '_> {
         if !(rejoin && PlantedBug::RejoinKeepsKeys.is_planted()) {
             self.adopt_identities(identities, rejoin)?;
         }
+        erasures.into_iter().try_for_each(|erasure| self.erase(erasure))?;
         missing.into_iter().try_for_each(|id| self.detach(id))?;
         let mut names = BTreeSet::new();
         let mut unique = buckets.into_iter().filter(|theirs| names.insert(theirs.name.clone()));
@@ -64,16 +76,21 @@ impl LinkedSite<'_, '_> {
     /// hands. A site that rejoins cannot tell, and ends all sessions.
     fn adopt_identities(&mut self, mut changes: Vec<IdentityChange>, rejoin: bool) -> Decision {
         let before = self.draft.identities();
-        let ended = |change: &IdentityChange| match (change, change.entity()) {
-            (IdentityChange::User(name, None), _) => Some(name.clone()),
-            (IdentityChange::Role(name, None), _) => Some(format!("role/{name}")),
-            (_, (EntityKind::Policy, name)) => name.strip_prefix(REMOVED_RECORD).map(str::to_owned),
-            _ => None,
-        };
-        let mut owners: BTreeSet<String> = changes.iter().filter_map(ended).collect();
+        let mut owners: BTreeSet<String> = changes.iter().filter_map(IdentityChange::ended_owner).collect();
         owners.extend(before.roles.keys().filter(|_| rejoin).map(|name| format!("role/{name}")));
         changes.extend(owners.iter().map(|owner| IdentityChange::end_sessions(owner, before.version)));
         self.change_identities(changes)
+    }
+
+    fn erase(&mut self, GrantErasure { bucket, expect, access }: GrantErasure) -> Decision {
+        let Some(before) = self.draft.bucket(bucket) else { return Ok(()) };
+        if expect.is_some_and(|revision| revision != before.revision) {
+            return Err(SiteRefusal::Moved.into());
+        }
+        let mut after = Bucket { revision: before.revision + 1, ..(*before).clone() };
+        access.store_in(&mut after);
+        self.draft.put_bucket(after);
+        Ok(())
     }
 
     fn adopt_bucket(&mut self, from: ClusterId, theirs: SiteBucket) -> Decision {
