@@ -200,7 +200,11 @@ impl AccessChecker {
         bucket: Option<&Bucket>,
     ) -> S3Result<(Decision, Option<DecisionSubject>)> {
         let deciding = self.authorizer.decide(self.buckets.as_deref(), context, required, params, bucket);
-        deciding.await.map_err(|RecordUnavailable| slow_down())
+        let decided = deciding.await.map_err(|RecordUnavailable| slow_down())?;
+        if let Some(bucket) = bucket.filter(|_| decided.0.is_allowed()) {
+            self.check_not_held(context.who, required.action, bucket)?;
+        }
+        Ok(decided)
     }
 
     async fn may(&self, context: &CallerContext<'_>, required: &RequiredAction<'_>, params: &Params) -> S3Result<bool> {

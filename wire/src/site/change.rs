@@ -1,6 +1,6 @@
 //! The transitions of a pair of sites, all of which the root group decides.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +8,7 @@ use super::{
     AccessSettings, CrossReference, PATTERNS_MAX, SettingsVersion, SiteBucket, SiteCheckState, SiteJobLease, SitePeer,
     SiteScope,
 };
-use crate::id::{BucketId, ClusterId};
+use crate::id::{BucketId, BucketName, ClusterId};
 use crate::identity::IdentityChange;
 use crate::replication::{Era, SiteRole};
 
@@ -89,12 +89,20 @@ pub enum SiteChange {
     },
     /// Changes nothing, but waits for the shards, which an interrupted change may not have reached.
     Sync,
+    /// Ends the [holds](super::SiteLink::held) that are older than the times up to which these buckets are complete.
+    Release {
+        from: ClusterId,
+        complete_ms: BTreeMap<BucketName, u64>,
+    },
 }
 
 impl SiteChange {
     /// Whether the job makes it regularly. It changes no bucket, unless it fences the site.
     pub fn is_routine(&self) -> bool {
-        matches!(self, Self::Save(_) | Self::SaveCheck(_) | Self::Meet { .. } | Self::Hear { .. })
+        matches!(
+            self,
+            Self::Save(_) | Self::SaveCheck(_) | Self::Meet { .. } | Self::Hear { .. } | Self::Release { .. }
+        )
     }
 }
 
@@ -129,6 +137,8 @@ pub struct SiteAdoption {
     pub missing: Vec<BucketId>,
     /// The standby's own buckets that lose grants. Only gateways interpret policies, so a plan has none.
     pub erasures: Vec<GrantErasure>,
+    /// See [`SiteLink::held`](super::SiteLink::held).
+    pub held: BTreeMap<BucketName, u64>,
 }
 
 /// The access settings of a bucket that is not replicated, without what a later holder of a name would inherit.

@@ -1,6 +1,6 @@
 //! The root group's record of the other site.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::{SiteCheckState, SiteScope};
 use crate::id::{BucketName, ClusterId};
 use crate::replication::{Era, SiteRole};
+
+/// The lag while a standby has the settings, but [holds](SiteLink::held) reads. Zero would say that both decide alike.
+const HELD_LAG_MS: u64 = 1000;
 
 /// Identifies a state of the replicated settings. Later states are higher, also across promotions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,6 +65,9 @@ pub struct SiteLink {
     pub partner_report: Option<SitePeer>,
     pub job: SiteJobLease,
     pub check: SiteCheckState,
+    /// At a standby, the members that only root may read until they have every write up to this time. Their rules may
+    /// grant more than before, and the delete of an object that those were never meant for may still be on its way.
+    pub held: BTreeMap<BucketName, u64>,
 }
 
 /// The state of the background job that sends the settings.
@@ -88,6 +94,7 @@ pub struct SitePeer {
     pub blocked: BTreeSet<BucketName>,
     pub skipped_keys: BTreeSet<String>,
     pub wants_snapshot: bool,
+    pub held: BTreeMap<BucketName, u64>,
 }
 
 impl SitePeer {
@@ -126,6 +133,7 @@ impl SiteLink {
             partner_report: None,
             job: SiteJobLease::default(),
             check: SiteCheckState::default(),
+            held: BTreeMap::new(),
         }
     }
 
@@ -158,6 +166,7 @@ impl SiteLink {
     /// only what it was last told.
     pub fn lag_ms(&self, now_ms: u64) -> u64 {
         match self.role.sends() && self.is_in_sync() {
+            true if self.partner_report.as_ref().is_some_and(|standby| !standby.held.is_empty()) => HELD_LAG_MS,
             true => 0,
             false => now_ms.saturating_sub(self.complete_ms.unwrap_or(self.since_ms)),
         }
@@ -173,6 +182,7 @@ impl SiteLink {
             blocked: self.blocked.clone(),
             skipped_keys: self.skipped_keys.clone(),
             wants_snapshot: self.wants_snapshot,
+            held: self.held.clone(),
         }
     }
 

@@ -14,6 +14,7 @@
 
 mod change;
 mod check;
+mod hold;
 mod link;
 mod member;
 mod plan;

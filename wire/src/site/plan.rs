@@ -95,12 +95,14 @@ impl SiteSettings {
             buckets: Vec::new(),
             missing: Vec::new(),
             erasures: Vec::new(),
+            held: BTreeMap::new(),
         };
         let mut plan =
             AdoptionPlan { adoption, differences: Vec::new(), conflicts: Vec::new(), adopted_pairs: Vec::new() };
         let before = self.link.as_ref().filter(|link| !link.is_waiting()).map(|link| &link.scope);
         plan.compare_identities(&self.identities, before, snapshot);
         plan.compare_buckets(&self.buckets, before, snapshot);
+        plan.adoption.held = self.holds(snapshot, &plan.adoption.identities);
         for list in [&mut plan.differences, &mut plan.conflicts] {
             list.sort();
             list.dedup_by(|later, first| (later.kind, &later.name) == (first.kind, &first.name));

@@ -35,6 +35,9 @@ pub struct SiteSnapshot {
     /// The secret keys are encrypted for the cluster that holds this value, so the gateways convert them on the way.
     pub identities: Identities,
     pub buckets: Vec<SiteBucket>,
+    /// The members whose copies may lack a write that preceded these settings, each with a time after the read. The
+    /// gateway adds them, because only the shards know.
+    pub behind: BTreeMap<BucketName, u64>,
 }
 
 /// A bucket of a primary site.
@@ -139,6 +142,7 @@ impl SiteSettings {
             scope: scope.clone(),
             identities: scope.shared(&self.identities),
             buckets: self.buckets.iter().filter_map(|bucket| Some(SiteBucket::of(bucket, member(bucket)?))).collect(),
+            behind: BTreeMap::new(),
         }
     }
 

@@ -2,8 +2,9 @@
 //!
 //! The primary sends an object only after the standby's root group has the settings that preceded it. A gateway caches
 //! those, so it refreshes them before a read, and checks afterwards that they have not changed in between.
+//! Rules can also be newer than an object whose delete is on its way, and then reads are held.
 
-use holdfast_gateway_protocol::error::slow_down;
+use holdfast_gateway_protocol::error::{retry_later, slow_down};
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::planted::PlantedBug;
@@ -36,6 +37,19 @@ impl AccessChecker {
         }
         let site = self.keyring.site().filter(|site| site.role == SiteRole::Standby && call.head.method.is_safe());
         call.notes().settings = site.and_then(|site| site.adopted);
+        Ok(())
+    }
+
+    /// Delays an allowed action that shows objects or their names, while its bucket is
+    /// [held](holdfast_wire::site::SiteLink::held).
+    pub(super) fn check_not_held(&self, who: &CallerIdentity, action: &str, bucket: &Bucket) -> S3Result<()> {
+        let is_held = self.keyring.site().is_some_and(|site| site.held.contains_key(&bucket.name));
+        if is_held && !who.is_root() && ["s3:GetObject", "s3:List"].iter().any(|read| action.starts_with(read)) {
+            return Err(retry_later(
+                "The access rules have changed, and this standby has not yet received all earlier writes to the bucket. \
+                 Try again, or use the primary site.",
+            ));
+        }
         Ok(())
     }
 

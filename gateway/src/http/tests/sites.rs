@@ -15,7 +15,7 @@ use holdfast_wire::identity::{AccessKey, IdentityChange, User};
 use holdfast_wire::remote::{self, Remote};
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::seam::OsRandom;
-use holdfast_wire::site::{SITE_USER, SiteChange, SiteLink, SiteScope};
+use holdfast_wire::site::{SITE_USER, SiteAdoption, SiteChange, SiteLink, SiteScope};
 use tokio::time::{sleep, timeout};
 
 use super::*;
@@ -181,6 +181,38 @@ async fn an_object_waits_for_the_settings_that_preceded_it() {
 }
 
 #[tokio::test]
+async fn a_grant_does_not_expose_an_object_whose_delete_is_on_its_way() {
+    let (east, west) = paired().await;
+    assert_eq!((east.as_user("PUT", "/quiet").await, east.as_root("PUT", "/photos/secret").await), (200, 200));
+    east.send_settings().await;
+    eventually("the object arrives", async || west.as_root("GET", "/photos/secret").await == 200).await;
+
+    // The senders wait for these settings, so the delete is in the backlog when they are read.
+    let (bob, all) = (("AKBOB", "the-secret-of-bob"), ["all".to_owned()].into());
+    let user = IdentityChange::User("bob".to_owned(), Some(User { enabled: true, policies: all }));
+    east.node.change_identities(vec![user, east.new_key("bob", bob)]).await;
+    assert_eq!(east.as_root("DELETE", "/photos/secret").await, 204);
+    let mut snapshot = east.router.site_settings().await.unwrap().snapshot(0).unwrap();
+    east.send_settings().await;
+    assert_ne!(west.send(bob, "GET", "/photos/secret").await.status, 200);
+    let is_released = async || {
+        east.send_settings().await;
+        west.send(bob, "GET", "/photos/secret").await.status == 404
+    };
+    eventually("the hold ends", is_released).await;
+
+    // A hold that nothing ends.
+    snapshot.identities = west.link().await.scope.shared(&west.router.site_settings().await.unwrap().identities);
+    let adoption = west.router.site_settings().await.unwrap().plan(&snapshot).adoption;
+    let held = [("photos".parse().unwrap(), u64::MAX)].into();
+    west.router.change_site(SiteChange::Adopt(Box::new(SiteAdoption { held, ..adoption }))).await.unwrap();
+    assert_eq!((west.as_user("GET", "/photos").await, west.as_user("GET", "/photos/secret").await), (503, 503));
+    assert_eq!((west.as_root("GET", "/photos").await, west.as_user("GET", "/quiet").await), (200, 200));
+    east.send_settings().await;
+    assert!(east.link().await.lag_ms(0) > 0);
+}
+
+#[tokio::test]
 async fn a_later_holder_of_a_name_inherits_no_grant_at_the_standby() {
     let (east, west) = paired().await;
     let ann = || IdentityChange::User("ann".to_owned(), Some(User { enabled: true, policies: [].into() }));
@@ -189,7 +221,7 @@ async fn a_later_holder_of_a_name_inherits_no_grant_at_the_standby() {
     let grant = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam:::user/ann"},
         "Action":"s3:ListBucket","Resource":"arn:aws:s3:::bucket"}}"#;
     let change = BucketChange::Document(Document::Policy, Some(grant.to_owned()));
-    west.router.change_bucket(&BUCKET.parse().unwrap(), change).await.unwrap();
+    west.router.change_bucket(BUCKET.parse().unwrap(), change).await.unwrap();
     eventually("the grant works", async || west.as_user("GET", "/bucket").await == 200).await;
 
     let mut changes = records::mark_removed(&east.router.site_settings().await.unwrap().identities, "ann");

@@ -19,6 +19,7 @@ mod conflicts;
 mod demote;
 mod error;
 mod grants;
+mod holds;
 mod job;
 mod partner;
 mod promote;

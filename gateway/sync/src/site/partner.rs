@@ -65,7 +65,7 @@ impl SitePartner {
     /// Sends a call once. A refusal is an error.
     pub async fn call(&self, call: SiteCall) -> Result<(SitePeer, SiteAnswer), SiteError> {
         let (has_secrets, limit) = match call {
-            SiteCall::Probe | SiteCall::Heartbeat { .. } => (false, CONTACT_TIMEOUT),
+            SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) => (false, CONTACT_TIMEOUT),
             SiteCall::Rehearse | SiteCall::Survey | SiteCall::Grant(_) => (false, WORK_TIMEOUT),
             SiteCall::Preview(_) | SiteCall::Adopt(_) => (true, WORK_TIMEOUT),
             SiteCall::Pull(_) => (true, WORK_TIMEOUT + transfer_time(SITE_BYTES)),

@@ -7,7 +7,7 @@
 //! The message is postcard, and the signature covers the whole body. A caller without the site key gets an S3 error,
 //! and so does a request that may succeed later. Everything else is a [`SiteResponse`] with status 200.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
@@ -54,6 +54,8 @@ pub enum SiteCall {
     Pull(SitePeer),
     /// Asks about nodes, free space and default keys.
     Survey,
+    /// These held buckets have every write before these times, in Unix milliseconds.
+    Release(BTreeMap<BucketName, u64>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -120,7 +122,7 @@ impl SiteRequest {
     /// The root group trusts what a gateway proposes, so a faulty partner must be stopped here.
     pub fn validate(&self) -> Result<(), InvalidSiteMessage> {
         match &self.call {
-            SiteCall::Probe | SiteCall::Rehearse | SiteCall::Survey => Ok(()),
+            SiteCall::Probe | SiteCall::Rehearse | SiteCall::Survey | SiteCall::Release(_) => Ok(()),
             SiteCall::Heartbeat { version, read_ms } => in_range(version.era, *read_ms),
             SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
             SiteCall::Grant(era) => in_range(*era, 0),
@@ -135,6 +137,7 @@ pub fn validate_snapshot(snapshot: &SiteSnapshot, from: ClusterId) -> Result<(),
         return Err(InvalidSiteMessage::Sender);
     }
     in_range(snapshot.version.era, snapshot.read_ms)?;
+    snapshot.behind.values().try_for_each(|time_ms| in_range(snapshot.version.era, *time_ms))?;
     let mut names = BTreeSet::new();
     for bucket in &snapshot.buckets {
         in_range(bucket.era, bucket.created_ms)?;

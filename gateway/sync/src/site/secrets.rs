@@ -80,7 +80,15 @@ mod tests {
         let mut identities = Identities { keys: [("AK".to_owned(), key)].into(), ..Identities::default() };
         identities.policies.extend(has_policy.then(|| (records::key_policy_name("AK"), "{}".to_owned())));
         let (version, scope) = Default::default();
-        SiteSnapshot { from: ClusterId(1), version, read_ms: 0, scope, identities, buckets: Vec::new() }
+        SiteSnapshot {
+            from: ClusterId(1),
+            version,
+            read_ms: 0,
+            scope,
+            identities,
+            buckets: Vec::new(),
+            behind: [].into(),
+        }
     }
 
     /// The bytes that west stores for the key.

@@ -4,6 +4,8 @@
 //! probe ─▶ Meet: fenced if superseded or rolled back ─▶ a snapshot if the standby lacks it ─▶ Confirm
 //!                                                    ╰▶ otherwise a heartbeat
 //! ```
+//!
+//! Either way it then ends the standby's [holds](super::holds) that are no longer needed.
 
 use std::time::Duration;
 
@@ -60,7 +62,10 @@ impl SiteReplicator {
             true => partner.call(SiteCall::Heartbeat { version: link.version(), read_ms }).await?.0,
             false => report,
         };
-        if report.follows(own) { Ok(link) } else { Err(SiteError::not_following(own, &report)) }
+        if !report.follows(own) {
+            return Err(SiteError::not_following(own, &report));
+        }
+        Box::pin(self.release(&partner, link)).await
     }
 
     /// Like [`exchange`](Self::exchange), for a command.
@@ -73,6 +78,7 @@ impl SiteReplicator {
     }
 
     async fn send_snapshot(&self, partner: &SitePartner, report: SitePeer) -> Result<SiteLink, SiteError> {
+        let held_before = report.held.clone();
         let (settings, plain) = self.offer(report).await?;
         let (version, read_ms) = (plain.view().version, plain.view().read_ms);
         match partner.call(SiteCall::Adopt(Box::new(plain))).await? {
@@ -81,7 +87,13 @@ impl SiteReplicator {
             }
             (report, SiteAnswer::Adopted(standbys)) if report.adopted >= Some(version) => {
                 let snapshot = settings.snapshot(read_ms).ok_or(SiteError::Interrupted)?;
-                self.transition(SiteChange::Confirm(settings.confirmation(&snapshot, report.cluster, standbys))).await
+                let confirmation = settings.confirmation(&snapshot, report.cluster, standbys);
+                // Otherwise the lag would be zero although the standby refuses reads.
+                if report.held != held_before {
+                    self.transition(SiteChange::Meet { report, offer: None }).await?;
+                }
+                let link = self.transition(SiteChange::Confirm(confirmation)).await?;
+                Box::pin(self.release(partner, link)).await
             }
             (_, SiteAnswer::Outdated) => self.link().await,
             _ => Err(SiteError::unexpected_response()),
@@ -93,7 +105,8 @@ impl SiteReplicator {
     pub(super) async fn offer(&self, report: SitePeer) -> Result<(SiteSettings, PlainSnapshot), SiteError> {
         let (read_ms, settings) = (self.now_ms(), self.router().site_settings().await?);
         let role = settings.link.as_ref().ok_or(SiteError::NotPaired)?.role;
-        let snapshot = settings.snapshot(read_ms).ok_or(SiteRefusal::Role(role))?;
+        let mut snapshot = settings.snapshot(read_ms).ok_or(SiteRefusal::Role(role))?;
+        snapshot.behind = Box::pin(self.behind(&settings.buckets)).await;
         let link = self.transition(SiteChange::Meet { report, offer: Some(snapshot.version) }).await?;
         if !link.role.sends() {
             return Err(SiteRefusal::Role(link.role).into());

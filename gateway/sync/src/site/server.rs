@@ -37,6 +37,7 @@ impl SiteReplicator {
         })?;
         let audited = match request.call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse | SiteCall::Survey => None,
+            SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
             SiteCall::Adopt(_) => Some("adopt"),
             SiteCall::Grant(_) => Some("grant"),
@@ -70,6 +71,7 @@ impl SiteReplicator {
         let change = match call {
             SiteCall::Probe => return Ok(SiteAnswer::Done),
             SiteCall::Heartbeat { version, read_ms } => SiteChange::Hear { from, version, read_ms },
+            SiteCall::Release(complete_ms) => SiteChange::Release { from, complete_ms },
             SiteCall::Grant(era) => SiteChange::Grant { to: from, era },
             SiteCall::Preview(_) if !link.report(self.cluster()?).follows(from) => {
                 return Err(SiteRefusal::NotWaiting.into());

@@ -75,8 +75,16 @@ pub async fn status(router: &Router, now_ms: u64) -> Result<Option<SiteStatus>, 
 
 /// The backlog of each bucket, as [`Router::replication_backlog`] returns it.
 pub(super) async fn backlogs(router: &Router, buckets: &[Bucket]) -> Vec<Option<ReplicationBacklog>> {
+    backlogs_within(router, buckets, BACKLOG_TIMEOUT).await
+}
+
+pub(super) async fn backlogs_within(
+    router: &Router,
+    buckets: &[Bucket],
+    limit: Duration,
+) -> Vec<Option<ReplicationBacklog>> {
     let mut by_bucket = BTreeMap::<BucketId, Vec<ShardFeeds>>::new();
-    for mut shard in router.feed_statuses(BACKLOG_TIMEOUT).await.into_iter().filter_map(|(_, shard)| shard.ok()) {
+    for mut shard in router.feed_statuses(limit).await.into_iter().filter_map(|(_, shard)| shard.ok()) {
         for feed in std::mem::take(&mut shard.feeds) {
             by_bucket.entry(feed.bucket).or_default().push(ShardFeeds { feeds: vec![feed], ..shard.clone() });
         }

@@ -1,11 +1,11 @@
 //! Makes a standby's identities and buckets those of a snapshot. One entry does all of it, so no reader of the root
 //! group sees a mixture that the primary never had.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Configuration;
-use holdfast_wire::id::{BucketId, ClusterId};
+use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::identity::IdentityChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::planted::PlantedBug;
@@ -28,6 +28,7 @@ impl LinkedSite<'_, '_> {
             buckets,
             missing,
             erasures,
+            held,
         } = adoption;
         let compared = (self.link.changed, self.draft.identities().version);
         if from == self.cluster() {
@@ -61,6 +62,7 @@ impl LinkedSite<'_, '_> {
         (link.partner, link.era, link.odd) = (Some(from), version.era, !version.era.is_odd());
         (link.adopted, link.contact_ms, link.wants_snapshot) = (Some(version), Some(now_ms), false);
         (link.scope, link.skipped_keys, link.complete_ms) = (scope, skipped_keys, link.complete_ms.max(Some(read_ms)));
+        link.held = held;
         link.blocked.clear();
         if !(rejoin && PlantedBug::RejoinKeepsKeys.is_planted()) {
             self.adopt_identities(identities, rejoin)?;
@@ -80,6 +82,15 @@ impl LinkedSite<'_, '_> {
         owners.extend(before.roles.keys().filter(|_| rejoin).map(|name| format!("role/{name}")));
         changes.extend(owners.iter().map(|owner| IdentityChange::end_sessions(owner, before.version)));
         self.change_identities(changes)
+    }
+
+    pub(super) fn release(&mut self, from: ClusterId, complete_ms: &BTreeMap<BucketName, u64>) -> Decision {
+        self.require(&[SiteRole::Standby])?;
+        if self.link.partner != Some(from) {
+            return Err(SiteRefusal::OtherPartner.into());
+        }
+        self.link.held.retain(|name, held_ms| complete_ms.get(name).is_none_or(|complete_ms| *complete_ms <= *held_ms));
+        Ok(())
     }
 
     fn erase(&mut self, GrantErasure { bucket, expect, access }: GrantErasure) -> Decision {

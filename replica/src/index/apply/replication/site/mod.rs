@@ -94,6 +94,7 @@ fn decide(draft: &mut Draft<'_>, change: SiteChange) -> Decision {
         SiteChange::Confirm(confirmation) => site.confirm(confirmation),
         SiteChange::Hear { from, version, read_ms } => site.hear(from, version, read_ms),
         SiteChange::Adopt(adoption) => site.adopt(*adoption),
+        SiteChange::Release { from, complete_ms } => site.release(from, &complete_ms),
         SiteChange::BeginDemote => site.begin_demote(),
         SiteChange::CancelDemote { until_ms } => site.cancel_demote(until_ms),
         SiteChange::EndDemote { until_ms } => site.end_demote(until_ms),

@@ -163,6 +163,7 @@ impl LinkedSite<'_, '_> {
         (link.complete_ms, link.partner_report, link.wants_snapshot) = (granted.then_some(now_ms), None, false);
         link.blocked.clear();
         link.skipped_keys.clear();
+        link.held.clear();
         self.update_members(|linked, member| {
             // A restored bucket has missed eras, which only the era of its site reveals.
             let seen = linked.era.max(Era(member.era_at(to).0.saturating_sub(1)));

@@ -186,3 +186,35 @@ fn an_existing_pair_is_adopted_without_a_pass_and_a_source_once_it_stops() {
     east.replicate("docs", ReplicationChange::Stop { force: false }).unwrap();
     assert!(SiteMember::of(&east.bucket("docs")).is_some() && !east.bucket_link("docs").complete);
 }
+
+#[test]
+fn a_bucket_that_is_behind_is_held_from_a_grant_until_it_has_caught_up() {
+    let (mut east, mut west) = Site::pair();
+    let photos = |ms: u64| std::collections::BTreeMap::from([("photos".parse().unwrap(), ms)]);
+    let held = |east: &Site, west: &mut Site, behind_ms: Option<u64>| {
+        west.adopt(&SiteSnapshot { behind: behind_ms.map(photos).unwrap_or_default(), ..east.snapshot() }, false)
+            .unwrap();
+        west.report().held.into_values().next()
+    };
+    let key = AccessKey { user: "ann".to_owned(), sealed: vec![1], enabled: true, expires_ms: None, created_ms: 0 };
+    east.identities(vec![IdentityChange::Key("AK".to_owned(), Some(key))]).unwrap();
+    assert_eq!(held(&east, &mut west, Some(20)), None, "a new key grants its user nothing");
+    east.configure("photos", policy("open")).unwrap();
+    assert_eq!(held(&east, &mut west, Some(30)), Some(30));
+    east.identities(vec![IdentityChange::User("ann".to_owned(), None)]).unwrap();
+    assert_eq!(held(&east, &mut west, Some(40)), Some(30), "a revocation does not prolong the hold");
+    for (ms, is_held) in [(30, true), (31, false)] {
+        west.change(SiteChange::Release { from: ClusterId(1), complete_ms: photos(ms) }).unwrap();
+        assert_eq!(west.link().held.is_empty(), !is_held);
+    }
+
+    east.identities(vec![user("bob")]).unwrap();
+    assert_eq!(held(&east, &mut west, Some(50)), Some(50));
+    east.identities(vec![user("eve")]).unwrap();
+    assert_eq!(held(&east, &mut west, None), None, "nothing is on its way");
+    east.identities(vec![user("joe")]).unwrap();
+    assert_eq!(held(&east, &mut west, Some(60)), Some(60));
+    let (from, to) = (west.link().era, west.link().next_era(None).unwrap());
+    west.change(SiteChange::Promote { from, to, granted: false }).unwrap();
+    assert!(west.link().held.is_empty());
+}

@@ -1,0 +1,46 @@
+//! Decides which buckets a standby [holds](super::SiteLink::held). Settings never wait for objects, because they may be
+//! revocations, so the reads wait instead. Pure.
+
+use std::collections::BTreeMap;
+
+use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
+use crate::id::BucketName;
+use crate::identity::{Identities, IdentityChange, KEY_RECORD, RecordSubject};
+
+impl SiteSettings {
+    /// The holds after the adoption of `snapshot`, which makes these changes to the identities.
+    pub(super) fn holds(&self, snapshot: &SiteSnapshot, changes: &[IdentityChange]) -> BTreeMap<BucketName, u64> {
+        let grants = changes.iter().any(|change| may_grant(change, &self.identities, &snapshot.identities));
+        let own: BTreeMap<_, _> = self.buckets.iter().map(|bucket| (&bucket.name, bucket)).collect();
+        let hold = |theirs: &SiteBucket| {
+            let behind_ms = *snapshot.behind.get(&theirs.name)?;
+            let ours = own.get(&theirs.name).filter(|ours| theirs.is_copied_by(snapshot.from, ours))?;
+            let access = AccessSettings::of(ours);
+            let is_changed = access.owner != theirs.access.owner || access.documents != theirs.access.documents;
+            let until_ms = match grants || is_changed {
+                true => behind_ms,
+                false => *self.link.as_ref()?.held.get(&theirs.name)?,
+            };
+            Some((theirs.name.clone(), until_ms))
+        };
+        snapshot.buckets.iter().filter_map(hold).collect()
+    }
+}
+
+/// Whether some user or role may be allowed more after the change. Losing a policy or a group can end a denial.
+fn may_grant(change: &IdentityChange, before: &Identities, after: &Identities) -> bool {
+    match change {
+        IdentityChange::Key(..) | IdentityChange::User(_, None) | IdentityChange::Role(_, None) => false,
+        IdentityChange::User(_, Some(user)) => user.enabled,
+        IdentityChange::Role(_, Some(_)) | IdentityChange::Group(_, None) => true,
+        IdentityChange::Group(name, Some(group)) => before.groups.get(name).is_none_or(|old| {
+            let remaining = old.members.iter().filter(|member| after.users.contains_key(*member));
+            old.policies != group.policies || !remaining.eq(&group.members)
+        }),
+        IdentityChange::Policy(name, text) => match name.strip_prefix(KEY_RECORD) {
+            Some(key) => before.keys.contains_key(key) && after.keys.contains_key(key),
+            // A policy that is new or gone counts through whoever it is attached to.
+            None => RecordSubject::of(name).is_none() && text.is_some() && before.policies.contains_key(name),
+        },
+    }
+}
