@@ -85,7 +85,8 @@ pub async fn dispatch(
         Ok(None) => {}
         Err(refusal) => return explained(RequestFailure::Refusal(refusal), call, completion, report),
     }
-    let has_read_standby = call.permit().is_ok() && call.notes().settings.is_some();
+    // A copy makes this check itself, before it writes.
+    let has_read_standby = call.head.method.is_safe() && call.permit().is_ok() && call.notes().settings.is_some();
     if has_read_standby && !Box::pin(shared.access.rules_have_lasted(call)).await {
         return refuse(&GuardRefusal::slow_down(RefusalCause::Credentials), completion);
     }

@@ -27,7 +27,7 @@ impl AccessChecker {
             && !access_key.is_some_and(|key| self.keyring.root().is(key))
     }
 
-    /// Refreshes the cached rules, and notes their version if the request is a read.
+    /// Refreshes the cached rules, and notes their version if the request is a read or a copy.
     pub(super) async fn refresh_rules(&self, call: &Call, access_key: Option<&str>) -> S3Result<()> {
         let secret = || access_key.and_then(|key| self.keyring.mark(key));
         let verified_with = secret();
@@ -35,7 +35,8 @@ impl AccessChecker {
         if !self.keyring.confirm_now().await || secret().is_some_and(|now| Some(now) != verified_with) {
             return Err(slow_down());
         }
-        let site = self.keyring.site().filter(|site| site.role == SiteRole::Standby && call.head.method.is_safe());
+        let reads = call.head.method.is_safe() || call.head.headers.contains_key("x-amz-copy-source");
+        let site = self.keyring.site().filter(|site| site.role == SiteRole::Standby && reads);
         call.notes().settings = site.and_then(|site| site.adopted);
         Ok(())
     }

@@ -19,12 +19,11 @@ use s3s::dto::{CopyObjectInput, CopyObjectOutput, CopyObjectResult};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use self::directives::Directives;
-use self::source::{ATTEMPTS, CopySource};
+use self::source::{ATTEMPTS, CopySource, check_authorized};
 use super::answer::{etag, set_checksum_and_kind, timestamp, version_id, written};
 use super::encryption::{encryption_headers, new_object, source_customer};
 use super::grants::acl_request;
 use super::lifecycle::ExpiryInputs;
-use super::read::as_authorized;
 use super::request::{key, modes, raw_attributes, requester};
 use super::{S3Service, condition};
 use crate::auth::key_use::key_user;
@@ -69,7 +68,7 @@ pub async fn object(s3: &S3Service, mut req: S3Request<CopyObjectInput>) -> S3Re
             let applied;
             let head = from.head(&source_condition).await?;
             let source = &head.object;
-            as_authorized(&req.extensions, source)?;
+            check_authorized(s3, &req.extensions, source).await?;
             if source.summary.size > BYTES_MAX {
                 return Err(s3_error!(
                     InvalidRequest,

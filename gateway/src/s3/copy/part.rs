@@ -13,12 +13,11 @@ use s3s::dto::{CopyPartResult, UploadPartCopyInput, UploadPartCopyOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::repeat;
-use super::source::{ATTEMPTS, CopySource};
+use super::source::{ATTEMPTS, CopySource, check_authorized};
 use crate::auth::key_use::key_user;
 use crate::call::{Invocation, source_name};
 use crate::s3::answer::{etag, set_checksum, timestamp, version_id, written};
 use crate::s3::encryption::{customer, encryption_headers, source_customer};
-use crate::s3::read::as_authorized;
 use crate::s3::request::{key, modes, part_number, upload_id};
 use crate::s3::{S3Service, condition};
 
@@ -79,7 +78,7 @@ pub async fn object(
         for _ in 0..ATTEMPTS {
             let head = from.head(&source_condition).await?;
             let source = &head.object;
-            as_authorized(&req.extensions, source)?;
+            check_authorized(s3, &req.extensions, source).await?;
             let range = range_in(&head, range)?;
             let bytes = range.len;
             if bytes > BYTES_MAX {

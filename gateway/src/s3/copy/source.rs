@@ -10,13 +10,15 @@ use holdfast_gateway_store::{ByteRange, Location, ObjectHead, ObjectStore, Store
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::ReadCondition;
 use holdfast_wire::id::{ObjectKey, VersionId};
-use holdfast_wire::object::ChecksumAlgorithm;
+use holdfast_wire::object::{ChecksumAlgorithm, Object};
 use holdfast_wire::request::NotRead;
 use s3s::{S3Result, s3_error};
 
-use crate::call::ObjectName;
+use crate::call::{Call, ObjectName};
 use crate::s3::S3Service;
+use crate::s3::read::as_authorized;
 use crate::s3::request::{key, version};
+use holdfast_gateway_protocol::error::{of_route, slow_down};
 
 /// How often a copy starts over because its source was replaced.
 pub const ATTEMPTS: usize = 5;
@@ -94,4 +96,14 @@ impl<'a> CopySource<'a> {
             body => Ok(Some(body?)),
         }
     }
+}
+
+/// Checks that the request was authorized for this object, and that a standby site has adopted no other rules since.
+pub async fn check_authorized(s3: &S3Service, extensions: &http::Extensions, source: &Object) -> S3Result<()> {
+    as_authorized(extensions, source)?;
+    let used = Call::of(extensions).and_then(|call| call.notes().settings);
+    if used.is_some() && Box::pin(s3.router.site()).await.map_err(of_route)?.is_some_and(|site| site.adopted != used) {
+        return Err(slow_down());
+    }
+    Ok(())
 }
