@@ -32,6 +32,9 @@ use crate::index::resident::{Resident, ResidentChanges};
 use crate::index::rows::{GroupRow, GroupRows, read};
 use crate::position::Position;
 
+/// A bucket before and after an entry.
+type ChangedBucket = (Option<Arc<Bucket>>, Option<Arc<Bucket>>);
+
 /// The context of a log entry: the only input of `apply` besides the state and the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EntryContext {
@@ -318,7 +321,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Each bucket that the entry has changed, before and after.
-    pub fn changed_buckets(&self) -> Vec<(Option<Arc<Bucket>>, Option<Arc<Bucket>>)> {
+    pub fn changed_buckets(&self) -> Vec<ChangedBucket> {
         let changed = self.changes.resident.buckets.iter();
         changed.map(|(id, after)| (self.resident.buckets.get(id).cloned(), after.clone())).collect()
     }

@@ -38,7 +38,7 @@ impl WholeSiteOperator {
 
     /// Tries to read the newest object at the standby with the key that was revoked before it, for ever.
     pub(super) async fn keep_prying(self: Arc<Self>) {
-        for turn in 0.. {
+        for turn in 0..usize::MAX {
             self.context.think(50).await;
             let recent = self.model.lock().guarded.clone();
             let Some(GuardedObject { name, revoked, standby }) = recent else { continue };
