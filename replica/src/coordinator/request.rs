@@ -280,6 +280,9 @@ async fn change_replication(
     {
         return Ok(replication_refused(ReplicationRefusal::TooEarly(older.to_string())));
     }
+    // A site installs its buckets in batches. A save that leaves one of them as it is must not install it again alone.
+    let is_save = matches!(change, ReplicationChange::Save(_));
+    let saved_member = root.index().bucket(bucket).filter(|it| is_save && it.configuration.relations.site.is_some());
     let command = RootCommand::ChangeReplication { bucket, change };
     let site_role = || root.index().site().map(|link| link.role);
     let role_before = site_role();
@@ -290,6 +293,7 @@ async fn change_replication(
     }
     if let CommandOutcome::Bucket(bucket) = &outcome
         && !coordinator.is_installed(bucket)
+        && saved_member.is_none_or(|before| before.revision != bucket.revision)
     {
         install_everywhere(coordinator, bucket, deadline).await?;
     }
