@@ -118,7 +118,7 @@ impl SiteReplicator {
     async fn left_behind(&self) -> Result<Vec<String>, SiteError> {
         let (link, buckets) = (self.link().await?, self.router().buckets().await?);
         // A site that does not respond is an obstacle of its own.
-        let skipped_keys = self.probe().await.map(|report| report.skipped_keys).unwrap_or_default();
+        let (blocked, skipped_keys) = self.probe().await.map(|it| (it.blocked, it.skipped_keys)).unwrap_or_default();
         let unpaired = buckets.iter().filter(|bucket| bucket.configuration.relations.site.is_none());
         let mut found = Vec::new();
         for bucket in unpaired {
@@ -128,6 +128,12 @@ impl SiteReplicator {
                     bucket.name
                 ));
             }
+        }
+        for name in blocked {
+            found.push(format!(
+                "another bucket has the name {name} at the other site: there, release it with `holdfast replicate stop \
+                 {name} --force`, copy what you need, and delete it"
+            ));
         }
         for key in skipped_keys {
             found.push(format!("the other site lacks the access key {key:?}, because a local key there has its ID"));
@@ -155,8 +161,9 @@ impl SiteReplicator {
         }
         // While it is demoting, an earlier attempt is still under way, or its gateway is gone.
         if link.role == SiteRole::Primary {
-            let mut obstacles = self.switch_obstacles(&link).await.unwrap_or_else(|error| vec![error.to_string()]);
-            obstacles.extend(self.left_behind().await?);
+            let mut obstacles = self.left_behind().await?;
+            let failed = self.switch_obstacles(&link).await.unwrap_or_else(|error| vec![error.to_string()]);
+            obstacles.extend(failed);
             if !obstacles.is_empty() {
                 return Err(SiteError::NotDemoted(obstacles));
             }

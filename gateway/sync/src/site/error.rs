@@ -21,6 +21,11 @@ pub enum SiteError {
     /// The state of this site does not allow it.
     #[error(transparent)]
     Refused(SiteRefusal),
+    #[error(
+        "this site has run `holdfast site accept`, and waits for its primary; to make it the primary instead, run \
+         `holdfast site stop` here first"
+    )]
+    HasAccepted,
     #[error("the request to the other site failed: {0}")]
     OtherSide(Box<RemoteRequestError>),
     #[error(

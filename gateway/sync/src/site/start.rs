@@ -82,8 +82,11 @@ impl SiteReplicator {
     /// Pairs the sites unless there are conflicts. A site that is already paired keeps its role and its scope.
     pub async fn start(&self, request: &SiteStart) -> Result<ScopeChange, SiteError> {
         let settings = self.router().site_settings().await?;
-        if let Some(link) = settings.link.as_ref().filter(|link| !link.is_waiting()) {
-            return Box::pin(self.start_again(request, &settings, link)).await;
+        match &settings.link {
+            // Two sites that wait for each other could both become the primary of the same era.
+            Some(link) if link.is_waiting() => return Err(SiteError::HasAccepted),
+            Some(link) => return Box::pin(self.start_again(request, &settings, link)).await,
+            None => {}
         }
         let SiteStart { remote, key, scope, adopt, dry_run } = request.clone();
         let partner = self.partner_now(&remote).await?;

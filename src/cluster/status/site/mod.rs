@@ -126,8 +126,17 @@ impl fmt::Display for SiteState {
 
 impl UnpairedBucket {
     pub fn of((bucket, reason): &(BucketName, UnpairedReason)) -> Self {
-        Self { bucket: bucket.to_string(), reason: reason.to_string() }
+        let reason = match reason {
+            UnpairedReason::NameTaken => format!("{reason}; there, {}", name_remedy(bucket)),
+            _ => reason.to_string(),
+        };
+        Self { bucket: bucket.to_string(), reason }
     }
+}
+
+/// What frees the name of a primary's bucket at the standby.
+fn name_remedy(bucket: &BucketName) -> String {
+    format!("release it with `holdfast replicate stop {bucket} --force`, copy what you need, and delete it")
 }
 
 impl SiteView {
@@ -144,7 +153,10 @@ impl SiteView {
         let unpaired: BTreeSet<_> = status.unpaired.iter().map(|(name, _)| name).collect();
         let blocked = link.blocked.iter().map(|name| UnpairedBucket {
             bucket: name.to_string(),
-            reason: "the primary's bucket has no copy, because another bucket has its name here".to_owned(),
+            reason: format!(
+                "the primary's bucket has no copy, because another bucket has its name here; {}",
+                name_remedy(name)
+            ),
         });
         let mut unpaired_buckets: Vec<_> = blocked.chain(status.unpaired.iter().map(UnpairedBucket::of)).collect();
         unpaired_buckets.sort_by(|a, b| a.bucket.cmp(&b.bucket));

@@ -69,7 +69,11 @@ fn row(SettingDifference { kind, name, difference }: &SettingDifference) -> Vec<
         (SettingPresence::OnlyThere, true) => "only at the primary; rejoining creates it",
         (SettingPresence::OnlyThere, false) => "only at the primary; if it was removed here, remove it there too",
         (SettingPresence::Differs, _) => "settings differ; rejoining takes the primary's",
-        (SettingPresence::Unrelated, _) => "another one has this name at the primary",
+        (SettingPresence::Unrelated, true) => {
+            "another one has this name at the primary; unless this one is empty, it is kept for the root user, and \
+             blocks a failback until you release it with `replicate stop --force` and delete it"
+        }
+        (SettingPresence::Unrelated, false) => "another one has this name at the primary",
     };
     vec![kind.clone(), name.clone(), how.to_owned()]
 }
