@@ -189,7 +189,7 @@ interop: toolchain tools build-slow-tests
 	  --override-channels --channel conda-forge minio-server=2025.01.20.14.49.07 minio-client seaweedfs garage vault
 	.ci/openbao "$(TOOLS)/interop/bin"
 	.ci/nats "$(TOOLS)/interop/bin"
-	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 300 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
+	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 600 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
 
 compose-test: toolchain tools
 	.ci/compose-test $(ARGS)

@@ -131,6 +131,7 @@ PUTS = [
     put("archive-mtime", EXTRACT, "x.tar", tar("one", mtime=1_577_880_000)),
     put("archive-prefix", EXTRACT | {"x-amz-meta-minio-snowball-prefix": "in"}, "x.tar", tar("one")),
     put("archive-broken", EXTRACT, "x.tar", b"not an archive" * 100),
+    put("archive-trailing-data", EXTRACT, "x.tar", tar("one") + b"more"),
     put("archive-ignore-errors", EXTRACT | {"x-amz-meta-minio-snowball-ignore-errors": "true"}, "x.tar", tar("one")),
     put("archive-not-extracted", {"x-amz-meta-snowball-auto-extract": "false"}, "x.tar", tar("one")),
     put("replica-mtime", {"x-minio-source-mtime": "2020-01-01T00:00:00Z"}),
