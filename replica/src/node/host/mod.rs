@@ -239,6 +239,8 @@ impl Host {
     /// Announces a graceful shutdown and transfers every leadership, for at most two seconds.
     pub async fn hand_over(&self) {
         self.handler.health.set_stopping();
+        // A call that retries an unresponsive engine blocks its thread, so no timeout of a later step could end it.
+        self.hosted.engine.leave();
         // The other nodes of this machine are probably stopping too.
         transfer_all(self.member(), &self.handler.balancing.domains.on_machine(&self.config.domain())).await;
     }
