@@ -120,6 +120,16 @@ async fn formats(cluster: &mut Cluster, place: &str) -> Result<(String, Value), 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_format_stays_below_3_until_the_first_feed() -> Test {
+    first_feed(false, 3).await
+}
+
+/// The feed may belong to a bucket that was created again, whose sequencers must lie above those of its predecessor.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_feed_after_the_deletion_of_a_bucket_begins_format_4() -> Test {
+    first_feed(true, 4).await
+}
+
+async fn first_feed(deletes_bucket: bool, format: u8) -> Test {
     let mut cluster = node().await?;
     start(&mut cluster).await?;
     fill(&cluster).await?;
@@ -131,11 +141,13 @@ async fn the_format_stays_below_3_until_the_first_feed() -> Test {
     works(&mut cluster, &["bucket", "changes", BUCKETS[0], "--off"], "").await?;
     done(&mut s3, Call::bucket(Method::PUT, KEEPING)).await?;
     done(&mut s3, Call::object(Method::POST, KEEPING, "open").query("uploads", "")).await?;
-    done(&mut s3, Call::bucket(Method::DELETE, KEEPING)).await?;
+    if deletes_bucket {
+        done(&mut s3, Call::bucket(Method::DELETE, KEEPING)).await?;
+    }
     stop(&mut cluster).await?;
     start(&mut cluster).await?;
     assert_eq!(formats(&mut cluster, "before").await?, ("2\n".to_owned(), 2.into()));
     works(&mut cluster, &["bucket", "changes", BUCKETS[0], "--keep", KEEP], "").await?;
-    assert_eq!(formats(&mut cluster, "after").await?, ("3\n".to_owned(), 3.into()));
+    assert_eq!(formats(&mut cluster, "after").await?, (format!("{format}\n"), format.into()));
     stop(&mut cluster).await
 }

@@ -124,7 +124,13 @@ async fn the_check_finds_unusable_keys_damaged_data_and_parked_changes() {
         done(&mut east, delete(BUCKET, "large")).await?;
 
         done(&mut east, under_key(put(BUCKET, "stranded", "secret"), "lonely")).await?;
-        sites.east.until(BUCKET, "a parked key", |status| status["parked"] == 1).await?;
+        // A refused change is parked only while others succeed.
+        let probe = async || {
+            done(&mut sites.east.client(), put(BUCKET, "other", "")).await.map_err(|error| error.to_string())?;
+            let status = sites.east.replication(BUCKET).await?;
+            if status["parked"] == 1 { Ok(()) } else { Err(status.to_string()) }
+        };
+        wait::until("a parked key", SETTLES_WITHIN, probe).await?;
         says(&sites.east, "site check", 1, &[BUCKET, "parked"]).await.map(drop)
     })
     .await;
