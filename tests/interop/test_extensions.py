@@ -36,7 +36,8 @@ def keys(store, bucket):
 class Extensions(Test):
     def setUp(self):
         super().setUp()
-        self.ours = MinIOMode(f"extensions-{self.bucket}", HOLDFAST_ENCRYPTION_KEYS=ENCRYPTION_KEY)
+        variables = {"HOLDFAST_ENCRYPTION_KEYS": ENCRYPTION_KEY, "HOLDFAST_LIFECYCLE_DAY_SECONDS": "1"}
+        self.ours = MinIOMode(f"extensions-{self.bucket}", **variables)
         self.ours.start()
         self.addCleanup(self.ours.kill)
         until(self.ours.s3.list_buckets)
@@ -159,7 +160,7 @@ class Extensions(Test):
         self.assertEqual(force(), 204)
         self.assertRaises(ClientError, keys, self.ours, self.bucket)
 
-    def test_a_rule_keeps_the_newest_versions_whatever_their_age(self):
+    def test_a_rule_without_days_keeps_only_the_newest_versions(self):
         self.create(self.ours, versioned=True)
         self.mc("ilm", "rule", "add", "--noncurrent-expire-newer", "2", f"root/{self.bucket}")
         for _ in range(6):
