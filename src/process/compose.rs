@@ -20,8 +20,7 @@ use holdfast_gateway_sync::migration::MigrationJob;
 use holdfast_gateway_sync::replication::job::ReplicationJob;
 use holdfast_gateway_sync::site::{SiteCheckJob, SiteJob};
 use holdfast_replica::file::Files;
-use holdfast_replica::node::format::{self};
-use holdfast_replica::node::{Node, NodeConfig, NodeError, NodeIdentity};
+use holdfast_replica::node::{Node, NodeConfig};
 use holdfast_wire::metrics::MetricsRegistry;
 use holdfast_wire::seam::{OutsideNet, Seams};
 use holdfast_wire::transport::Client;
@@ -41,7 +40,6 @@ use crate::cluster::status::ClusterStatus;
 use crate::config::Config;
 use crate::config::key::CommandRole;
 use crate::console::{Console, ConsoleParts};
-use crate::data_dir::index;
 use crate::http::{self, HttpHandler};
 use crate::master_keys::{MasterKeys, distinguished};
 use crate::mc::McAdmin;
@@ -53,6 +51,7 @@ use crate::process::machine::Machine;
 use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::metrics::site::SiteSampler;
 use crate::process::minio::buckets::{BucketCreator, StartupBuckets};
+use crate::process::node::start_node;
 use crate::process::ops::{Ops, OpsHandler, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::sockets::Sockets;
@@ -61,7 +60,7 @@ use crate::process::{gateway, metrics};
 use crate::resource::provision::Provision;
 use crate::sign_in::{self, RejectionMarkers, SharedSignIns};
 use crate::tls::{self, Port, Tls};
-use crate::{backup, cache, host, resource};
+use crate::{cache, host, resource};
 
 /// Shutdown timeout for tasks that outlive their client's request.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -485,21 +484,4 @@ impl Process {
         self.membership.stop().await;
         join_all(self.servers.into_iter().map(Front::stop)).await;
     }
-}
-
-async fn start_node(
-    node: NodeConfig,
-    config: &Config,
-    seams: &Seams,
-    files: &Arc<dyn Files>,
-) -> Result<Node, StartError> {
-    files.create_dir_all(&node.data).map_err(|error| StartError::Data { path: node.data.clone(), error })?;
-    format::check(&**files, &node.data, config.release.format)?;
-    // Opening the index may migrate it, so the directory of another node is refused first.
-    NodeIdentity::load(&**files, &node.data, &node.name).map_err(NodeError::from)?;
-    let engine = index::open(config.index.as_ref(), config.memory.index, &node, &*seams.random, files)
-        .map_err(|error| StartError::Index { path: node.data.clone(), error })?;
-    let from = config.restore.from.clone().filter(|_| config.role != CommandRole::Dev);
-    let restore = from.map(|url| backup::restore_config(url, &config.restore, files.clone(), seams));
-    Ok(Node::start(NodeConfig { restore, ..node }, seams.clone(), files.clone(), engine).await?)
 }

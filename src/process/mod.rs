@@ -11,6 +11,7 @@ pub mod logging;
 pub mod machine;
 pub mod metrics;
 pub mod minio;
+mod node;
 pub mod ops;
 pub mod profile;
 pub mod protobuf;
