@@ -131,7 +131,8 @@ impl RejectionMarkers {
         self.dirs().any(|dir| self.is_recent(&dir.join(name(credential))))
     }
 
-    /// A gateway may have no writable directory. It then relies on the cluster.
+    /// A gateway may have no writable directory. It then relies on the cluster. The marker is not synced, because
+    /// losing it in a power failure costs at most one more rejected sign-in.
     fn add(&self, credential: CredentialHash) {
         for dir in self.dirs() {
             let names = self.files.names(dir).unwrap_or_default();
