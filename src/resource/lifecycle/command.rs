@@ -93,6 +93,9 @@ fn sentence(rule: &Value) -> String {
         goes.push("expired delete markers are removed".to_owned());
     }
     goes.extend(days("noncurrent_days").map(|days| match rule["noncurrent_keep"].as_u64() {
+        Some(kept) if rule["noncurrent_days"] == 0 => {
+            format!("noncurrent versions expire, except for the newest {kept}")
+        }
         Some(kept) => format!("versions expire {days} after becoming noncurrent, except for the newest {kept}"),
         None => format!("versions expire {days} after becoming noncurrent"),
     }));
@@ -114,6 +117,7 @@ mod tests {
             "rules": [
                 { "id": "drafts", "prefix": "d/", "expire_days": 30, "enabled": true },
                 { "id": "old", "noncurrent_days": 1, "noncurrent_keep": 3, "abort_uploads_days": 2, "enabled": false },
+                { "id": "few", "noncurrent_days": 0, "noncurrent_keep": 3, "enabled": true },
             ],
             "day_seconds": 86_400,
             "indexing": false,
@@ -122,6 +126,7 @@ mod tests {
         let expected = "drafts: under \"d/\": objects expire 30 days after creation\n\
             old: versions expire 1 day after becoming noncurrent, except for the newest 3; \
             incomplete uploads are aborted after 2 days (disabled)\n\
+            few: noncurrent versions expire, except for the newest 3\n\
             expired in all buckets since the nodes started: 7 objects, 0 versions, 1 delete markers, 2 uploads; \
             last 2026-12-01T00:00:00Z\n";
         assert_eq!(text(&response), expected);

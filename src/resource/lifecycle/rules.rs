@@ -47,7 +47,7 @@ pub struct RuleEntry {
     /// Remove delete markers that have no noncurrent versions left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_markers: Option<bool>,
-    /// Versions expire this many days after becoming noncurrent.
+    /// Versions expire this many days after becoming noncurrent. With `noncurrent_keep`, 0 expires them by count alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub noncurrent_days: Option<u32>,
     /// The number of newest noncurrent versions to keep.
@@ -89,11 +89,15 @@ fn rule(entry: &RuleEntry) -> Result<Rule, AdminError> {
         }
         (None, None) => None,
     };
-    let noncurrent = days(entry.noncurrent_days, "noncurrent_days")?;
-    let noncurrent = noncurrent.map(|days| Noncurrent { days, newer: entry.noncurrent_keep.unwrap_or(0) });
-    if noncurrent.is_none() && entry.noncurrent_keep.is_some() {
-        return Err(invalid("noncurrent_keep requires noncurrent_days"));
-    }
+    // A forgotten `noncurrent_days` must not expire recent versions, so a rule by count alone has to say 0.
+    let noncurrent = match (entry.noncurrent_days, entry.noncurrent_keep) {
+        (None, None) => None,
+        (None, Some(_)) => {
+            return Err(invalid("noncurrent_keep requires noncurrent_days; 0 expires versions by count alone"));
+        }
+        (Some(0), None | Some(0)) => return Err(invalid("noncurrent_days or noncurrent_keep must be at least 1")),
+        (Some(days), newer) => Some(Noncurrent { days, newer: newer.unwrap_or(0) }),
+    };
     let abort_uploads = days(entry.abort_uploads_days, "abort_uploads_days")?;
     let expired_markers = entry.expired_markers.unwrap_or(false);
     if expiration.is_none() && !expired_markers && noncurrent.is_none() && abort_uploads.is_none() {
@@ -190,5 +194,17 @@ mod tests {
         assert!(with(|rule| rule.noncurrent_days = None).is_err());
         assert!(parse(&[entries[1].clone(), entries[1].clone()], DAY_MS).is_err());
         assert_eq!(parse(&[], DAY_MS).unwrap(), None);
+    }
+
+    #[test]
+    fn a_rule_by_count_alone_round_trips() {
+        let with = |noncurrent_keep| {
+            let entry = RuleEntry { id: "few".into(), noncurrent_days: Some(0), noncurrent_keep, ..Default::default() };
+            parse(&[entry], DAY_MS)
+        };
+        let stored = with(Some(3)).unwrap().unwrap();
+        assert_eq!(stored.rules[0].noncurrent, Some(Noncurrent { days: 0, newer: 3 }));
+        assert_eq!(parse(&[entry(&stored.rules[0])], DAY_MS).unwrap().unwrap(), stored);
+        assert!(with(None).is_err() && with(Some(0)).is_err());
     }
 }
