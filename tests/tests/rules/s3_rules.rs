@@ -81,7 +81,7 @@ const AROUND: &[Row] = &[
         "gateway/protocol/src/error.rs",
         &["bodies_never_become_a_500"],
     ),
-    ("through all wrappers", "gateway/protocol/src/body.rs", &["stream_errors_are_told_apart_through_wrappers"]),
+    ("through all wrappers", "gateway/protocol/src/body/mod.rs", &["stream_errors_are_told_apart_through_wrappers"]),
     (
         "aws-chunked is stripped from the content encoding wherever it stands",
         "gateway/src/s3/request.rs",

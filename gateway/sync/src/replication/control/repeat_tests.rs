@@ -10,6 +10,7 @@ use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use holdfast_cluster::membership::{Dial, Membership};
 use holdfast_cluster::router::{Router, RouterOptions};
+use holdfast_gateway_protocol::body::Md5Pool;
 use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_store::local::LocalStore;
 use holdfast_gateway_store::remote::{PlainNets, RemoteRegistry, RemoteShared};
@@ -216,8 +217,15 @@ impl Site {
         let shared = RemoteShared::new(nets, seams.clock.clone(), seams.turns.clone(), Limits::default());
         let registry = RemoteRegistry::new(Arc::new(router.clone()), &ClusterSecret::new(""), Arc::new(shared));
         let (random, tasks) = (seams.random.clone(), TaskTracker::new());
-        let mut stores =
-            Stores::new(LocalStore { router, random, keys: None, inline_max: 64 << 10, cache: None, tasks });
+        let mut stores = Stores::new(LocalStore {
+            router,
+            random,
+            keys: None,
+            inline_max: 64 << 10,
+            cache: None,
+            md5_pool: Md5Pool::default(),
+            tasks,
+        });
         stores.remotes = Some(Arc::new(registry));
         let replicator = Replicator::new(stores, seams);
         Self { replicator, cluster, net, partner: JoinSet::new() }

@@ -9,7 +9,11 @@
 //! The stream that the router sees ends only after the length, MD5, checksum and trailers have been verified. If they
 //! do not match, it ends with [`CallError::Aborted`] and no replica keeps what it received. Cost: streamed bodies are
 //! not copied, and small ones that arrive in several chunks are copied once. Each byte is hashed with MD5 and one
-//! checksum, on a separate task if the body is long and a thread is free.
+//! checksum, on a separate task if the body is long and a thread is free. Long bodies share the work of MD5 through an
+//! [`Md5Pool`].
+
+mod hashing;
+mod pool;
 
 use std::error::Error as StdError;
 use std::sync::Arc;
@@ -19,26 +23,17 @@ use futures::future::ready;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use holdfast_wire::error::CallError;
-use holdfast_wire::object::{Checksum, ChecksumAlgorithm};
+use holdfast_wire::object::Checksum;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::seam::scheduler;
 use parking_lot::Mutex;
 use s3s::stream::aws_chunked_stream::AwsChunkedStreamError;
 use s3s::stream::upload_stream::UploadStreamError;
 use s3s::{BodySizeLimitExceeded, TrailingHeaders};
-use tokio::sync::mpsc;
-use tokio_util::task::AbortOnDropHandle;
 
-use crate::checksum::ChecksumHasher;
+use self::hashing::{Digests, Hashing};
+pub use self::pool::Md5Pool;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 use crate::refusal::GuardRefusal;
-
-/// The number of chunks queued for the hashing task. Together with the chunk being hashed, the latest chunk and the
-/// next one in the connection, they make up the memory that a body pins: at most
-/// [`Limits::body_window`](crate::limits::Limits::body_window).
-const HASH_QUEUE: usize = 1;
-/// Bodies up to this size are hashed inline, because the router sends nothing until it has the whole body.
-const INLINE_HASH_MAX: u64 = 1 << 20;
 
 /// The reason why a body was rejected. Nothing is stored.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -122,74 +117,6 @@ pub struct ReceivedBody {
     pub checksum: Checksum,
 }
 
-/// Hashes a body incrementally.
-struct Digests {
-    md5: ChecksumHasher,
-    /// `None` if the checksum algorithm is also MD5.
-    checksum: Option<ChecksumHasher>,
-}
-
-impl Digests {
-    fn new(algorithm: ChecksumAlgorithm) -> Self {
-        let checksum = (algorithm != ChecksumAlgorithm::Md5).then(|| ChecksumHasher::new(algorithm));
-        Self { md5: ChecksumHasher::new(ChecksumAlgorithm::Md5), checksum }
-    }
-
-    fn update(&mut self, bytes: &[u8]) {
-        self.md5.update(bytes);
-        if let Some(checksum) = &mut self.checksum {
-            checksum.update(bytes);
-        }
-    }
-
-    /// Returns the MD5 and the checksum.
-    fn finish(self) -> (Vec<u8>, Vec<u8>) {
-        let md5 = self.md5.finish();
-        let value = self.checksum.map_or_else(|| md5.clone(), ChecksumHasher::finish);
-        (md5, value)
-    }
-}
-
-/// Where a streamed body is hashed.
-enum Hashing {
-    Here(Box<Digests>),
-    Beside(mpsc::Sender<Bytes>, AbortOnDropHandle<Digests>),
-}
-
-impl Hashing {
-    fn new(mut digests: Digests, len: u64) -> Self {
-        if len <= INLINE_HASH_MAX || !scheduler::is_one_free() {
-            return Self::Here(Box::new(digests));
-        }
-        let (chunks, mut queue) = mpsc::channel::<Bytes>(HASH_QUEUE);
-        let task = tokio::spawn(scheduler::beside(async move {
-            while let Some(chunk) = queue.recv().await {
-                digests.update(&chunk);
-            }
-            digests
-        }));
-        Self::Beside(chunks, AbortOnDropHandle::new(task))
-    }
-
-    async fn update(&mut self, chunk: &Bytes) {
-        match self {
-            Self::Here(digests) => digests.update(chunk),
-            // Fails only if the task has ended, which is detected at the end of the body.
-            Self::Beside(chunks, _) => drop(chunks.send(chunk.clone()).await),
-        }
-    }
-
-    async fn finish(self) -> Option<(Vec<u8>, Vec<u8>)> {
-        match self {
-            Self::Here(digests) => Some(digests.finish()),
-            Self::Beside(chunks, task) => {
-                drop(chunks);
-                task.await.ok().map(Digests::finish)
-            }
-        }
-    }
-}
-
 /// An incoming body and the properties that it must have.
 pub struct Intake {
     /// The bytes; errors are those of [`IntakeError::of_stream`].
@@ -237,7 +164,7 @@ impl Intake {
 
     /// Reads the whole body into one buffer. Only for small bodies.
     pub async fn collect(mut self) -> Result<(Bytes, ReceivedBody), IntakeError> {
-        let mut digests = Digests::new(self.claim.algorithm());
+        let mut digests = Digests::new(self.claim.algorithm(), None);
         let mut first = Bytes::new();
         let mut all = BytesMut::new();
         let mut len = 0;
@@ -246,7 +173,7 @@ impl Intake {
             if len > self.len {
                 return Err(IntakeError::Incomplete);
             }
-            digests.update(&chunk);
+            digests.update(&chunk, false).await;
             match (first.is_empty(), all.is_empty()) {
                 (true, true) => first = chunk,
                 (false, true) => {
@@ -257,7 +184,7 @@ impl Intake {
                 (_, false) => all.extend_from_slice(&chunk),
             }
         }
-        let (md5, value) = digests.finish();
+        let (md5, value) = digests.finish().await.ok_or(IntakeError::Incomplete)?;
         let received = self.verify_body(len, &md5, &value)?;
         Ok((if all.is_empty() { first } else { all.freeze() }, received))
     }
@@ -272,8 +199,13 @@ impl Intake {
     /// Returns the body as a stream for the router, and a handle that holds the result of the verification once the
     /// stream has ended.
     pub fn stream(self) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
+        self.stream_in(None)
+    }
+
+    /// Like [`Self::stream`], but a long body is hashed together with the others in `pool`.
+    pub fn stream_in(self, pool: Option<&Md5Pool>) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
         let verification = Verification(Arc::new(Mutex::new(None)));
-        let hashing = Hashing::new(Digests::new(self.claim.algorithm()), self.len);
+        let hashing = Hashing::new(self.claim.algorithm(), self.len, pool);
         let state = VerifyingStream { intake: self, passed: 0, hashing, verification: verification.clone() };
         let stream = stream::unfold(Some(state), |state| async move { state?.next().await }).boxed();
         (stream, verification)
@@ -306,6 +238,7 @@ struct VerifyingStream {
 
 impl VerifyingStream {
     async fn next(mut self) -> Option<(Result<Bytes, CallError>, Option<Self>)> {
+        self.hashing.ready().await;
         let error = match self.intake.bytes.next().await {
             Some(Ok(chunk)) => {
                 self.passed += chunk.len() as u64;
@@ -337,8 +270,11 @@ impl VerifyingStream {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::object::ChecksumAlgorithm;
+    use holdfast_wire::seam::scheduler;
     use http::HeaderMap;
 
+    use super::hashing::INLINE_HASH_MAX;
     use super::*;
     use crate::checksum::{encode, of};
 
