@@ -148,6 +148,7 @@ fn cases(span: Duration) -> Vec<Case> {
     all.push(Case { operations: Some(128), span: span * 12, ..case(Kind::Put, 64 * MIB, 64, 64) });
     all.push(Case { operations: Some(50_000), span: span * 12, ..case(Kind::Create, KIB, 32, 50_000) });
     all.push(case(Kind::List, KIB, 1, 50_000));
+    all.push(case(Kind::Parts, 8 * MIB, 10, 0));
     all
 }
 

@@ -59,6 +59,7 @@ impl Workload {
             Self::of(upload(Kind::Parts, (16 * MIB, 5, 0))),
             cli("aws-up-1GiB", Load::CliUpload),
             cli("aws-down-1GiB", Load::CliDownload),
+            Self::of(upload(Kind::Parts, (8 * MIB, 10, 0))),
         ];
         [first.into_iter().map(Self::of).collect(), second]
     }
