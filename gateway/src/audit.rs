@@ -5,6 +5,7 @@
 use std::net::IpAddr;
 
 use holdfast_gateway_iam::policy::{Decision, StatementSource};
+use holdfast_gateway_iam::records::inline;
 use holdfast_gateway_protocol::operation::Operation;
 use http::StatusCode;
 use serde::Serialize;
@@ -16,7 +17,7 @@ use crate::call::CallNotes;
 pub struct AuditRecord<'a> {
     /// Unix milliseconds.
     pub time_ms: u64,
-    /// `s3`, `sts` or `admin`.
+    /// `s3`, `iam`, `admin` or `console`.
     pub interface: &'static str,
     /// The caller's ARN, as far as it is known.
     pub who: &'a str,
@@ -86,7 +87,7 @@ pub fn concerns(operation: Operation, bypasses: bool, status: StatusCode) -> boo
     );
     // Any request that bypasses, sets or lifts a retention.
     let locked = bypasses || operation == Op::PutObjectConfiguration;
-    let administrative = administrative || operation == Op::SecurityToken;
+    let administrative = administrative || matches!(operation, Op::SecurityToken | Op::IdentityManagement);
     operation != Op::Health && (refused || administrative || locked)
 }
 
@@ -127,7 +128,10 @@ pub fn place(source: &StatementSource) -> String {
         None => format!("statement {statement}"),
     };
     match source {
-        StatementSource::Identity { policy, statement, sid } => format!("{} of policy {policy}", named(statement, sid)),
+        StatementSource::Identity { policy, statement, sid } => {
+            let policy = inline::label(policy).unwrap_or_else(|| format!("policy {policy}"));
+            format!("{} of {policy}", named(statement, sid))
+        }
         StatementSource::Session { statement, sid } => {
             format!("{} of the session or key policy", named(statement, sid))
         }

@@ -7,10 +7,15 @@
 //! holdfast,ended,NAME         Id: the version of this cluster's identities at that removal, unless it is the same number
 //! holdfast,accepted           Id: fingerprints of findings, separated by spaces
 //! holdfast,original,POLICY    Id: the MinIO policy that `mc admin` sent for POLICY, which may be a key's
+//! holdfast,inline,KIND,NAME,POLICY   an inline policy, which is attached to its owner
+//! holdfast,details,KIND,NAME         Id: the path, tags and other details that the IAM API has set
 //! ```
 //! They are stored among the policies, under names with a comma, which no policy can have. So they change atomically
 //! with the identities, and need no new data format: older releases replicate them as policies that are attached to
 //! nobody. A pair of sites replicates each record with its subject, except `ended`, because each has its own versions.
+
+pub mod details;
+pub mod inline;
 
 use holdfast_wire::identity::{ENDED_RECORD, Identities, IdentityChange, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD};
 use serde_json::{Value, json};

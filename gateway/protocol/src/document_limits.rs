@@ -119,12 +119,20 @@ limits! {
     "User, group, role or policy" {
         // AWS allows 64 characters for users and roles.
         IDENTITY_NAME_CHARS = 128, "characters of the name", aws 128;
+        IDENTITY_PATH_CHARS = 512, "characters of the path", aws 512;
+        IDENTITY_DESCRIPTION_CHARS = 1000, "characters of the description", aws 1000;
+        IDENTITY_TAGS = 50, "tags", aws 50;
+        POLICY_VERSIONS = 5, "versions of a policy", aws 5;
     }
     "Session policy" {
         SESSION_POLICY_BYTES = 2048, "bytes", aws 2048;
     }
     "STS request, with its web identity token" {
         STS_FORM_BYTES = 64 * KIB, "bytes";
+    }
+    "IAM request" {
+        // A policy and 50 tags, all percent-encoded.
+        IAM_FORM_BYTES = 256 * KIB, "bytes";
     }
     "POST form" {
         // Session tokens are long.
@@ -193,6 +201,7 @@ impl BodyLimit {
             O::CreateBucket | O::PutBucketAcl | O::PutBucketTagging | O::PutObjectAcl | O::PutObjectTagging => {
                 (SETTING_BYTES, SETTING_ELEMENTS)
             }
+            O::IdentityManagement => (IAM_FORM_BYTES, BODY_ELEMENTS),
             O::PutBucketCors => (CORS_BYTES, BODY_ELEMENTS),
             O::PutBucketWebsite => (WEBSITE_BYTES, BODY_ELEMENTS),
             O::PutBucketLifecycleConfiguration | O::PutBucketReplication => (BODY_BYTES, RULE_ELEMENTS),

@@ -22,6 +22,20 @@ pub struct CallNotes {
     pub argument: Option<BadArgument>,
     /// The settings under which a read at a standby site was authorized.
     pub settings: Option<SettingsVersion>,
+    /// The action of an IAM request.
+    pub iam: Option<IamNote>,
+}
+
+/// What the audit log says about an IAM request.
+#[derive(Debug)]
+pub struct IamNote {
+    pub action: String,
+    /// The users, policies and other entities that it names.
+    pub subject: String,
+    /// Reads are not audited, unless they are refused.
+    pub is_audited: bool,
+    /// The reason for a failure.
+    pub why: Option<String>,
 }
 
 /// One action that was denied.

@@ -10,7 +10,7 @@ use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::request::Parts;
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
 use s3s_sigv4::{AuthorizationV4, CredentialV4};
 
 use super::version_2::PresignedV2;
@@ -86,9 +86,9 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
         return Err(GuardRefusal::invalid_argument(message, RefusalCause::Credentials));
     }
     if in_query.version_4 {
-        return presigned(&in_query);
+        return presigned(&in_query, operation);
     }
-    in_header.map_or(Ok(()), authorization)
+    in_header.map_or(Ok(()), |value| authorization(value, operation))
 }
 
 /// Checks that the signature, if there is one, lists the header `name`. Otherwise the holder of a presigned URL for one
@@ -117,7 +117,7 @@ fn names_session_key(value: &HeaderValue) -> bool {
     text.split_once("Credential=").is_some_and(|(_, rest)| rest.starts_with(SESSION_PREFIX))
 }
 
-fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
+fn presigned(found: &QueryCredentials, operation: Operation) -> Result<(), GuardRefusal> {
     if !found.signature {
         let message = "Query-string authentication version 4 requires the X-Amz-Algorithm, X-Amz-Credential, \
                        X-Amz-Signature, X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters.";
@@ -127,7 +127,7 @@ fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
     if !found.signs_host {
         return Err(not_signed("host"));
     }
-    match &found.elsewhere {
+    match found.elsewhere.as_ref().filter(|_| operation != Operation::IdentityManagement) {
         None => Ok(()),
         Some(service) => {
             let what = "Error parsing the X-Amz-Credential parameter";
@@ -136,7 +136,19 @@ fn presigned(found: &QueryCredentials) -> Result<(), GuardRefusal> {
     }
 }
 
-/// The services on this port, whose signatures are accepted.
+/// The service whose signatures are accepted only for [`Operation::IdentityManagement`].
+pub const IAM_SERVICE: &str = "iam";
+
+/// Whether a request is signed for [`IAM_SERVICE`].
+pub fn is_for_iam(query: &str, headers: &HeaderMap) -> bool {
+    match headers.get(header::AUTHORIZATION) {
+        Some(value) => AuthorizationV4::parse(&String::from_utf8_lossy(value.as_bytes()))
+            .is_ok_and(|parsed| parsed.credential.aws_service == IAM_SERVICE),
+        None => QueryCredentials::read(query).elsewhere.is_some_and(|service| service == IAM_SERVICE),
+    }
+}
+
+/// The other services on this port, whose signatures are accepted.
 const SERVICES: [&str; 2] = ["s3", "sts"];
 
 /// The service in a credential scope, if it is not one of ours. s3s rejects malformed credentials.
@@ -153,7 +165,7 @@ fn wrong_service(code: &'static str, what: &str, service: &str) -> GuardRefusal 
     GuardRefusal::new(StatusCode::BAD_REQUEST, code, message, RefusalCause::Credentials)
 }
 
-fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
+fn authorization(value: &HeaderValue, operation: Operation) -> Result<(), GuardRefusal> {
     let text = String::from_utf8_lossy(value.as_bytes());
     let text = text.trim();
     if text.is_empty() {
@@ -168,6 +180,7 @@ fn authorization(value: &HeaderValue) -> Result<(), GuardRefusal> {
         // Without the list the header is malformed, which s3s reports.
         None => Ok(()),
         Some(list) if !covers_host(list) => Err(not_signed("host")),
+        Some(_) if operation == Operation::IdentityManagement => Ok(()),
         Some(_) => {
             let credential = text.split_once("Credential=").map(|(_, rest)| rest.split(',').next().unwrap_or(rest));
             match credential.and_then(|credential| foreign_service(credential.trim())) {
@@ -246,6 +259,7 @@ mod tests {
         let bare = "AWS4-HMAC-SHA256 Credential=A/1/r/s3/aws4_request, SignedHeaders=x-amz-date, Signature=0";
         let other = "AWS4-HMAC-SHA256 Credential=A/20260101/r/ec2/aws4_request, SignedHeaders=host, Signature=0";
         let sts = "AWS4-HMAC-SHA256 Credential=A/20260101/r/sts/aws4_request, SignedHeaders=host, Signature=0";
+        let iam = "AWS4-HMAC-SHA256 Credential=A/20260101/r/iam/aws4_request, SignedHeaders=host, Signature=0";
         let for_other =
             "X-Amz-Credential=A%2F20260101%2Fr%2Fec2%2Faws4_request&X-Amz-Signature=0&X-Amz-SignedHeaders=host";
         let form = "multipart/form-data; boundary=x";
@@ -257,6 +271,7 @@ mod tests {
             ("", &[("authorization", bare)], Some("AccessDenied")),
             ("", &[("authorization", other)], Some("AuthorizationHeaderMalformed")),
             ("", &[("authorization", sts)], None),
+            ("", &[("authorization", iam)], Some("AuthorizationHeaderMalformed")),
             (for_other, &[], Some("AuthorizationQueryParametersError")),
             ("X-Amz-Signature=0&X-Amz-SignedHeaders=range", &[], Some("AccessDenied")),
             ("X-Amz-Signature=0", &[], Some("AccessDenied")),

@@ -60,11 +60,13 @@ pub fn key(parts: &Parts, domains: &Domains) -> Option<String> {
     path::key(parts.uri.path(), in_host)
 }
 
-/// Whether a request is for STS, whatever else may be wrong with it.
-pub fn is_token_request(parts: &Parts, domains: &Domains) -> bool {
-    parts.uri.path() == "/"
-        && selection::is_token_request(&parts.method, parts.uri.query().unwrap_or_default(), &parts.headers)
-        && matches!(bucket_in_host(parts, domains), Ok(None))
+/// The operation of a request for STS or IAM, whatever else may be wrong with it.
+pub fn query_operation(parts: &Parts, domains: &Domains) -> Option<Operation> {
+    if parts.uri.path() != "/" {
+        return None;
+    }
+    let operation = selection::query_operation(&parts.method, parts.uri.query().unwrap_or_default(), &parts.headers);
+    operation.filter(|_| matches!(bucket_in_host(parts, domains), Ok(None)))
 }
 
 fn bucket_in_host(parts: &Parts, domains: &Domains) -> Result<Option<String>, GuardRefusal> {

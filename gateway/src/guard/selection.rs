@@ -15,6 +15,8 @@ use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use http::{HeaderMap, Method, header};
 
+use super::credentials;
+
 /// Whether a parameter that the method does not support is, or may be, an S3 subresource.
 fn is_subresource(pair: &QueryPair<'_>, method: &Method, kind: PathKind) -> bool {
     // Subresources that select no operation here.
@@ -62,8 +64,10 @@ struct QueryModifiers {
 
 /// Determines the operation from the method, the kind of path and the query.
 pub fn operation(method: &Method, kind: PathKind, query: &str, headers: &HeaderMap) -> Result<Operation, GuardRefusal> {
-    if kind == PathKind::Service && is_token_request(method, query, headers) {
-        return Ok(Op::SecurityToken);
+    if kind == PathKind::Service
+        && let Some(operation) = query_operation(method, query, headers)
+    {
+        return Ok(operation);
     }
     if kind == PathKind::Service && *method == Method::POST && query::pairs(query).any(|pair| pair.name == "site") {
         return Ok(Op::ReplicateSite);
@@ -176,17 +180,19 @@ fn is_extension(name: &str) -> bool {
     name.get(..2).is_some_and(|start| start.eq_ignore_ascii_case("x-"))
 }
 
-/// Whether a request to the service's root is for STS, which takes its parameters from a form or from the query.
-pub fn is_token_request(method: &Method, query: &str, headers: &HeaderMap) -> bool {
+/// The operation of a request to the service's root that is for STS or IAM. Both take their parameters from a form or
+/// from the query, so the scope of the signature distinguishes them.
+pub fn query_operation(method: &Method, query: &str, headers: &HeaderMap) -> Option<Operation> {
     let has_action = || query::pairs(query).any(|pair| pair.name == "Action");
-    match *method {
+    let is_query = match *method {
         Method::GET => has_action(),
         Method::POST => is_urlencoded(headers) || has_action(),
         _ => false,
-    }
+    };
+    is_query.then(|| if credentials::is_for_iam(query, headers) { Op::IdentityManagement } else { Op::SecurityToken })
 }
 
-/// Whether the body is a form of the kind that STS reads.
+/// Whether the body is a form of the kind that STS and IAM read.
 pub fn is_urlencoded(headers: &HeaderMap) -> bool {
     headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).is_some_and(|kind| {
         kind.split(';').next().is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/x-www-form-urlencoded"))

@@ -43,6 +43,7 @@ pub struct Completion {
     first_byte: Duration,
     sent: u64,
     whole: bool,
+    is_answered: bool,
     pub(super) origin: ClientOrigin,
     /// The request's state, if it passed the guard.
     pub(super) call: Option<Arc<Call>>,
@@ -73,6 +74,7 @@ impl Completion {
             first_byte: Duration::ZERO,
             sent: 0,
             whole: false,
+            is_answered: false,
             origin: client.origin,
             call: None,
             bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
@@ -102,15 +104,17 @@ impl Completion {
         let Some(sink) = &self.shared.audit.0 else { return };
         let found = self.call.as_deref().and_then(Call::who);
         let code = self.code.as_ref().map(|ErrorCode(code)| &**code);
+        let notes = self.call.as_deref().map(Call::notes);
+        let iam = notes.as_deref().and_then(|notes| notes.iam.as_ref());
         let record =
             |resource: &str, status: StatusCode, why: Option<String>, needed: Option<RequiredPermission<'_>>| {
                 sink.record(&AuditRecord {
                     time_ms: self.shared.clock.unix_millis(),
-                    interface: "s3",
+                    interface: if self.operation == Operation::IdentityManagement { "iam" } else { "s3" },
                     who: &found.map_or_else(|| "unknown".to_owned(), CallerIdentity::arn),
                     who_id: found.and_then(CallerIdentity::distinct_id),
                     access_key: found.and_then(CallerIdentity::access_key),
-                    what: self.operation.name(),
+                    what: iam.map_or(self.operation.name(), |iam| iam.action.as_str()),
                     resource,
                     result: audit::result(status),
                     status: status.as_u16(),
@@ -125,7 +129,6 @@ impl Completion {
             let bucket = self.uri.path().trim_end_matches('/');
             keys.iter().for_each(|key| record(&format!("{bucket}/{key}"), status, None, None));
         };
-        let notes = self.call.as_deref().map(Call::notes);
         if let Some(notes) = &notes {
             keys(&notes.refused_keys, StatusCode::FORBIDDEN);
             keys(&notes.bypassed_keys, self.status);
@@ -138,9 +141,10 @@ impl Completion {
                 );
             }
         }
-        if audit::concerns(self.operation, self.bypasses, self.status) {
+        if audit::concerns(self.operation, self.bypasses, self.status) && iam.is_none_or(|iam| iam.is_audited) {
             let (why, needed) = (notes.as_deref().and_then(audit::why), notes.as_deref().and_then(audit::needed));
-            record(&self.resource(), self.status, why, needed);
+            let resource = iam.map_or_else(|| self.resource(), |iam| iam.subject.clone());
+            record(&resource, self.status, why.or_else(|| iam?.why.clone()), needed);
         }
     }
 
@@ -153,6 +157,7 @@ impl Completion {
     pub fn answered<B>(&mut self, response: &mut Response<B>) {
         (self.status, self.code) = (response.status(), response.extensions_mut().remove());
         self.access.answered(response);
+        self.is_answered = true;
         self.audit();
         self.first_byte = self.started.elapsed();
         self.shared.metrics.answered(self.operation, self.first_byte);
@@ -176,6 +181,10 @@ impl Completion {
 
 impl Drop for Completion {
     fn drop(&mut self) {
+        // A change of identities may be committed although its client has not waited for the response.
+        if !self.is_answered && self.operation == Operation::IdentityManagement {
+            self.audit();
+        }
         let took = self.started.elapsed();
         self.shared.metrics.ended(self.operation, self.status, took, self.sent, self.whole);
         if let Some((own, parent)) = self.trace {

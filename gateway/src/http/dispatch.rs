@@ -20,6 +20,7 @@ use crate::form::FormRejection;
 use crate::front::Client;
 use crate::guard;
 use crate::guard::version_2::PresignedV2;
+use crate::iam;
 use crate::s3::{ResponseDocument, ResponseStatus};
 use crate::s3s::outcome::Outcome;
 use crate::s3s::{reads, route, rules};
@@ -48,7 +49,13 @@ pub async fn dispatch(
     };
     parts.extensions.insert(call.clone());
     let reveals_absence = parts.extensions.get::<RevealsAbsence>().is_some();
-    let body = match check_form_upload(shared, call, &mut parts, body).await {
+    let body = match call.operation {
+        Operation::IdentityManagement => {
+            Box::pin(iam::hash_body(&mut parts, body)).await.map_err(RequestFailure::Refusal)
+        }
+        _ => check_form_upload(shared, call, &mut parts, body).await,
+    };
+    let body = match body {
         Ok(body) => body,
         Err(failure) => return explained(failure, call, completion, report),
     };
@@ -123,6 +130,7 @@ fn exceptions(shared: &GatewayShared, call: &Call, parts: &Parts) -> rules::Exce
         streams: route::hands_back_body(call),
         any_region: minio::defaults::accepts_any_region(shared, call.operation),
         version_2: parts.extensions.get::<PresignedV2>().is_some(),
+        iam: call.operation == Operation::IdentityManagement,
     }
 }
 

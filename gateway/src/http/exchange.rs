@@ -183,9 +183,9 @@ async fn admit(
     parts: &mut Parts,
     completion: &mut Completion,
 ) -> Result<(InspectedRequest, HoistedHeaders), GuardRefusal> {
-    // Even a refusal has to be in the format of STS.
-    if guard::is_token_request(parts, &shared.domains) {
-        completion.operation = Operation::SecurityToken;
+    // Even a refusal has to be in the format of STS or IAM.
+    if let Some(operation) = guard::query_operation(parts, &shared.domains) {
+        completion.operation = operation;
     }
     if shared.closed.load(Ordering::SeqCst) {
         let message = "The node is simulating a crash that was injected through the fault API.";

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_gateway_protocol::xml::writing::finished;
 use holdfast_gateway_protocol::{error_xml, wording, xml};
@@ -14,7 +13,7 @@ use super::completion::{Completion, ErrorCode};
 use super::details::{ErrorDetails, S3sError};
 use crate::call::{Call, SignedHead};
 use crate::guard::head;
-use crate::sts;
+use crate::query_api::QueryApi;
 
 const XML: HeaderValue = HeaderValue::from_static("application/xml");
 
@@ -98,9 +97,9 @@ fn complete(
     let Some(text) = body.bytes().filter(|text| error_xml::is_error(text)) else {
         return Response::from_parts(parts, ResponseContent::Streamed(body));
     };
-    if call.operation == Operation::SecurityToken {
+    if let Some(api) = QueryApi::of(call.operation) {
         let code = error_xml::code(&text).unwrap_or_default();
-        let xml = sts::error_document(code, &xml::error_message(&text), completion.id.as_str());
+        let xml = api.error_document(code, &xml::error_message(&text), completion.id.as_str());
         parts.extensions.insert(ErrorCode(code.to_owned().into()));
         parts.headers.remove(header::CONTENT_LENGTH);
         return Response::from_parts(parts, ResponseContent::Whole(xml.into()));
@@ -136,8 +135,8 @@ fn complete(
 pub fn refuse(refusal: &GuardRefusal, completion: &Completion) -> Response<ResponseContent> {
     let xml = match completion.method {
         Method::HEAD => Bytes::new(),
-        _ if completion.operation == Operation::SecurityToken => {
-            sts::error_document(refusal.code, &refusal.message, completion.id.as_str()).into()
+        _ if let Some(api) = QueryApi::of(completion.operation) => {
+            api.error_document(refusal.code, &refusal.message, completion.id.as_str()).into()
         }
         _ => refusal.xml(completion.uri.path(), completion.id.as_str(), completion.shared.ids.host()),
     };

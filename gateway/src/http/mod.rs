@@ -54,6 +54,7 @@ pub use crate::front::FrontendBody;
 use crate::front::{Front, FrontConfig, Traffic};
 use crate::guard::host::{DomainError, Domains};
 use crate::guard::request_id::RequestIds;
+use crate::iam::{Iam, IamHandler};
 use crate::metrics::GatewayMetrics;
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
 use crate::s3s::protocol;
@@ -172,6 +173,7 @@ struct GatewayShared {
     forms: form::FormValidator,
     cors: ParsedDocuments<s3s::dto::CORSConfiguration>,
     minio_admin: OnceLock<Box<dyn MinioAdmin>>,
+    iam: Arc<Iam>,
     region: HeaderValue,
     readiness: Readiness,
     closed: Arc<AtomicBool>,
@@ -217,7 +219,9 @@ impl Gateway {
         });
         let providers = config.oidc.iter().map(|oidc| oidc::OidcProvider::new(oidc.clone(), nets.clone())).collect();
         let access = AccessChecker::new(keyring.clone(), buckets.clone(), config.region.clone());
+        let iam = Arc::new(Iam::new(keyring.clone(), config.region.clone()));
         let parts = protocol::ProtocolConfig {
+            iam: iam.clone(),
             region: config.region.clone(),
             domains: domains.clone(),
             sts: Sts::new(keyring.clone(), seams.random.clone(), providers, config.region.clone()),
@@ -254,6 +258,7 @@ impl Gateway {
             watches,
             ids: front.request_ids(),
             minio_admin: OnceLock::new(),
+            iam,
             cors: ParsedDocuments::new(holdfast_wire::configuration::Document::Cors),
             forms: form::FormValidator {
                 keyring: keyring.clone(),
@@ -307,6 +312,11 @@ impl Gateway {
     /// Answers MinIO's admin API on the S3 port with `handler`. Only the first call has an effect.
     pub fn serve_minio_admin(&self, handler: impl MinioAdmin) {
         self.shared.minio_admin.get_or_init(|| Box::new(handler));
+    }
+
+    /// Carries out the actions of AWS's IAM API with `handler`. Only the first call has an effect.
+    pub fn serve_iam(&self, handler: impl IamHandler) {
+        self.shared.iam.serve(handler);
     }
 
     /// Reports not ready from now on, but keeps serving. Load balancers stop sending traffic, and every HTTP/1 client

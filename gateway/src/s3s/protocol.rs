@@ -11,6 +11,7 @@ use super::route::Routes;
 use super::rules::Rules;
 use crate::auth::{AccessChecker, Keyring, SecretProvider};
 use crate::guard::host::Domains;
+use crate::iam::Iam;
 use crate::sts::Sts;
 
 const MAX_PUT: u64 = 5 << 30;
@@ -25,6 +26,7 @@ pub struct ProtocolConfig {
     pub domains: Domains,
     /// The token service, on the same port.
     pub sts: Sts,
+    pub iam: Arc<Iam>,
     pub keyring: Arc<Keyring>,
     pub access: AccessChecker,
 }
@@ -50,7 +52,7 @@ impl ProtocolConfig {
         let mut builder = S3ServiceBuilder::new(s3);
         builder.set_config(Arc::new(Rules(Arc::new(rules))));
         builder.set_host(self.domains.clone());
-        builder.set_route(Routes { sts: self.sts, access: self.access.clone(), domains: self.domains });
+        builder.set_route(Routes { sts: self.sts, iam: self.iam, access: self.access.clone(), domains: self.domains });
         builder.set_auth(SecretProvider(self.keyring));
         builder.set_access(self.access);
         Some(builder.build())

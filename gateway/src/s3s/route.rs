@@ -1,9 +1,11 @@
-//! The requests that bypass the operations of s3s after it has verified their signature: those for STS, those for
-//! the change feed, those of another site, and those with UTF-8 in a system header. A request for the feed is only
-//! authorized here, and that of another site only hands back its body; the server then runs them.
+//! The requests that bypass the operations of s3s after it has verified their signature: those for STS and IAM,
+//! those for the change feed, those of another site, and those with UTF-8 in a system header. A request for the feed is
+//! only authorized here, and that of another site only hands back its body; the server then runs them.
 //!
 //! s3s rejects such a header only after it has consumed the body. So it is first made to hand back the body, wrapped in
 //! its signature checks, and is then called again without the header.
+
+use std::sync::Arc;
 
 use holdfast_gateway_protocol::operation::Operation;
 use http::{Extensions, HeaderMap, Method, Request, Response, Uri, header};
@@ -15,11 +17,13 @@ use crate::call::{Call, Intent, ObjectName};
 use crate::feed::watch;
 use crate::guard;
 use crate::guard::host::Domains;
+use crate::iam::Iam;
 use crate::s3::input::{TEXT_HEADERS, Withheld};
 use crate::sts::Sts;
 
 pub struct Routes {
     pub sts: Sts,
+    pub iam: Arc<Iam>,
     pub access: AccessChecker,
     pub domains: Domains,
 }
@@ -62,7 +66,11 @@ pub fn second_pass(call: &Call, response: &mut Response<Body>) -> Option<Request
 impl S3Route for Routes {
     fn is_match(&self, method: &Method, uri: &Uri, headers: &HeaderMap, extensions: &mut Extensions) -> bool {
         self.sts.is_match(method, uri, headers, extensions)
-            || Call::of(extensions).is_some_and(|call| call.operation.is_extension() || hands_back_body(call))
+            || Call::of(extensions).is_some_and(|call| {
+                call.operation == Operation::IdentityManagement
+                    || call.operation.is_extension()
+                    || hands_back_body(call)
+            })
     }
 
     /// These requests are authorized later, by their action.
@@ -74,6 +82,9 @@ impl S3Route for Routes {
         let call = Call::of(&req.extensions).cloned().ok_or_else(|| s3_error!(AccessDenied, "Access Denied"))?;
         if call.operation == Operation::SecurityToken {
             return self.sts.call(req).await;
+        }
+        if call.operation == Operation::IdentityManagement {
+            return Box::pin(self.iam.call(&call, req)).await;
         }
         let head = call.head.parts();
         let [bucket, key] =

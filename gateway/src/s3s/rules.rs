@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use s3s::config::{S3Config, S3ConfigProvider};
 
+use crate::guard::credentials::IAM_SERVICE;
 use crate::guard::hoisted::HoistedHeaders;
+use crate::iam::BODY_HASH;
 
 tokio::task_local! {
     static EXCEPTIONS: Exceptions;
@@ -21,6 +23,9 @@ pub struct Exceptions {
     pub any_region: bool,
     /// Whether the guard has admitted a URL that is presigned with Signature Version 2.
     pub version_2: bool,
+    /// Whether the request is for IAM, which has no regions, and whose body the gateway has
+    /// [hashed](crate::iam::hash_body).
+    pub iam: bool,
 }
 
 /// Runs `work` with these exceptions.
@@ -33,9 +38,9 @@ pub struct Rules(pub Arc<S3Config>);
 
 impl S3ConfigProvider for Rules {
     fn snapshot(&self) -> Arc<S3Config> {
-        let Exceptions { lifted, streams, any_region, version_2 } =
+        let Exceptions { lifted, streams, any_region, version_2, iam } =
             EXCEPTIONS.try_with(Clone::clone).unwrap_or_default();
-        if lifted.0.is_empty() && !streams && !any_region && !version_2 {
+        if lifted.0.is_empty() && !streams && !any_region && !version_2 && !iam {
             return self.0.clone();
         }
         let mut rules = S3Config::clone(&self.0);
@@ -43,7 +48,11 @@ impl S3ConfigProvider for Rules {
         if streams {
             rules.custom_route_max_body_size = None;
         }
-        if any_region {
+        if iam {
+            rules.sig_v4_allowed_services = vec![IAM_SERVICE.to_owned()];
+            rules.unsigned_amz_header_allowlist.push(BODY_HASH.to_owned());
+        }
+        if any_region || iam {
             rules.expected_region = None;
         }
         rules.enable_sig_v2 = version_2;

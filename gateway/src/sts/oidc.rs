@@ -36,6 +36,13 @@ pub struct OidcConfig {
     pub jwks: Jwks,
 }
 
+impl OidcConfig {
+    /// The provider's name in policies: the issuer without its scheme.
+    pub fn name(&self) -> &str {
+        self.issuer.split_once("://").map_or(self.issuer.as_str(), |(_, rest)| rest).trim_end_matches('/')
+    }
+}
+
 /// The location of a provider's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Jwks {
@@ -101,8 +108,7 @@ impl OidcProvider {
 
     /// The provider's name in policies: the issuer without its scheme.
     pub fn name(&self) -> &str {
-        let issuer = &self.config.issuer;
-        issuer.split_once("://").map_or(issuer.as_str(), |(_, rest)| rest).trim_end_matches('/')
+        self.config.name()
     }
 
     /// The `iss` of its tokens.

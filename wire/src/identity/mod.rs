@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::record::{ENDED_RECORD, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject};
+pub use self::record::{
+    DETAILS_RECORD, ENDED_RECORD, INLINE_RECORD, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject,
+};
 
 /// All identities of the cluster. They are stored as one record, which suits thousands of users but not millions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

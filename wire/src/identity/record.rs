@@ -12,6 +12,11 @@ pub const ENDED_RECORD: &str = "holdfast,ended,";
 /// Precedes the name of a policy, or of a key's record.
 pub const ORIGINAL_RECORD: &str = "holdfast,original,";
 
+/// Precedes `KIND,OWNER,NAME`. Unlike the other records, an inline policy is attached to its owner.
+pub const INLINE_RECORD: &str = "holdfast,inline,";
+/// Precedes `KIND,NAME`.
+pub const DETAILS_RECORD: &str = "holdfast,details,";
+
 /// What a record is about, which decides whether a pair of sites replicates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordSubject<'a> {
@@ -32,11 +37,19 @@ impl<'a> RecordSubject<'a> {
         } else if let Some(policy) = name.strip_prefix(ORIGINAL_RECORD) {
             let key = policy.strip_prefix(KEY_RECORD).map(|id| Self::Entity(EntityKind::Key, id));
             Some(key.unwrap_or(Self::Entity(EntityKind::Policy, policy)))
+        } else if let Some(rest) = name.strip_prefix(INLINE_RECORD).or_else(|| name.strip_prefix(DETAILS_RECORD)) {
+            Some(Self::of_kind_and_name(rest).unwrap_or(Self::AllIdentities))
         } else if name.starts_with(ENDED_RECORD) {
             Some(Self::Cluster)
         } else {
             name.contains(',').then_some(Self::AllIdentities)
         }
+    }
+
+    fn of_kind_and_name(text: &'a str) -> Option<Self> {
+        let (kind, rest) = text.split_once(',')?;
+        let kinds = [EntityKind::User, EntityKind::Group, EntityKind::Role, EntityKind::Policy];
+        Some(Self::Entity(kinds.into_iter().find(|it| it.as_str() == kind)?, rest.split(',').next()?))
     }
 
     /// The entity that an entry among the policies describes, which may be the policy itself.

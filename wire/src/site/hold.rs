@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
 use crate::id::BucketName;
-use crate::identity::{Identities, IdentityChange, KEY_RECORD, RecordSubject};
+use crate::identity::{INLINE_RECORD, Identities, IdentityChange, KEY_RECORD, RecordSubject};
 
 impl SiteSettings {
     /// The holds after the adoption of `snapshot`, which makes these changes to the identities.
@@ -40,7 +40,11 @@ fn may_grant(change: &IdentityChange, before: &Identities, after: &Identities) -
         IdentityChange::Policy(name, text) => match name.strip_prefix(KEY_RECORD) {
             Some(key) => before.keys.contains_key(key) && after.keys.contains_key(key),
             // A policy that is new or gone counts through whoever it is attached to.
-            None => RecordSubject::of(name).is_none() && text.is_some() && before.policies.contains_key(name),
+            None => {
+                (RecordSubject::of(name).is_none() || name.starts_with(INLINE_RECORD))
+                    && text.is_some()
+                    && before.policies.contains_key(name)
+            }
         },
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::feed::target::matches;
-use crate::identity::{EntityKind, Identities, RecordSubject};
+use crate::identity::{EntityKind, INLINE_RECORD, Identities, RecordSubject};
 
 /// The user that owns the site key, unless an operator names another key. It is always local.
 pub const SITE_USER: &str = "holdfast-site";
@@ -72,12 +72,9 @@ impl SiteScope {
     /// All references between local and replicated identities.
     pub fn crossing(&self, identities: &Identities) -> Vec<CrossReference> {
         let crosses = |(by_kind, by, kind, name): (EntityKind, &String, EntityKind, &String)| {
-            (by_kind != EntityKind::Key && self.is_local(by) != self.is_local(name)).then(|| CrossReference {
-                by_kind,
-                by: by.clone(),
-                kind,
-                name: name.clone(),
-            })
+            // A key and an inline policy are local if their owner is.
+            (by_kind != EntityKind::Key && !name.starts_with(INLINE_RECORD) && self.is_local(by) != self.is_local(name))
+                .then(|| CrossReference { by_kind, by: by.clone(), kind, name: name.clone() })
         };
         identities.references().filter_map(crosses).collect()
     }

@@ -8,7 +8,7 @@ use percent_encoding::percent_decode_str;
 use s3s::dto::{Tag, TagSet};
 use s3s::{S3Result, s3_error};
 
-use crate::document_limits::{BUCKET_TAGS, OBJECT_TAGS, TAG_KEY_CHARS, TAG_VALUE_CHARS};
+use crate::document_limits::{BUCKET_TAGS, IDENTITY_TAGS, OBJECT_TAGS, TAG_KEY_CHARS, TAG_VALUE_CHARS};
 use crate::error::custom;
 
 /// Maximum number of tags on an object, and the subject of S3's error message.
@@ -80,6 +80,11 @@ pub fn of_bucket(set: TagSet) -> S3Result<Vec<(String, String)>> {
         }
     }
     Ok(tags)
+}
+
+/// Checks the tags of a user, role or policy, which follow the same rules.
+pub fn check_of_identity(tags: &[(String, String)]) -> S3Result<()> {
+    check(tags, (IDENTITY_TAGS, "The number of tags"))
 }
 
 /// Converts tags to their S3 representation.

@@ -44,10 +44,10 @@ impl Operation {
         matches!(self, Self::Replicate | Self::ReplicateSite)
     }
 
-    /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. The body of an STS request is a
-    /// form.
+    /// Whether the body is a document that [`xml::plain`](crate::xml::plain) reads. The body of an STS or IAM request
+    /// is a form.
     pub fn has_document(self) -> bool {
-        !self.streams() && self != Self::SecurityToken
+        !self.streams() && !matches!(self, Self::SecurityToken | Self::IdentityManagement)
     }
 
     /// Whether the operation reads the change feed. The gateway serves it without a handler of s3s.

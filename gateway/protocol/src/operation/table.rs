@@ -285,6 +285,7 @@ operations! {
         PutObjectConfiguration { None }
         DeleteObjectConfiguration { None }
         SecurityToken { None }
+        IdentityManagement { None }
         ReplicateSite { None }
         Preflight { None }
         Health { None }
