@@ -6,6 +6,7 @@
 
 pub mod balance;
 pub mod hedge;
+pub mod identity_copy;
 pub mod membership;
 pub mod router;
 pub mod worker;

@@ -1,4 +1,4 @@
-//! The context of admin operations, and the reads and writes of the root group that most of them need.
+//! The context of admin operations, and the reads and writes of buckets that most of them need.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::{BucketName, RequestId};
-use holdfast_wire::identity::{Identities, IdentityChange, IdentityRefusal};
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use holdfast_wire::seam::Seams;
@@ -92,41 +91,6 @@ impl Admin {
     /// The root access key ID, if this process knows it.
     pub fn root(&self) -> Option<&str> {
         self.root.as_deref()
-    }
-
-    /// Reads all users, groups, roles, keys and policies.
-    pub async fn identities(&self) -> Result<Identities, AdminError> {
-        match self.cluster.root(RootRequest::Identities { known: 0 }).await? {
-            Response::Identities(identities, _) => Ok(identities.map(|identities| *identities).unwrap_or_default()),
-            _ => Err(OperationError::UnexpectedResponse.into()),
-        }
-    }
-
-    /// Applies the changes that `decide` computes from the current identities, and retries after a concurrent change.
-    /// Returns whether there were any.
-    pub async fn change_identities(
-        &self,
-        decide: impl Fn(&Identities) -> Result<Vec<IdentityChange>, AdminError>,
-    ) -> Result<bool, AdminError> {
-        for _ in 0..MAX_ATTEMPTS {
-            let now = self.identities().await?;
-            let changes = decide(&now)?;
-            if changes.is_empty() {
-                return Ok(false);
-            }
-            let request = RequestId(self.seams.random.next_u128());
-            match self.cluster.root(RootRequest::ChangeIdentities { request, expect: now.version, changes }).await? {
-                Response::Done => return Ok(true),
-                Response::RootRefused(RootRefusal::Identity(IdentityRefusal::Moved)) => {}
-                Response::RootRefused(RootRefusal::Identity(IdentityRefusal::NoSuch { kind, name })) => {
-                    return Err(AdminError::NoSuch { kind, name });
-                }
-                Response::RootRefused(RootRefusal::Identity(refusal)) => return Err(AdminError::Refused(refusal)),
-                Response::RootRefused(refusal) => return Err(OperationError::Refused(refusal).into()),
-                _ => return Err(OperationError::UnexpectedResponse.into()),
-            }
-        }
-        Err(AdminError::Contention)
     }
 
     pub async fn buckets(&self) -> Result<Vec<Bucket>, AdminError> {

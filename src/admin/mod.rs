@@ -6,6 +6,7 @@ mod audit;
 pub mod client;
 mod context;
 mod error;
+mod identities;
 pub mod openapi;
 pub mod route;
 pub mod server;

@@ -134,10 +134,8 @@ impl ConsoleSessions {
         // Include roles that were created a moment ago.
         self.keyring.refresh().await;
         let directory = self.keyring.directory();
-        let fitting = directory.roles.iter().filter(|(name, role)| person.fits(name, &role.trust, context));
-        let mut names: Vec<_> = fitting.map(|(name, _)| name.clone()).collect();
-        names.sort();
-        names
+        let fitting = directory.roles().filter(|(name, role)| person.fits(name, &role.trust, context));
+        fitting.map(|(name, _)| name.clone()).collect()
     }
 
     /// The current version of all users, roles and policies.
@@ -151,7 +149,7 @@ impl ConsoleSessions {
     pub async fn assume(&self, person: &FederatedUser, role: &str) -> Result<NewSession, ConsoleError> {
         let (directory, issued_ms) = (self.keyring.directory(), self.now_ms());
         let expires_ms =
-            issued_ms + u64::from(directory.roles.get(role).ok_or_else(ConsoleError::busy)?.session_max_s) * 1000;
+            issued_ms + u64::from(directory.role(role).ok_or_else(ConsoleError::busy)?.session_max_s) * 1000;
         let provenance = directory.provenance(issued_ms, Some(person.identity.clone()));
         let claims = sts::SessionClaims {
             role: role.to_owned(),

@@ -98,7 +98,7 @@ pub async fn info(call: &Call<'_>) -> Reply {
 
 pub async fn list(call: &Call<'_>) -> Reply {
     let (parent, admin, now) = (call.query("user"), call.admin(), call.admin().identities().await?);
-    let keys = now.keys.iter().filter(|(id, key)| key.user == user_for(admin, &parent) && key.user != **id);
+    let keys = now.keys_of(user_for(admin, &parent)).filter(|(id, key)| key.user != **id);
     let accounts: Vec<_> = keys.map(|(id, key)| describe(admin, &now, id, key)).collect();
     call.encrypted(json!({ "accounts": accounts })).await
 }

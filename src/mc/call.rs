@@ -8,8 +8,8 @@ use http::{HeaderValue, Response, StatusCode, header};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::McAdmin;
 use super::error::McError;
-use super::{McAdmin, document};
 use crate::admin::{Admin, AdminError};
 
 pub type Reply = Result<Response<Bytes>, McError>;
@@ -53,18 +53,11 @@ impl<'a> Call<'a> {
         Ok(response(StatusCode::OK, "application/octet-stream", body.into()))
     }
 
-    /// Like [`Admin::change_identities`]. Also removes the originals of policies that no longer exist.
+    /// Like [`Admin::change_identities`].
     pub async fn change(
         &self,
         decide: impl Fn(&Identities) -> Result<Vec<IdentityChange>, AdminError>,
     ) -> Result<(), McError> {
-        let decide = |now: &Identities| {
-            let mut changes = decide(now)?;
-            if let Ok(next) = now.change(changes.clone()) {
-                changes.extend(document::remove_orphans(&next));
-            }
-            Ok(changes)
-        };
         self.admin().change_identities(decide).await?;
         Ok(())
     }

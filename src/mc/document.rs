@@ -103,12 +103,6 @@ pub fn merged(documents: impl Iterator<Item = Value>) -> Value {
     json!({ "Version": "2012-10-17", "Statement": statements })
 }
 
-/// The changes that remove the originals of policies that no longer exist.
-pub fn remove_orphans(now: &Identities) -> impl Iterator<Item = IdentityChange> {
-    let is_orphan = |name: &&String| records::original_of(name).is_some_and(|of| !now.policies.contains_key(of));
-    now.policies.keys().filter(is_orphan).map(|name| IdentityChange::Policy(name.clone(), None))
-}
-
 /// Refuses the mistakes that MinIO refuses and that the translation would ignore.
 fn read_statement(statement: &Value) -> Result<Value, String> {
     let mut statement = known_fields(statement, &ELEMENTS)?;
@@ -212,6 +206,6 @@ mod tests {
         let replaced = made.change(vec![set(Some(&managed::no_owner_access()))]).unwrap();
         assert_eq!(shown(&replaced, "p"), Some(from_text(&managed::no_owner_access())));
         let removed = made.change(vec![set(None)]).unwrap();
-        assert_eq!(removed.change(remove_orphans(&removed).collect()).unwrap(), none);
+        assert_eq!(removed.change(records::remove_originals(&made, &[set(None)])).unwrap(), none);
     }
 }

@@ -89,7 +89,7 @@ pub fn is_enabled(status: &str) -> Result<bool, McError> {
 
 fn describe(now: &Identities, name: &str, user: &User) -> Value {
     let policies: Vec<&str> = user.policies.iter().map(String::as_str).filter(|it| !managed::is_managed(it)).collect();
-    let groups = now.groups.iter().filter(|(_, group)| group.members.contains(name));
+    let groups = now.groups_of(name);
     json!({
         "status": if user.enabled { "enabled" } else { "disabled" },
         "policyName": policies.join(","),

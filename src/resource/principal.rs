@@ -33,8 +33,7 @@ fn changes(principal: Principal<'_>, now: &Identities, follows: Option<&SiteScop
     }
     match principal {
         Principal::User(name) => {
-            let own = now.keys.iter().filter(|(_, key)| key.user == name);
-            changes.extend(own.flat_map(|(id, _)| key::remove(now, id)));
+            changes.extend(now.keys_of(name).flat_map(|(id, _)| key::remove(now, id)));
             changes.push(IdentityChange::User(name.to_owned(), None));
         }
         Principal::Role(name) => changes.push(IdentityChange::Role(name.to_owned(), None)),
@@ -66,7 +65,7 @@ pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<Principal
     check_exists(principal, &before)?;
     // The root group would refuse only the last step, after the policies of excluded buckets had lost their grants.
     let (Principal::User(own) | Principal::Role(own)) = principal;
-    let site = match admin.cluster.root(RootRequest::Identities { known: u64::MAX }).await? {
+    let site = match admin.cluster.root(RootRequest::Identities { known: u64::MAX, copy: TrailingField(None) }).await? {
         Response::Identities(_, TrailingField(site)) => site.filter(|site| !site.takes_changes()),
         _ => None,
     };

@@ -35,3 +35,5 @@ pub const VOTER_BATCH_FORMAT: u8 = 4;
 pub const EXTENDED_FEED_FORMAT: u8 = 4;
 /// Pairs of sites.
 pub const SITE_FORMAT: u8 = 4;
+/// Each identity has a row of its own. It is used only once the identities are too large for one record.
+pub const IDENTITY_ROWS_FORMAT: u8 = 4;

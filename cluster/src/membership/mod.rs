@@ -27,6 +27,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::identity_copy::IdentityCopy;
+
 pub use link::{Dial, NodeLink, OpenCall};
 pub use view::{
     ForeignHeartbeat, HeartbeatSource, KnownNode, LastHeartbeat, Leader, MembershipView, REPORT_AFTER, SUSPECT_AFTER,
@@ -40,6 +42,8 @@ const OWN_ADDRESS: Duration = Duration::from_secs(30);
 /// Subscribes to the cluster's heartbeats until it is dropped.
 pub struct Membership {
     shared: Arc<MembershipShared>,
+    /// It is here because all routers of a process share this value.
+    pub(crate) identities: IdentityCopy,
 }
 
 struct MembershipShared {
@@ -93,7 +97,7 @@ impl Membership {
             }
         }
         drop(listening);
-        Arc::new(Self { shared })
+        Arc::new(Self { shared, identities: IdentityCopy::default() })
     }
 
     /// Also subscribes to `address`, until a layout arrives that does not list it.

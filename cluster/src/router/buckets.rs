@@ -7,7 +7,6 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketName, GroupId};
-use holdfast_wire::identity::Identities;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::{RemoteBucket, Remotes};
 use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
@@ -168,11 +167,6 @@ impl Router {
             }
             other => Err(self.core.unexpected_response(&other)),
         }
-    }
-
-    /// The cluster's identities, if they are newer than revision `known`.
-    pub async fn identities(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        Ok(self.identities_and_site(known).await?.0)
     }
 
     /// Empties the cache of buckets, so that the next request for each reads its record from root.

@@ -12,6 +12,7 @@ mod erasure;
 mod feed;
 mod group;
 mod handover;
+mod identities;
 mod leader;
 mod list;
 mod merge;
@@ -44,6 +45,7 @@ use tokio::time::Instant;
 use self::core::RouterCore;
 use crate::membership::Membership;
 
+pub use identities::IdentityChangeError;
 pub use metrics::{RetryCause, RouterMetrics};
 pub use seals::ShardResponse;
 pub use upload::UploadedBlob;

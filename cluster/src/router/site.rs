@@ -1,31 +1,26 @@
 //! Reads and changes the root group's record of a pair of sites. Reads are always strong.
 
-use holdfast_wire::identity::Identities;
-use holdfast_wire::request::{Response, RootRequest};
+use holdfast_wire::request::{Response, RootRequest, TrailingField};
 use holdfast_wire::site::{SiteChange, SiteLink, SiteSettings};
 
+use super::identities::unexpected_response;
 use super::{RouteError, Router};
 
 impl Router {
     /// The link to the other site, if there is one.
     pub async fn site(&self) -> Result<Option<SiteLink>, RouteError> {
-        Ok(self.identities_and_site(u64::MAX).await?.1)
-    }
-
-    /// The identities if they are newer than revision `known`, and the link. The identities are not older than the link.
-    pub async fn identities_and_site(&self, known: u64) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        match self.core.ask_root(RootRequest::Identities { known }, self.core.deadline()).await? {
-            Response::Identities(identities, site) => Ok((identities.map(|it| *it), site.0.map(|it| *it))),
+        let request = RootRequest::Identities { known: u64::MAX, copy: TrailingField(None) };
+        match self.core.ask_root(request, self.core.deadline()).await? {
+            Response::Identities(_, site) => Ok(site.0.map(|it| *it)),
             other => Err(self.core.unexpected_response(&other)),
         }
     }
 
     /// The link, all identities and all buckets at one log index.
     pub async fn site_settings(&self) -> Result<SiteSettings, RouteError> {
-        match self.core.ask_root(RootRequest::SiteSettings, self.core.deadline()).await? {
-            Response::SiteSettings(settings) => Ok(*settings),
-            other => Err(self.core.unexpected_response(&other)),
-        }
+        let deadline = self.core.deadline();
+        let read = self.identity_copy().read_settings(|request| self.core.ask_root(request, deadline)).await?;
+        read.ok_or_else(unexpected_response)
     }
 
     /// Changes the link, and returns it once every shard has the site's buckets; `None` if there is no link any more.

@@ -79,10 +79,10 @@ pub fn removed_at(identities: &Identities, name: &str) -> Option<u64> {
     read_number(identities, ENDED_RECORD, name).or_else(|| incarnation(identities, name))
 }
 
-/// Whether a user or role was removed after `version` of the identities.
-pub fn any_removed_since(identities: &Identities, version: u64) -> bool {
-    let mut names = identities.policies.keys().filter_map(|name| name.strip_prefix(REMOVED_RECORD));
-    names.any(|name| removed_at(identities, name).is_some_and(|removed| removed >= version))
+/// Whether a user or role was removed since `before`.
+pub fn any_removed_since(identities: &Identities, before: &Identities) -> bool {
+    let mut names = identities.policies.differences(&before.policies).map(|changed| changed.name);
+    names.any(|name| name.starts_with(REMOVED_RECORD) || name.starts_with(ENDED_RECORD))
 }
 
 /// The canonical id under which a user or `role/ROLE` owns buckets and objects and appears in ACLs. It is the name,
@@ -106,9 +106,18 @@ pub fn original(identities: &Identities, policy: &str) -> Option<String> {
     read_note(identities, &format!("{ORIGINAL_RECORD}{policy}"))
 }
 
-/// The policy whose original is stored under `name`.
-pub fn original_of(name: &str) -> Option<&str> {
-    name.strip_prefix(ORIGINAL_RECORD)
+/// The changes that remove the originals of the policies that `changes` remove, unless they already concern them.
+pub fn remove_originals(identities: &Identities, changes: &[IdentityChange]) -> Vec<IdentityChange> {
+    let mut is_removed = std::collections::BTreeMap::new();
+    for change in changes {
+        if let IdentityChange::Policy(name, text) = change {
+            is_removed.insert(name.as_str(), text.is_none());
+        }
+    }
+    let names =
+        is_removed.iter().filter(|(_, is_removed)| **is_removed).map(|(name, _)| format!("{ORIGINAL_RECORD}{name}"));
+    let left = names.filter(|name| identities.policies.contains_key(name) && !is_removed.contains_key(name.as_str()));
+    left.map(|name| IdentityChange::Policy(name, None)).collect()
 }
 
 /// The change that stores the original of `policy`, unless there is nothing to change.

@@ -1,15 +1,19 @@
-//! The identities in the form that a gateway uses: secrets decrypted, policies compiled and groups resolved. The value
-//! is immutable, and is rebuilt whenever the root group has a new version.
+//! The identities in the form that a gateway uses: secrets decrypted, policies parsed and groups resolved.
+//!
+//! A directory stands for one version of the identities. It resolves a key or a role from that version when it is first
+//! used, so a new version costs only what has changed, and there are no dependencies to track. The only thing that it
+//! takes over from its predecessor is the parsed form of each policy whose text is unchanged.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use holdfast_gateway_iam::policy::Policy;
 use holdfast_gateway_iam::records;
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::identity::{self, Identities};
+use holdfast_wire::identity::{self, Identities, NameMap};
+use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 
 use super::keys::RootKey;
@@ -53,31 +57,39 @@ pub struct DirectoryRole {
     removed_at: Option<u64>,
 }
 
-/// All users, roles and access keys of the cluster.
-#[derive(Default)]
+/// For each stored policy, the result of parsing it once that is needed.
+type ParsedPolicies = NameMap<Arc<OnceLock<Option<Arc<Policy>>>>>;
+
+/// The results for the existing names that were asked for. `None` means that the entity is unusable.
+type Resolved<T> = RwLock<HashMap<String, Option<Arc<T>>>>;
+
+/// All users, roles and access keys of the cluster. Anything unusable (a secret of another cluster, a policy of a newer
+/// release) is logged and skipped. Its owner then has no access, and nobody gains access in its place.
 pub struct IdentityDirectory {
     /// The version of the identities in the root group.
     pub version: u64,
     /// The cluster whose identities these are.
     pub cluster: Option<ClusterId>,
-    /// Keys by access key ID.
-    pub keys: HashMap<String, DirectoryKey>,
-    /// Users by name.
-    pub users: HashMap<String, DirectoryUser>,
-    /// Roles by name.
-    pub roles: HashMap<String, DirectoryRole>,
+    identities: Identities,
+    seal: Seal,
+    root: RootKey,
+    parsed: ParsedPolicies,
+    keys: Resolved<DirectoryKey>,
+    roles: Resolved<DirectoryRole>,
 }
 
 /// Compiles the policies of identities, each at most once.
 pub struct PolicyCompiler<'a> {
     identities: &'a Identities,
     compiled: HashMap<&'a str, Option<Arc<Policy>>>,
+    /// Those of the directory that the identities belong to.
+    shared: Option<&'a ParsedPolicies>,
 }
 
 impl<'a> PolicyCompiler<'a> {
     /// Creates a compiler for the users, keys and roles of `identities`.
     pub fn new(identities: &'a Identities) -> Self {
-        Self { identities, compiled: HashMap::new() }
+        Self { identities, compiled: HashMap::new(), shared: None }
     }
 
     /// The caller behind an access key, whether or not the key is enabled. `None` if the key does not exist or one of
@@ -85,11 +97,11 @@ impl<'a> PolicyCompiler<'a> {
     pub fn user(&mut self, access_key: &str) -> Option<CallerIdentity> {
         let identities = self.identities;
         let name = &identities.keys.get(access_key)?.user;
-        let groups = identities.groups.values().filter(|group| group.members.contains(name));
+        let groups = identities.groups_of(name).map(|(_, group)| group);
         let policies =
             self.all(identities.users.get(name)?.policies.iter().chain(groups.flat_map(|it| &it.policies)))?;
         let limits = match records::key_policy(identities, access_key) {
-            Some(text) => vec![("key".to_owned(), read(access_key, text)?)],
+            Some(_) => vec![("key".to_owned(), self.policy(&records::key_policy_name(access_key))?)],
             None => Vec::new(),
         };
         let id = records::owner_id(identities, name).into();
@@ -121,10 +133,18 @@ impl<'a> PolicyCompiler<'a> {
     fn all(&mut self, names: impl Iterator<Item = &'a String>) -> Option<Policies> {
         let mut all = Vec::new();
         for name in names {
-            let text = self.identities.policies.get(name)?;
-            all.push((name.clone(), self.compiled.entry(name).or_insert_with(|| read(name, text)).clone()?));
+            all.push((name.clone(), self.policy(name)?));
         }
         Some(all.into())
+    }
+
+    /// The document that is stored under `name`; `None` if there is none or it cannot be parsed.
+    fn policy(&mut self, name: &str) -> Option<Arc<Policy>> {
+        let (name, text) = self.identities.policies.get_key_value(name)?;
+        match self.shared.and_then(|shared| shared.get(name)) {
+            Some(parsed) => parsed.get_or_init(|| read(name, text)).clone(),
+            None => self.compiled.entry(name).or_insert_with(|| read(name, text)).clone(),
+        }
     }
 }
 
@@ -136,42 +156,80 @@ fn read(name: &str, text: &str) -> Option<Arc<Policy>> {
 }
 
 impl IdentityDirectory {
-    /// Compiles `identities`. Anything unusable (a secret of another cluster, a policy of a newer release) is logged
-    /// and skipped. Its owner then has no access, and nobody gains access in its place.
+    /// Creates the directory of `identities`, whose secrets `seal` decrypts.
     pub fn new(identities: &Identities, seal: &Seal, root: &RootKey) -> Self {
-        let mut users = HashMap::with_capacity(identities.users.len());
-        for (name, user) in &identities.users {
-            // A user with the name of the root key would own everything that root owns.
-            if root.is(name) {
-                tracing::error!(
-                    user = name,
-                    "a user has the same name as the root access key; the user is denied access"
-                );
-                continue;
-            }
-            users.insert(
-                name.clone(),
-                DirectoryUser { enabled: user.enabled, removed_at: records::removed_at(identities, name) },
+        let (seal, root) = (seal.clone(), root.clone());
+        let (none, parsed, keys, roles) = Default::default();
+        Self { version: 0, cluster: None, identities: none, seal, root, parsed, keys, roles }.updated(identities)
+    }
+
+    /// The directory of other identities, which are usually a later version of these.
+    pub fn updated(&self, identities: &Identities) -> Self {
+        let mut parsed = self.parsed.clone();
+        for changed in identities.policies.differences(&self.identities.policies) {
+            match changed.after {
+                Some(_) => parsed.insert(changed.name.clone(), Arc::default()),
+                None => parsed.remove(changed.name),
+            };
+        }
+        Self {
+            version: identities.version,
+            cluster: self.cluster,
+            identities: identities.clone(),
+            seal: self.seal.clone(),
+            root: self.root.clone(),
+            parsed,
+            keys: Resolved::default(),
+            roles: Resolved::default(),
+        }
+    }
+
+    pub fn identities(&self) -> &Identities {
+        &self.identities
+    }
+
+    /// A compiler that shares the parsed policies of this directory.
+    pub fn compiler(&self) -> PolicyCompiler<'_> {
+        PolicyCompiler { shared: Some(&self.parsed), ..PolicyCompiler::new(&self.identities) }
+    }
+
+    pub fn key(&self, id: &str) -> Option<Arc<DirectoryKey>> {
+        resolved(&self.keys, &self.identities.keys, id, |key| self.resolve_key(id, key))
+    }
+
+    pub fn role(&self, name: &str) -> Option<Arc<DirectoryRole>> {
+        resolved(&self.roles, &self.identities.roles, name, |_| self.compiler().role(name))
+    }
+
+    /// All usable roles, sorted by name.
+    pub fn roles(&self) -> impl Iterator<Item = (&String, Arc<DirectoryRole>)> {
+        self.identities.roles.keys().filter_map(|name| Some((name, self.role(name)?)))
+    }
+
+    /// A user with the name of the root key is unusable, because it would own everything that root owns.
+    pub fn user(&self, name: &str) -> Option<DirectoryUser> {
+        let user = self.identities.users.get(name).filter(|_| !self.root.is(name))?;
+        Some(DirectoryUser { enabled: user.enabled, removed_at: records::removed_at(&self.identities, name) })
+    }
+
+    fn resolve_key(&self, id: &str, key: &identity::AccessKey) -> Option<DirectoryKey> {
+        if self.root.is(&key.user) {
+            tracing::error!(
+                user = key.user.as_str(),
+                "a user has the same name as the root access key; the user is denied access"
             );
         }
-        let mut compiler = PolicyCompiler::new(identities);
-        let mut keys = HashMap::with_capacity(identities.keys.len());
-        for (id, key) in &identities.keys {
-            let (Some(user), Some(who)) = (users.get(&key.user), compiler.user(id)) else { continue };
-            let opened = seal.open(&records::context_of(identities, id), &key.sealed).ok();
-            let Some(secret) = opened.and_then(|plain| String::from_utf8(plain).ok()).filter(|_| !root.is(id)) else {
-                tracing::error!(
-                    key = id,
-                    "failed to decrypt a secret key with the cluster secret; the access key is unusable"
-                );
-                continue;
-            };
-            let (secret, mark) = (SigningSecret::new(secret), Sha256::digest(&key.sealed).into());
-            let enabled = key.enabled && user.enabled;
-            keys.insert(id.clone(), DirectoryKey { secret, enabled, expires_ms: key.expires_ms, mark, who });
-        }
-        let roles = identities.roles.keys().filter_map(|name| Some((name.clone(), compiler.role(name)?))).collect();
-        Self { version: identities.version, cluster: None, keys, users, roles }
+        let (user, who) = (self.user(&key.user)?, self.compiler().user(id)?);
+        let opened = self.seal.open(&records::context_of(&self.identities, id), &key.sealed).ok();
+        let Some(secret) = opened.and_then(|plain| String::from_utf8(plain).ok()).filter(|_| !self.root.is(id)) else {
+            tracing::error!(
+                key = id,
+                "failed to decrypt a secret key with the cluster secret; the access key is unusable"
+            );
+            return None;
+        };
+        let (secret, mark) = (SigningSecret::new(secret), Sha256::digest(&key.sealed).into());
+        Some(DirectoryKey { secret, enabled: key.enabled && user.enabled, expires_ms: key.expires_ms, mark, who })
     }
 
     /// The provenance of a session that starts now, without its ancestors.
@@ -181,13 +239,27 @@ impl IdentityDirectory {
 
     /// The role of a session, unless the session has ended: that role, a role through which it was assumed or the user
     /// who began the chain was removed since, even if the name is in use again, or that user is disabled.
-    pub fn role_of_session(&self, role: &str, provenance: &Provenance) -> Option<&DirectoryRole> {
+    pub fn role_of_session(&self, role: &str, provenance: &Provenance) -> Option<Arc<DirectoryRole>> {
         let is_same = |removed_at: Option<u64>| removed_at.is_none_or(|version| version < provenance.version);
-        let lasting = |name: &str| self.roles.get(name).filter(|role| is_same(role.removed_at));
-        let user_lasts =
-            |name: &String| self.users.get(name).is_some_and(|user| user.enabled && is_same(user.removed_at));
+        let lasting = |name: &str| self.role(name).filter(|role| is_same(role.removed_at));
+        let user_lasts = |name: &String| self.user(name).is_some_and(|user| user.enabled && is_same(user.removed_at));
         let ancestors_last =
             provenance.user.iter().all(user_lasts) && provenance.roles.iter().all(|it| lasting(it).is_some());
         lasting(role).filter(|_| ancestors_last && provenance.cluster.is_none_or(|id| Some(id) == self.cluster))
     }
+}
+
+/// Resolves an entity at most once. Unknown names are not remembered, because anybody can send them.
+fn resolved<Stored, T>(
+    results: &Resolved<T>,
+    stored: &NameMap<Stored>,
+    name: &str,
+    resolve: impl FnOnce(&Stored) -> Option<T>,
+) -> Option<Arc<T>> {
+    if let Some(known) = results.read().get(name) {
+        return known.clone();
+    }
+    let result = resolve(stored.get(name)?).map(Arc::new);
+    results.write().insert(name.to_owned(), result.clone());
+    result
 }

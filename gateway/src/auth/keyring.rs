@@ -48,13 +48,14 @@ pub trait IdentitySource: Send + Sync + 'static {
     /// The identities, if there are newer ones than `known`.
     async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError>;
 
-    /// Like [`newer`](Self::newer), with the link to another site. `site` is the link that the caller has.
+    /// Like [`newer`](Self::newer), with the link to another site. `known` and `site` are what the caller has. After a
+    /// rollback of the root group, the identities can have the same version as `known`, or a lower one.
     async fn poll(
         &self,
-        known: u64,
+        known: &Identities,
         _site: Option<&SiteLink>,
     ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        Ok((self.newer(known).await?, None))
+        Ok((self.newer(known.version).await?, None))
     }
 
     /// The cluster that the identities belong to.
@@ -66,15 +67,16 @@ pub trait IdentitySource: Send + Sync + 'static {
 #[async_trait::async_trait]
 impl IdentitySource for Router {
     async fn newer(&self, known: u64) -> Result<Option<Identities>, RouteError> {
-        self.identities(known).await
+        Ok(self.identities_and_site(known).await?.identities.filter(|identities| identities.version > known))
     }
 
     async fn poll(
         &self,
-        known: u64,
+        known: &Identities,
         site: Option<&SiteLink>,
     ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        let (newer, link) = self.identities_and_site(known).await?;
+        let read = self.identities_and_site(known.version).await?;
+        let (newer, link) = (read.identities.filter(|identities| identities.stamp() != known.stamp()), read.site);
         // A cached bucket policy may still grant something to the removed name, which somebody else can now take.
         let has_removals = newer.as_ref().is_some_and(|newer| records::any_removed_since(newer, known));
         if has_removals || link.as_ref().map(|link| link.changed) != site.map(|link| link.changed) {
@@ -91,7 +93,6 @@ impl IdentitySource for Router {
 /// The access keys of all identities.
 pub struct Keyring {
     root: RootKey,
-    seal: Seal,
     sessions: SessionIssuer,
     clock: Arc<dyn Clock>,
     source: Option<Arc<dyn IdentitySource>>,
@@ -139,13 +140,13 @@ impl Keyring {
         clock: Arc<dyn Clock>,
         source: Option<Arc<dyn IdentitySource>>,
     ) -> Self {
+        let directory = IdentityDirectory::new(&Identities::default(), &Seal::new(secret, KEYS), &root);
         Self {
             root,
-            seal: Seal::new(secret, KEYS),
             sessions: SessionIssuer::new(secret),
             clock,
             source,
-            directory: ArcSwap::default(),
+            directory: ArcSwap::from_pointee(directory),
             site: ArcSwapOption::empty(),
             confirmed: Mutex::new(None),
             refreshing: tokio::sync::Mutex::new(()),
@@ -180,17 +181,15 @@ impl Keyring {
         if self.confirmed.lock().is_some_and(|confirmed| confirmed > moment) {
             return None;
         }
-        let (asked, known, site) = (Instant::now(), self.directory.load().version, self.site());
-        match source.poll(known, site.as_deref()).await {
+        let (asked, known, site) = (Instant::now(), self.directory(), self.site());
+        match source.poll(known.identities(), site.as_deref()).await {
             Ok((newer, site)) => {
                 if let Some(identities) = newer {
-                    let directory = IdentityDirectory {
-                        cluster: source.cluster(),
-                        ..IdentityDirectory::new(&identities, &self.seal, &self.root)
-                    };
+                    let mut directory = known.updated(&identities);
+                    directory.cluster = source.cluster();
                     tracing::debug!(
                         version = directory.version,
-                        keys = directory.keys.len(),
+                        keys = identities.keys.len(),
                         "loaded updated identities"
                     );
                     self.directory.store(Arc::new(directory));
@@ -239,7 +238,7 @@ impl Keyring {
         // Any invalid key triggers a refresh, whether it is known or not. The timing then does not reveal which keys
         // exist, and a key that was just enabled works too.
         let works = |directory: &IdentityDirectory| {
-            directory.keys.get(access_key).is_some_and(|key| self.works(key.enabled, key.expires_ms))
+            directory.key(access_key).is_some_and(|key| self.works(key.enabled, key.expires_ms))
         };
         let mut directory = self.directory();
         let (age, arrived) = (self.age(), Instant::now());
@@ -293,7 +292,7 @@ impl Keyring {
             return identified;
         }
         no_token(token)?;
-        let key = directory.keys.get(access_key).filter(|key| self.works(key.enabled, key.expires_ms));
+        let key = directory.key(access_key).filter(|key| self.works(key.enabled, key.expires_ms));
         Ok(key.ok_or(KeyLookupError::Invalid)?.who.clone())
     }
 
@@ -309,12 +308,12 @@ impl Keyring {
 
     /// A value that changes when a user's key is re-encrypted. `None` for the root key and for sessions.
     pub fn mark(&self, access_key: &str) -> Option<Fingerprint> {
-        self.directory.load().keys.get(access_key).map(|key| key.mark)
+        self.directory.load().key(access_key).map(|key| key.mark)
     }
 
     /// The expiry time of a user's key in Unix milliseconds.
     pub fn expires_ms(&self, access_key: &str) -> Option<u64> {
-        self.directory.load().keys.get(access_key)?.expires_ms
+        self.directory.load().key(access_key)?.expires_ms
     }
 
     fn works(&self, enabled: bool, expires_ms: Option<u64>) -> bool {
@@ -358,8 +357,8 @@ impl S3Auth for SecretProvider {
         if ring.sessions.is_one(access_key) {
             return Ok(ring.sessions.secret(access_key).key());
         }
-        let found = directory.keys.get(access_key);
-        let secret = found.map_or(root, |key| key.secret.key());
+        let found = directory.key(access_key);
+        let secret = found.as_ref().map_or(root, |key| key.secret.key());
         match found {
             Some(key) if ring.works(key.enabled, key.expires_ms) => Ok(secret),
             _ => Err(KeyLookupError::Invalid.into()),

@@ -1,5 +1,5 @@
 //! A primary site that was down may have been superseded, and may have keys that the other site has revoked since. A
-//! gateway therefore asks the other site before it uses its first copy of the identities.
+//! gateway therefore asks the other site before it uses its first copy of the identities, and again if they go back.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,12 +33,13 @@ impl IdentitySource for CheckedSource {
 
     async fn poll(
         &self,
-        known: u64,
+        known: &Identities,
         site: Option<&SiteLink>,
     ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
         let mut polled = self.source.poll(known, site).await?;
+        let has_gone_back = polled.0.as_ref().is_some_and(|identities| identities.version <= known.version);
         if let Some(link) = polled.1.as_ref().filter(|link| link.role.sends())
-            && !self.is_checked.load(Ordering::Relaxed)
+            && (has_gone_back || !self.is_checked.load(Ordering::Relaxed))
         {
             self.site.fence_if_superseded(link).await;
             polled = self.source.poll(known, site).await?;

@@ -255,7 +255,7 @@ impl S3Service {
         if named.is_empty() {
             return Ok(list);
         }
-        let identities = self.router.identities(0).await.map_err(of_route)?.unwrap_or_default();
+        let identities = self.router.current_identities().await.map_err(of_route)?;
         for named in named {
             let name = named.split(';').next().unwrap_or_default();
             let exists = match name.strip_prefix("role/") {

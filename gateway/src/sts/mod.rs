@@ -202,7 +202,7 @@ impl Sts {
         let name = role_name(arn).ok_or_else(|| StsError::Validation(format!("{arn} is invalid")))?;
         let directory = self.keyring.directory();
         let role =
-            directory.roles.get(name).filter(|role| who.is_root() || assumption.decide(name, &role.trust).is_allowed());
+            directory.role(name).filter(|role| who.is_root() || assumption.decide(name, &role.trust).is_allowed());
         let action = assumption.action();
         let role = role
             .ok_or_else(|| StsError::AccessDenied(format!("Not authorized to perform {action} on resource: {arn}")))?;

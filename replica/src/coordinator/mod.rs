@@ -5,6 +5,7 @@ pub mod buckets;
 mod erasure;
 pub mod feed;
 pub mod format;
+mod identities;
 pub mod inventory;
 pub mod join;
 pub mod quota;
@@ -56,6 +57,7 @@ pub struct Coordinator {
     /// Bucket changes run concurrently, except one that depends on the bucket's current state.
     bucket_changes: RwLock<()>,
     quotas: quota::QuotaRounds,
+    identity_turns: identities::ChangeTurns,
     /// Held for reading while a command goes to all shards, and for writing while a new shard is not in the map yet.
     shards: RwLock<()>,
     /// The newest revision of each bucket that this node has installed in every shard.
@@ -71,6 +73,7 @@ impl Coordinator {
             deleting: Mutex::default(),
             bucket_changes: RwLock::default(),
             quotas: quota::QuotaRounds::default(),
+            identity_turns: identities::ChangeTurns::default(),
             shards: RwLock::default(),
             installed: parking_lot::Mutex::default(),
         }

@@ -10,15 +10,17 @@ use holdfast_wire::format::{
     REPLICATION_FORMAT, SPLIT_FORMAT,
 };
 use holdfast_wire::id::{BucketId, BucketName, GroupId, RequestId};
+use holdfast_wire::identity::IdentityEdit;
 use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::replication::{ReplicationChange, ReplicationRefusal, SiteRole};
-use holdfast_wire::request::{Response, RootRefusal, RootRequest, TrailingField};
+use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use tokio::time::{Instant, timeout_at};
 
 use super::buckets::{activate, bucket_changes_wait, confirm, delete_bucket, install_everywhere, replace_document};
 use super::format::FormatUpgradeBlocked;
+use super::identities::{self, ChangeAttempt};
 use super::{Coordinator, erasure, feed, format, join, propose, quota, respond, site};
 use crate::custody::living_nodes_upgraded;
 use crate::index::command::{CommandOutcome, RootCommand};
@@ -132,27 +134,25 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
             respond(coordinator, outcome)
         }
-        RootRequest::Identities { known } => {
+        RootRequest::Identities { known, copy } => {
             fresh(coordinator, deadline).await?;
-            let root = coordinator.member.group(GroupId::ROOT)?;
-            // The link is read first, so that the identities are at least those of its version.
-            let site = root.index().site().map(|link| Box::new((*link).clone()));
-            let identities = root.index().identities();
-            let newer = (identities.version > known).then(|| Box::new((*identities).clone()));
-            Ok(Response::Identities(newer, TrailingField(site)))
+            Ok(identities::read(coordinator.member.group(GroupId::ROOT)?.index(), known, copy.0))
         }
-        RootRequest::SiteSettings => {
+        RootRequest::SiteSettings { copy } => {
             fresh(coordinator, deadline).await?;
-            let settings = coordinator.member.group(GroupId::ROOT)?.index().site_settings();
-            Ok(Response::SiteSettings(Box::new(settings.ok_or(CallError::NotFresh)?)))
+            identities::read_settings(coordinator.member.group(GroupId::ROOT)?.index(), copy)
         }
         RootRequest::ChangeSite { request, change } => {
             Box::pin(site::change(coordinator, request, change, deadline)).await
         }
         RootRequest::ChangeIdentities { request, expect, changes } => {
-            let command = RootCommand::ChangeIdentities { expect, changes };
-            let outcome = propose(&coordinator.member, Some(request), command, deadline).await?;
-            respond(coordinator, outcome)
+            let edits = changes.into_iter().map(IdentityEdit::Whole).collect();
+            Box::pin(identities::change(coordinator, ChangeAttempt { request, caller: None, expect, edits }, deadline))
+                .await
+        }
+        RootRequest::EditIdentities { request, caller, expect, edits } => {
+            let attempt = ChangeAttempt { request, caller: Some(caller), expect, edits };
+            Box::pin(identities::change(coordinator, attempt, deadline)).await
         }
         RootRequest::Remotes { known } => {
             fresh(coordinator, deadline).await?;

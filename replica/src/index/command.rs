@@ -19,7 +19,7 @@ use holdfast_wire::erasure::{CodeWidth, Seat};
 use holdfast_wire::feed::{Actor, GapCause, Progress};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, NodeId, ObjectKey, RequestId};
-use holdfast_wire::identity::IdentityChange;
+use holdfast_wire::identity::{IdentityChange, IdentityEdit};
 use holdfast_wire::migration::MigrationChange;
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement::{HashRange, Placement};
@@ -369,6 +369,8 @@ pub enum RootCommand {
     SetVotersOfGroups { voters: Vec<(GroupId, Vec<NodeId>)> },
     /// Changes the link to another site, together with the buckets that the sites share.
     ChangeSite(SiteChange),
+    /// Like [`ChangeIdentities`](Self::ChangeIdentities). It also moves identities that have outgrown one record to rows.
+    EditIdentities { expect: u64, edits: Vec<IdentityEdit> },
 }
 
 /// Counts of what lifecycle rules have expired.

@@ -9,8 +9,8 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    EXTENDED_FEED_FORMAT, HISTORY_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT, PIN_FORMAT, SITE_FORMAT,
-    VOTER_BATCH_FORMAT,
+    EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, OWNER_FORMAT,
+    PIN_FORMAT, SITE_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
@@ -106,6 +106,7 @@ fn of_root(command: &RootCommand) -> u8 {
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
         RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
         RootCommand::ChangeSite(_) => SITE_FORMAT,
+        RootCommand::EditIdentities { .. } => IDENTITY_ROWS_FORMAT,
     }
 }
 

@@ -45,6 +45,7 @@
 //! 53  Erasure      –                                               the switch of erasure coding (root)
 //! 5f  RetiredEras  bucket name                                     the highest era of deleted buckets (root)
 //! 54  Site         –                                               the link to another site (root)
+//! 55  IdentityRows kind u8 | SHA-256 of the name                   the version, an entity or a group's member (root)
 //! 60  Changes      bucket u64 | index u64 | number u16             ordinal, change
 //! 61  Feeds        bucket u64                                      extent and size of the bucket's changes
 //! 62  Cursors      bucket u64                                      the readers' cursors, size of their parked changes
@@ -64,6 +65,7 @@ pub mod replication;
 mod tables;
 
 use holdfast_wire::id::{BlobId, BucketId, GroupId, Seq, UploadId};
+use sha2::{Digest, Sha256};
 
 pub use local::pointer;
 pub use tables::Table;
@@ -113,6 +115,16 @@ pub fn bucket(table: Table, bucket: BucketId) -> Suffix {
 /// A key of [`Table::Objects`], or a prefix of such keys.
 pub fn object(bucket: BucketId, key: &[u8]) -> Suffix {
     suffix(Table::Objects, &[&bucket.0.to_be_bytes(), key])
+}
+
+/// A key of [`Table::IdentityRows`]. The hash gives it a fixed length, however long the names are.
+pub fn identity(kind: u8, names: &[&str]) -> Suffix {
+    let mut hash = Sha256::new();
+    for name in names {
+        hash.update((name.len() as u64).to_be_bytes());
+        hash.update(name.as_bytes());
+    }
+    suffix(Table::IdentityRows, &[&[kind], &hash.finalize()[..]])
 }
 
 /// A key of [`Table::Nulls`].

@@ -20,6 +20,7 @@ mod due;
 pub mod engine;
 mod evicted;
 pub mod feed;
+mod identities;
 mod key;
 mod leftover;
 mod migration;
@@ -53,7 +54,6 @@ use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, ObjectKey, UploadId};
-use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Part, Upload};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
@@ -79,6 +79,7 @@ use self::apply::EntryChanges;
 use self::command::CommandOutcome;
 use self::decide::{Decided, chain, decide};
 use self::engine::{Durability, Engine, EngineError, EngineOutage, KeySpace, Mutation};
+use self::identities::IdentityHistory;
 use self::key::{PREFIX, Suffix, Table};
 use self::leftover::Leftovers;
 use self::pending::LocalRecord;
@@ -153,6 +154,7 @@ struct IndexInner {
     newborn: Mutex<Option<Index>>,
     checkpoints: Mutex<checkpoints::Checkpoints>,
     bucket_pool: OnceLock<BucketPool>,
+    identity_history: Mutex<IdentityHistory>,
 }
 
 struct IndexWriter {
@@ -204,6 +206,7 @@ impl Index {
             newborn: Mutex::default(),
             checkpoints: Mutex::default(),
             bucket_pool: OnceLock::new(),
+            identity_history: Mutex::default(),
         }))
     }
 
@@ -300,6 +303,9 @@ impl Index {
         }
         let mut state = inner.state.write();
         state.progress = progress;
+        if resident.identities.is_some() {
+            inner.identity_history.lock().push(state.resident.identities.clone());
+        }
         state.resident.adopt(resident);
         state.local = local;
         if let Some(members) = membership {
@@ -376,11 +382,6 @@ impl Index {
     pub fn buckets(&self) -> Vec<Arc<Bucket>> {
         let state = self.0.state.read();
         state.resident.names.values().filter_map(|id| state.resident.buckets.get(id)).cloned().collect()
-    }
-
-    /// The cluster's identities. Empty in shards.
-    pub fn identities(&self) -> Arc<Identities> {
-        self.0.state.read().resident.identities.clone()
     }
 
     /// The cluster's remotes. Empty in shards.

@@ -13,6 +13,7 @@ use holdfast_wire::split::Split;
 
 use super::IndexError;
 use super::feed::Feed;
+use super::identities::{self, IdentityLayout};
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
 use super::rows::{GroupRows, read};
@@ -33,6 +34,7 @@ pub struct Resident {
     pub root: Option<Arc<RootRecord>>,
     /// Empty in shards.
     pub identities: Arc<Identities>,
+    pub identity_layout: IdentityLayout,
     /// The format version that the rows require.
     pub format: u8,
     /// The shard's planned split.
@@ -63,7 +65,7 @@ pub struct ResidentChanges {
     pub kept: Option<RetainedUsage>,
     pub shard: Option<ShardRecord>,
     pub root: Option<Arc<RootRecord>>,
-    pub identities: Option<Arc<Identities>>,
+    pub identities: Option<(Arc<Identities>, IdentityLayout)>,
     pub format: Option<u8>,
     /// `Some(None)` clears the planned split.
     pub split: Option<Option<Split>>,
@@ -80,11 +82,12 @@ pub struct ResidentChanges {
 
 impl Resident {
     pub fn load(rows: GroupRows<'_>) -> Result<Self, IndexError> {
+        let (identities, layout) = identities::load(rows)?;
         let mut changes = ResidentChanges {
             kept: rows.record(&key::table(Table::Kept))?,
             shard: rows.record(&key::table(Table::Shard))?,
             root: rows.record(&key::table(Table::Root))?.map(Arc::new),
-            identities: rows.record(&key::table(Table::Identities))?.map(Arc::new),
+            identities: Some((Arc::new(identities), layout)),
             format: rows.record(&key::table(Table::Format))?,
             split: rows.record(&key::table(Table::Split))?.map(Some),
             lineage: rows.record(&key::table(Table::Lineage))?,
@@ -150,7 +153,7 @@ impl Resident {
         }
         self.root = changes.root.or(self.root.take());
         if let Some(identities) = changes.identities {
-            self.identities = identities;
+            (self.identities, self.identity_layout) = identities;
         }
         if let Some(site) = changes.site {
             self.site = site;

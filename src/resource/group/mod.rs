@@ -5,7 +5,7 @@ pub mod routes;
 
 use std::collections::BTreeSet;
 
-use holdfast_wire::identity::{Identities, IdentityChange, UserGroup};
+use holdfast_wire::identity::{Identities, IdentityChange, NameSet, UserGroup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,7 @@ pub fn list(now: &Identities) -> Vec<GroupView> {
     groups
         .map(|(name, group)| GroupView {
             name: name.clone(),
-            members: group.members.clone(),
+            members: group.members.iter().cloned().collect(),
             policies: group.policies.clone(),
         })
         .collect()
@@ -46,7 +46,7 @@ pub fn list(now: &Identities) -> Vec<GroupView> {
 pub fn changes(now: &Identities, which: &str, spec: &GroupSpec) -> Result<Vec<IdentityChange>, AdminError> {
     let known = now.groups.get(identity::name(which)?);
     let mut next: UserGroup = known.cloned().unwrap_or_default();
-    next.members = spec.members.clone().unwrap_or(next.members);
+    next.members = spec.members.clone().map_or(next.members, NameSet::from);
     next.policies = attached(spec.policies.as_ref(), next.policies)?;
     Ok(unless_same(known, next, |group| IdentityChange::Group(which.to_owned(), Some(group))))
 }

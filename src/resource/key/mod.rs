@@ -165,21 +165,26 @@ pub fn remove(now: &Identities, id: &str) -> Vec<IdentityChange> {
 
 /// Re-encrypts all keys that are still encrypted with the previous cluster secret. Returns whether there were any.
 pub async fn reencrypt(admin: &Admin) -> Result<bool, AdminError> {
-    reseal(admin, |context, key| admin.seal.renew(&*admin.seams.random, context, &key.sealed)).await
+    reseal(admin, None, |context, key| admin.seal.renew(&*admin.seams.random, context, &key.sealed)).await
 }
 
 /// Ends a user's console sessions by re-encrypting the user's keys. S3 clients are not affected.
 pub async fn sign_out(admin: &Admin, user: &str) -> Result<bool, AdminError> {
-    reseal(admin, |context, key| {
-        let secret = admin.seal.open(context, &key.sealed).ok().filter(|_| key.user == user)?;
+    reseal(admin, Some(user), |context, key| {
+        let secret = admin.seal.open(context, &key.sealed).ok()?;
         Some(admin.seal.seal(&*admin.seams.random, context, &secret))
     })
     .await
 }
 
-async fn reseal(admin: &Admin, sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<u8>>) -> Result<bool, AdminError> {
+/// Replaces the encrypted secrets of one user, or of all, by those that `sealed` returns.
+async fn reseal(
+    admin: &Admin,
+    user: Option<&str>,
+    sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<u8>>,
+) -> Result<bool, AdminError> {
     if site::link(admin).await?.is_some_and(|link| !link.takes_changes()) {
-        return reseal_at_standby(admin, sealed).await;
+        return reseal_at_standby(admin, user, sealed).await;
     }
     admin
         .change_identities(|now| {
@@ -187,7 +192,7 @@ async fn reseal(admin: &Admin, sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<
                 let sealed = sealed(&records::context_of(now, id), key)?;
                 Some(IdentityChange::Key(id.clone(), Some(AccessKey { sealed, ..key.clone() })))
             };
-            Ok(now.keys.iter().filter_map(again).collect())
+            Ok(keys_of(now, user).into_iter().filter_map(again).collect())
         })
         .await
 }
@@ -195,12 +200,13 @@ async fn reseal(admin: &Admin, sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<
 /// A site that follows another cannot change replicated keys, but their encrypted form is its own.
 async fn reseal_at_standby(
     admin: &Admin,
+    user: Option<&str>,
     sealed: impl Fn(&[u8], &AccessKey) -> Option<Vec<u8>>,
 ) -> Result<bool, AdminError> {
     for _ in 0..MAX_ATTEMPTS {
         let now = admin.identities().await?;
         let again = |(id, key): (&String, &AccessKey)| Some((id.clone(), sealed(&records::context_of(&now, id), key)?));
-        let keys: Vec<_> = now.keys.iter().filter_map(again).collect();
+        let keys: Vec<_> = keys_of(&now, user).into_iter().filter_map(again).collect();
         if keys.is_empty() {
             return Ok(false);
         }
@@ -210,6 +216,10 @@ async fn reseal_at_standby(
         }
     }
     Err(AdminError::Contention)
+}
+
+fn keys_of<'a>(now: &'a Identities, user: Option<&str>) -> Vec<(&'a String, &'a AccessKey)> {
+    user.map_or_else(|| now.keys.iter().collect(), |user| now.keys_of(user).collect())
 }
 
 #[cfg(test)]

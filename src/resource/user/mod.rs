@@ -40,13 +40,8 @@ pub fn list(now: &Identities) -> Vec<UserView> {
         name: name.clone(),
         enabled: user.enabled,
         policies: user.policies.clone(),
-        groups: now
-            .groups
-            .iter()
-            .filter(|(_, group)| group.members.contains(name))
-            .map(|(name, _)| name.clone())
-            .collect(),
-        keys: now.keys.iter().filter(|(_, key)| key.user == *name).map(|(id, _)| id.clone()).collect(),
+        groups: now.groups_of(name).map(|(name, _)| name.clone()).collect(),
+        keys: now.keys_of(name).map(|(id, _)| id.clone()).collect(),
     };
     now.users.iter().map(view).collect()
 }

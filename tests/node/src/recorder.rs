@@ -39,7 +39,7 @@ impl RecordedRequests {
                 | RootRequest::Remotes { .. }
                 | RootRequest::Migrations(_)
                 | RootRequest::Replications(_)
-                | RootRequest::SiteSettings
+                | RootRequest::SiteSettings { .. }
                 | RootRequest::Erasure => {}
                 _ => self.root_changes += 1,
             },

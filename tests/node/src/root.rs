@@ -58,7 +58,7 @@ impl TestNode {
     }
 
     pub async fn change_identities(&self, changes: Vec<IdentityChange>) {
-        let expect = self.own_router.identities(0).await.expect("the root group responds").unwrap_or_default().version;
+        let expect = self.own_router.current_identities().await.expect("the root group responds").version;
         let request = RequestId(self.seams.random.next_u128());
         let change = Request::Root(RootRequest::ChangeIdentities { request, expect, changes });
         let (response, _) = self.node.service().call(change, Body::empty()).await.expect("the root group responds");

@@ -1,8 +1,6 @@
 //! Selects and compares identities.
 
-use std::collections::BTreeMap;
-
-use super::{EntityKind, Identities, IdentityChange};
+use super::{Entities, Entity, EntityKind, Identities, IdentityChange};
 
 impl Identities {
     pub fn has(&self, kind: EntityKind, name: &str) -> bool {
@@ -15,6 +13,17 @@ impl Identities {
         }
     }
 
+    /// Removes one entry, whatever refers to it. Returns whether it existed.
+    pub(crate) fn remove_entry(&mut self, kind: EntityKind, name: &str) -> bool {
+        match kind {
+            EntityKind::User => self.users.remove(name),
+            EntityKind::Group => self.groups.remove(name),
+            EntityKind::Role => self.roles.remove(name),
+            EntityKind::Policy => self.policies.remove(name),
+            EntityKind::Key => self.keys.remove(name),
+        }
+    }
+
     /// Whether `other` has the same entry of this name, or both have none.
     pub fn agrees_on(&self, other: &Self, kind: EntityKind, name: &str) -> bool {
         match kind {
@@ -24,6 +33,16 @@ impl Identities {
             EntityKind::Policy => self.policies.get(name) == other.policies.get(name),
             EntityKind::Key => self.keys.get(name) == other.keys.get(name),
         }
+    }
+
+    /// The entries that were added, changed or removed since `before`. If one value is derived from the other, the time
+    /// follows the number of these entries.
+    pub fn changed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = (EntityKind, &'a String)> {
+        (self.users.differences(&before.users).map(|it| (EntityKind::User, it.name)))
+            .chain(self.groups.differences(&before.groups).map(|it| (EntityKind::Group, it.name)))
+            .chain(self.roles.differences(&before.roles).map(|it| (EntityKind::Role, it.name)))
+            .chain(self.policies.differences(&before.policies).map(|it| (EntityKind::Policy, it.name)))
+            .chain(self.keys.differences(&before.keys).map(|it| (EntityKind::Key, it.name)))
     }
 
     /// The entries that `keeps` selects.
@@ -63,16 +82,19 @@ impl IdentityChange {
     }
 }
 
-fn filtered<T: Clone>(all: &BTreeMap<String, T>, keeps: impl Fn(&str) -> bool) -> BTreeMap<String, T> {
-    all.iter().filter(|(name, _)| keeps(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
+fn filtered<T: Entity>(all: &Entities<T>, keeps: impl Fn(&str) -> bool) -> Entities<T> {
+    let mut kept = all.clone();
+    for name in all.keys().filter(|name| !keeps(name)) {
+        kept.remove(name);
+    }
+    kept
 }
 
-fn differences<T: Clone + PartialEq>(
-    own: &BTreeMap<String, T>,
-    wanted: &BTreeMap<String, T>,
+fn differences<T: Entity>(
+    own: &Entities<T>,
+    wanted: &Entities<T>,
     change: fn(String, Option<T>) -> IdentityChange,
 ) -> Vec<IdentityChange> {
-    let removed = own.keys().filter(|name| !wanted.contains_key(*name)).map(|name| change(name.clone(), None));
-    let set = wanted.iter().filter(|(name, value)| own.get(*name) != Some(*value));
-    removed.chain(set.map(|(name, value)| change(name.clone(), Some(value.clone())))).collect()
+    let (removed, set): (Vec<_>, Vec<_>) = wanted.differences(own).partition(|it| it.after.is_none());
+    removed.into_iter().chain(set).map(|it| change(it.name.clone(), it.after.cloned())).collect()
 }

@@ -1,32 +1,46 @@
 //! IAM identities: users, groups, roles, access keys and their policies. The root group owns them, and gateways cache
 //! them. Only gateways interpret policies; in this module they are text.
+//!
+//! [`Identities`] is a persistent structure: [`entities`] on top of [`map`]. A new version shares all that is unchanged
+//! with the previous one, and [`compare`] finds the rest without visiting what they share. The rows to store, the
+//! changes to [send](transfer) and the policies to parse again all follow from that comparison.
 
 mod compare;
+mod entities;
+mod map;
+mod names;
 mod record;
+mod references;
+mod transfer;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::entities::{Entities, Entity};
+pub use self::map::{Difference, Differences, Iter, NameMap};
+pub use self::names::NameSet;
 pub use self::record::{
     DETAILS_RECORD, ENDED_RECORD, INLINE_RECORD, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject,
 };
+pub use self::references::Reference;
+pub use self::transfer::{IdentityEdit, IdentityStamp, IdentityUpdate};
 
-/// All identities of the cluster. They are stored as one record, which suits thousands of users but not millions.
+/// All identities of the cluster. A clone takes constant time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identities {
     /// The root log index of the latest change, so higher is newer; 0 if never changed.
     pub version: u64,
     /// Users by name.
-    pub users: BTreeMap<String, User>,
+    pub users: Entities<User>,
     /// Groups by name.
-    pub groups: BTreeMap<String, UserGroup>,
+    pub groups: Entities<UserGroup>,
     /// Roles by name.
-    pub roles: BTreeMap<String, Role>,
+    pub roles: Entities<Role>,
     /// IAM policy documents (JSON) by name.
-    pub policies: BTreeMap<String, String>,
+    pub policies: Entities<String>,
     /// Access keys by access key ID.
-    pub keys: BTreeMap<String, AccessKey>,
+    pub keys: Entities<AccessKey>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +54,7 @@ pub struct User {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserGroup {
     /// Users, by name.
-    pub members: BTreeSet<String>,
+    pub members: NameSet,
     /// Attached policies, by name.
     pub policies: BTreeSet<String>,
 }
@@ -135,8 +149,7 @@ impl Identities {
             match change {
                 IdentityChange::User(name, user) => {
                     if user.is_none() {
-                        next.keys.retain(|_, key| key.user != name);
-                        next.groups.values_mut().for_each(|group| group.members.retain(|member| *member != name));
+                        next.remove_references_to(&name);
                     }
                     set(&mut next.users, name, user, EntityKind::User)?;
                 }
@@ -146,8 +159,23 @@ impl Identities {
                 IdentityChange::Key(name, key) => set(&mut next.keys, name, key, EntityKind::Key)?,
             }
         }
-        next.check()?;
+        if next.has_dangling_since(self) {
+            // The refusal is stored, so it must name the reference that every release names: the first of all.
+            next.check()?;
+        }
         Ok(next)
+    }
+
+    fn remove_references_to(&mut self, user: &str) {
+        let before = self.clone();
+        for (id, _) in before.keys_of(user) {
+            self.keys.remove(id);
+        }
+        for (name, group) in before.groups_of(user) {
+            let mut group = group.clone();
+            group.members.remove(user);
+            self.groups.insert(name.clone(), group);
+        }
     }
 
     fn check(&self) -> Result<(), IdentityRefusal> {
@@ -158,72 +186,21 @@ impl Identities {
             None => Ok(()),
         }
     }
-
-    /// Every reference, as the kind and name of the referring entity and of the other.
-    pub fn references(&self) -> impl Iterator<Item = (EntityKind, &String, EntityKind, &String)> {
-        let users = self.users.iter().map(|(name, user)| (EntityKind::User, name, &user.policies));
-        let groups = self.groups.iter().map(|(name, group)| (EntityKind::Group, name, &group.policies));
-        let roles = self.roles.iter().map(|(name, role)| (EntityKind::Role, name, &role.policies));
-        let policies = users.chain(groups).chain(roles).flat_map(|(kind, name, policies)| {
-            policies.iter().map(move |policy| (kind, name, EntityKind::Policy, policy))
-        });
-        let members = self.groups.iter().flat_map(|(name, group)| {
-            group.members.iter().map(move |member| (EntityKind::Group, name, EntityKind::User, member))
-        });
-        let keys = self.keys.iter().map(|(id, key)| (EntityKind::Key, id, EntityKind::User, &key.user));
-        policies.chain(members).chain(keys)
-    }
 }
 
-fn set<T>(
-    map: &mut BTreeMap<String, T>,
+fn set<T: Entity>(
+    entities: &mut Entities<T>,
     name: String,
     value: Option<T>,
     kind: EntityKind,
 ) -> Result<(), IdentityRefusal> {
     match value {
-        Some(value) => drop(map.insert(name, value)),
-        None if map.remove(&name).is_none() => return Err(IdentityRefusal::NoSuch { kind, name }),
+        Some(value) => entities.insert(name, value),
+        None if !entities.remove(&name) => return Err(IdentityRefusal::NoSuch { kind, name }),
         None => {}
     }
     Ok(())
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn user(policies: &[&str]) -> User {
-        User { enabled: true, policies: policies.iter().map(|name| name.to_string()).collect() }
-    }
-
-    fn key(user: &str) -> AccessKey {
-        AccessKey { user: user.into(), sealed: vec![1], enabled: true, expires_ms: None, created_ms: 0 }
-    }
-
-    #[test]
-    fn changes_hold_together_or_not_at_all() {
-        let none = Identities::default();
-        let group = UserGroup { members: ["ann".to_owned()].into(), policies: BTreeSet::new() };
-        let made = none
-            .change(vec![
-                IdentityChange::User("ann".into(), Some(user(&["read"]))),
-                IdentityChange::Key("AK".into(), Some(key("ann"))),
-                IdentityChange::Group("team".into(), Some(group)),
-                IdentityChange::Policy("read".into(), Some("{}".into())),
-            ])
-            .unwrap();
-        let removed = |change| made.change(vec![change]).unwrap_err();
-        let error = removed(IdentityChange::Policy("read".into(), None));
-        assert_eq!(error.to_string(), r#"user "ann" refers to policy "read", which would not exist"#);
-        let error = removed(IdentityChange::Key("BK".into(), None));
-        assert_eq!(error, IdentityRefusal::NoSuch { kind: EntityKind::Key, name: "BK".into() });
-        assert!(matches!(
-            removed(IdentityChange::Key("BK".into(), Some(key("bob")))),
-            IdentityRefusal::Dangling { .. }
-        ));
-        let gone = made.change(vec![IdentityChange::User("ann".into(), None)]).unwrap();
-        assert!(gone.keys.is_empty() && gone.groups["team"].members.is_empty());
-        gone.change(vec![IdentityChange::Policy("read".into(), None)]).unwrap();
-    }
-}
+mod tests;

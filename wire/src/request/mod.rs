@@ -22,7 +22,7 @@ use crate::feed::{Actor, FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
-use crate::identity::Identities;
+use crate::identity::{Identities, IdentityUpdate};
 use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
@@ -202,8 +202,10 @@ pub enum Response {
         /// The outcome is that of an earlier attempt, and no entry names the blob of this one.
         unused_blob: bool,
     },
-    /// To [`RootRequest::SiteSettings`].
-    SiteSettings(Box<SiteSettings>),
+    /// To [`RootRequest::SiteSettings`]. The settings have no identities; those follow from the update.
+    SiteSettings(Box<SiteSettings>, Box<IdentityUpdate>),
     /// To [`RootRequest::ChangeSite`]; `None` if the cluster has no link.
     Site(Option<Box<SiteLink>>),
+    /// To [`RootRequest::Identities`] with a copy. The link is set if the cluster has one.
+    IdentityUpdate(Box<IdentityUpdate>, Option<Box<SiteLink>>),
 }

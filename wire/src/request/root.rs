@@ -9,7 +9,7 @@ use crate::erasure::ErasureRefusal;
 use crate::feed::FeedRefusal;
 use crate::heartbeat::{IndexDisk, NodeInfo};
 use crate::id::{BucketId, BucketName, GroupId, NodeId, RequestId};
-use crate::identity::{IdentityChange, IdentityRefusal};
+use crate::identity::{IdentityChange, IdentityEdit, IdentityRefusal, IdentityStamp};
 use crate::migration::MigrationChange;
 use crate::placement::Placement;
 use crate::remote::{Remote, RemoteRefusal};
@@ -76,6 +76,9 @@ pub enum RootRequest {
     Identities {
         /// The version that the caller has; 0: none.
         known: u64,
+        /// The caller's copy, which asks for a [`Response::IdentityUpdate`](super::Response::IdentityUpdate) whatever
+        /// `known` is. Older releases neither send nor read it.
+        copy: TrailingField<IdentityStamp>,
     },
     /// Applies a batch of identity changes atomically.
     ChangeIdentities {
@@ -180,12 +183,26 @@ pub enum RootRequest {
     /// Like [`RaiseKmsFormat`](Self::RaiseKmsFormat), for a format version from 4 on.
     RaiseFormat { format: u8 },
     /// Reads everything that concerns a pair of sites (linearizable).
-    SiteSettings,
+    SiteSettings {
+        /// The caller's copy of the identities.
+        copy: IdentityStamp,
+    },
     /// Changes the link to another site. Returns once every shard has the buckets that change with it.
     ChangeSite {
         /// The idempotency key, which retries reuse.
         request: RequestId,
         change: SiteChange,
+    },
+    /// Like [`ChangeIdentities`](Self::ChangeIdentities). After a [concurrent change](IdentityRefusal::Moved), the
+    /// leader briefly holds back other changes for the caller's next attempt. Older releases refuse it.
+    EditIdentities {
+        /// The idempotency key, which retries reuse.
+        request: RequestId,
+        /// The same for all attempts at one change.
+        caller: RequestId,
+        /// The version that the edits are based on.
+        expect: u64,
+        edits: Vec<IdentityEdit>,
     },
 }
 

@@ -34,8 +34,8 @@ fn may_grant(change: &IdentityChange, before: &Identities, after: &Identities) -
         IdentityChange::User(_, Some(user)) => user.enabled,
         IdentityChange::Role(_, Some(_)) | IdentityChange::Group(_, None) => true,
         IdentityChange::Group(name, Some(group)) => before.groups.get(name).is_none_or(|old| {
-            let remaining = old.members.iter().filter(|member| after.users.contains_key(*member));
-            old.policies != group.policies || !remaining.eq(&group.members)
+            let mut members = group.members.differences(&old.members);
+            old.policies != group.policies || members.any(|(name, is_added)| is_added || after.users.contains_key(name))
         }),
         IdentityChange::Policy(name, text) => match name.strip_prefix(KEY_RECORD) {
             Some(key) => before.keys.contains_key(key) && after.keys.contains_key(key),

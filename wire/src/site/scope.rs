@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::feed::target::matches;
-use crate::identity::{EntityKind, INLINE_RECORD, Identities, RecordSubject};
+use crate::identity::{EntityKind, INLINE_RECORD, Identities, IdentityChange, RecordSubject, Reference};
 
 /// The user that owns the site key, unless an operator names another key. It is always local.
 pub const SITE_USER: &str = "holdfast-site";
@@ -69,13 +69,32 @@ impl SiteScope {
         identities.filtered(|kind, name| self.would_share(identities, kind, name))
     }
 
+    /// The changes from the replicated part of `before` to that of `after`. Only what differs is visited.
+    pub fn shared_changes(&self, before: &Identities, after: &Identities) -> Vec<IdentityChange> {
+        let mut names: BTreeSet<(EntityKind, &String)> = after.changed_since(before).collect();
+        // Whether the record of a key is replicated depends on the key.
+        for id in after.keys.differences(&before.keys).map(|it| it.name) {
+            names.extend(after.records_of_key(id).map(|name| (EntityKind::Policy, name)));
+        }
+        let (mut old, mut new) = (before.clone(), after.clone());
+        for (kind, name) in names {
+            for (all, shared) in [(before, &mut old), (after, &mut new)] {
+                if !self.shares(all, kind, name) {
+                    shared.remove_entry(kind, name);
+                }
+            }
+        }
+        old.changes_to(&new)
+    }
+
     /// All references between local and replicated identities.
     pub fn crossing(&self, identities: &Identities) -> Vec<CrossReference> {
-        let crosses = |(by_kind, by, kind, name): (EntityKind, &String, EntityKind, &String)| {
-            // A key and an inline policy are local if their owner is.
-            (by_kind != EntityKind::Key && !name.starts_with(INLINE_RECORD) && self.is_local(by) != self.is_local(name))
-                .then(|| CrossReference { by_kind, by: by.clone(), kind, name: name.clone() })
-        };
-        identities.references().filter_map(crosses).collect()
+        identities.references().filter_map(|reference| self.crosses(reference)).collect()
+    }
+
+    /// The reference, if it is one between a local and a replicated identity.
+    pub fn crosses(&self, (by_kind, by, kind, name): Reference<'_>) -> Option<CrossReference> {
+        let crosses = by_kind != EntityKind::Key && self.is_local(by) != self.is_local(name);
+        crosses.then(|| CrossReference { by_kind, by: by.clone(), kind, name: name.clone() })
     }
 }

@@ -189,16 +189,17 @@ async fn a_bucket_that_is_only_being_created_is_none_that_a_replica_knows() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn identities_are_those_of_root() {
+async fn identities_are_those_of_a_root_group_of_an_older_release() {
     let bench = bench(1).await;
     bench.fleet.script(|_, request| match request {
-        Request::Root(RootRequest::Identities { known: 4 }) => ok(Response::Identities(None, Default::default())),
+        Request::Root(RootRequest::Identities { known: 4, .. }) => ok(Response::Identities(None, Default::default())),
         Request::Root(RootRequest::Identities { .. }) => ok(Response::Identities(
             Some(Box::new(Identities { version: 4, ..Identities::default() })),
             Default::default(),
         )),
         other => panic!("{other:?}"),
     });
-    assert_eq!(bench.router.identities(3).await.unwrap().unwrap().version, 4);
-    assert_eq!(bench.router.identities(4).await.unwrap(), None);
+    assert_eq!(bench.router.identities_and_site(3).await.unwrap().identities.unwrap().version, 4);
+    assert_eq!(bench.router.identities_and_site(4).await.unwrap().identities, None);
+    assert_eq!(bench.router.current_identities().await.unwrap().version, 4);
 }

@@ -256,10 +256,10 @@ impl IdentitySource for Paired {
 
     async fn poll(
         &self,
-        known: u64,
+        known: &Identities,
         _: Option<&SiteLink>,
     ) -> Result<(Option<Identities>, Option<SiteLink>), RouteError> {
-        let newer = self.newer(known).await?;
+        let newer = self.newer(known.version).await?;
         Ok((newer, Some(self.1.lock().clone())))
     }
 }

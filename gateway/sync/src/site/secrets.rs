@@ -1,5 +1,6 @@
 //! Converts the secret keys of a snapshot, because each site encrypts them with its own cluster secret. Pure.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use holdfast_gateway_iam::records;
@@ -41,11 +42,12 @@ impl PlainSnapshot {
 
 /// Replaces each secret by what `change` returns for its access key ID, its context and itself.
 fn convert(identities: &mut Identities, change: impl Fn(&str, &[u8], &[u8]) -> Vec<u8>) {
-    let contexts: Vec<_> = identities.keys.keys().map(|id| records::context_of(identities, id)).collect();
-    for ((id, key), context) in identities.keys.iter_mut().zip(contexts) {
-        let changed = change(id, &context, &key.sealed);
-        std::mem::replace(&mut key.sealed, changed).zeroize();
-    }
+    let contexts: BTreeMap<_, _> =
+        identities.keys.keys().map(|id| (id.clone(), records::context_of(identities, id))).collect();
+    identities.keys.update_secrets(|id, secret| {
+        let changed = change(id, &contexts[id], secret);
+        std::mem::replace(secret, changed).zeroize();
+    });
 }
 
 impl fmt::Debug for PlainSnapshot {
@@ -56,7 +58,7 @@ impl fmt::Debug for PlainSnapshot {
 
 impl Drop for PlainSnapshot {
     fn drop(&mut self) {
-        self.0.identities.keys.values_mut().for_each(|key| key.sealed.zeroize());
+        self.0.identities.keys.update_secrets(|_, secret| secret.zeroize());
     }
 }
 

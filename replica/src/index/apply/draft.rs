@@ -1,6 +1,7 @@
 //! The uncommitted changes of one log entry, overlaid on the stored rows while the entry is being applied.
 
 mod blobs;
+mod identities;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,6 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::ErasureSetting;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BlobId, BucketId, ClusterId, GroupId, NodeId, ObjectKey, Seq};
-use holdfast_wire::identity::Identities;
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::remote::Remotes;
 use holdfast_wire::replication::Era;
@@ -303,21 +303,6 @@ impl<'a> Draft<'a> {
         self.put(key::table(Table::Root), &root);
         self.changes.effects.layout |= self.root().layout != root.layout;
         self.changes.resident.root = Some(Arc::new(root));
-    }
-
-    /// The identities as they were before the entry.
-    pub fn identities(&self) -> &'a Identities {
-        &self.resident.identities
-    }
-
-    pub fn put_identities(&mut self, identities: Identities) {
-        self.put(key::table(Table::Identities), &identities);
-        self.changes.resident.identities = Some(Arc::new(identities));
-    }
-
-    /// The identities after the entry, if it has changed them.
-    pub fn changed_identities(&self) -> Option<Arc<Identities>> {
-        self.changes.resident.identities.clone()
     }
 
     /// Each bucket that the entry has changed, before and after.

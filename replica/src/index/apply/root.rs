@@ -8,7 +8,7 @@ use holdfast_wire::feed::FeedChange;
 use holdfast_wire::format::{ERASURE_FORMAT, REMOTES_FORMAT, REPLICATION_FORMAT};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
-use holdfast_wire::identity::{IdentityChange, IdentityRefusal};
+use holdfast_wire::identity::{EntityKind, IdentityChange, IdentityEdit, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::placement::Placement;
@@ -29,10 +29,12 @@ pub fn apply(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutco
     if draft.site().is_none() || matches!(command, RootCommand::ChangeSite(_)) {
         return decide(draft, command);
     }
+    let owned = |(kind, name): (EntityKind, &str)| (kind, name.to_owned());
     let named: Vec<_> = match &command {
         RootCommand::ChangeIdentities { changes, .. } => {
-            changes.iter().map(IdentityChange::entity).map(|(kind, name)| (kind, name.to_owned())).collect()
+            changes.iter().map(IdentityChange::entity).map(owned).collect()
         }
+        RootCommand::EditIdentities { edits, .. } => edits.iter().map(IdentityEdit::entity).map(owned).collect(),
         _ => Vec::new(),
     };
     let outcome = decide(draft, command)?;
@@ -87,7 +89,11 @@ fn decide(draft: &mut Draft<'_>, command: RootCommand) -> Result<CommandOutcome,
         RootCommand::DrainNode { node, drain } => {
             erasure::keeping_voters(draft, |draft| drain_node(draft, node, drain))
         }
-        RootCommand::ChangeIdentities { expect, changes } => change_identities(draft, expect, changes),
+        RootCommand::ChangeIdentities { expect, changes } => change_identities(draft, expect, changes, false),
+        RootCommand::EditIdentities { expect, edits } => {
+            let changes = draft.identities().expand(edits);
+            change_identities(draft, expect, changes, true)
+        }
         RootCommand::ChangeRemote { expect, name, remote } => Ok(remote::change(draft, expect, name, remote)?),
         RootCommand::BeginRound => Ok(CommandOutcome::Round(draft.place.position.index)),
         RootCommand::PlanSplit { group, at } => split::begin(draft, group, at),
@@ -441,13 +447,12 @@ fn change_identities(
     draft: &mut Draft<'_>,
     expect: u64,
     changes: Vec<IdentityChange>,
+    may_migrate: bool,
 ) -> Result<CommandOutcome, RootRefusal> {
     let before = draft.identities();
     if before.version != expect {
         return Err(RootRefusal::Identity(IdentityRefusal::Moved));
     }
-    let mut after = before.change(changes).map_err(RootRefusal::Identity)?;
-    after.version = draft.place.position.index;
-    draft.put_identities(after);
+    draft.put_identities(before.change(changes).map_err(RootRefusal::Identity)?, may_migrate);
     Ok(CommandOutcome::Done)
 }

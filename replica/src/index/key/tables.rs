@@ -19,7 +19,7 @@ pub enum Table {
     Usage = 0x07,
     /// Applied requests by log index, for deduplication.
     Requests = 0x08,
-    /// Users, groups, roles, policies and access keys.
+    /// Users, groups, roles, policies and access keys, while they are few enough for one record.
     Identities = 0x09,
     /// The shard's share of each bucket's quota.
     Allowances = 0x0a,
@@ -75,6 +75,8 @@ pub enum Table {
     Erasure = 0x53,
     /// The link to another site.
     Site = 0x54,
+    /// The identities, one in each row, once they have outgrown [`Table::Identities`].
+    IdentityRows = 0x55,
     /// The highest era of the deleted buckets of each name.
     RetiredEras = 0x5f,
     /// The changes of buckets that have a feed.
@@ -133,6 +135,7 @@ impl Table {
         Self::KeyStates,
         Self::Erasure,
         Self::Site,
+        Self::IdentityRows,
         Self::RetiredEras,
         Self::Changes,
         Self::Feeds,

@@ -63,6 +63,7 @@ impl Placements {
             Table::Trash
             | Table::Root
             | Table::Identities
+            | Table::IdentityRows
             | Table::Remotes
             | Table::Splits
             | Table::Migrations

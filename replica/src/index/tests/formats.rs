@@ -4,7 +4,7 @@ use holdfast_wire::bucket::BucketState;
 use holdfast_wire::erasure::CodeWidth;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{Epoch, NodeId, RequestId, Seq, VersionId};
-use holdfast_wire::identity::{AccessKey, User};
+use holdfast_wire::identity::{AccessKey, Identities, User};
 use holdfast_wire::lock::{LockMode, ObjectLock, Retention};
 use holdfast_wire::object::{
     Attributes, Checksum, ChecksumAlgorithm, ChecksumKind, Detail, ObjectPart, Piece, Summary, SystemHeaders,

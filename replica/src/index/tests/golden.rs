@@ -7,6 +7,7 @@ use std::process::Command;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
+use holdfast_wire::identity::Identities;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -14,6 +15,7 @@ use super::*;
 use crate::file::RealFiles;
 use crate::format::NEWEST;
 use crate::index::engine::{Lsm, LsmOptions, behind};
+use crate::index::identities::IdentityRow;
 use crate::index::key::PREFIX;
 use crate::index::record::*;
 use crate::log::{Log, LogOptions};
@@ -39,6 +41,8 @@ fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
         again::<AppliedRequest>(value)
     } else if is(Table::Identities) {
         again::<Identities>(value)
+    } else if is(Table::IdentityRows) {
+        again::<IdentityRow>(value)
     } else if is(Table::Remotes) {
         again::<Remotes>(value)
     } else if is(Table::Objects) || is(Table::Versions) {

@@ -24,8 +24,10 @@ impl SharedState {
         let mut identities = Identities { version: 0, ..settings.identities.clone() };
         identities.users.remove(SITE_USER);
         identities.keys.remove(SITE_USER);
-        identities.keys.values_mut().for_each(|key| key.sealed.clear());
-        identities.policies.retain(|name, _| !name.starts_with("holdfast,ended,"));
+        identities.keys.update_secrets(|_, secret| secret.clear());
+        for (name, _) in settings.identities.policies.with_prefix("holdfast,ended,") {
+            identities.policies.remove(name);
+        }
         let buckets = settings.buckets.iter().filter_map(|bucket| {
             let member = (SiteMember::of(bucket)?.origin, AccessSettings::of(bucket), SharedSettings::of(bucket));
             Some((bucket.name.clone(), member))
@@ -40,8 +42,8 @@ impl SharedState {
         }
         let (ours, theirs) = (&self.identities, &other.identities);
         let lists = [
-            differing(&ours.users, &theirs.users),
-            differing(&ours.keys, &theirs.keys),
+            ours.users.differences(&theirs.users).map(|it| it.name.clone()).collect(),
+            ours.keys.differences(&theirs.keys).map(|it| it.name.clone()).collect(),
             differing(&self.buckets, &other.buckets),
         ];
         lists.into_iter().flatten().collect()

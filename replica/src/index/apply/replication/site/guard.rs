@@ -66,8 +66,8 @@ impl LinkedSite<'_, '_> {
             self.touch();
         }
         // A reference that has come about through a new scope must not keep an operator from changing anything else.
-        let is_named = |kind, name: &String| named.iter().any(|it| it.0 == kind && it.1 == *name);
-        if let Some(crossing) = self.link.scope.crossing(after).into_iter().find(|it| is_named(it.by_kind, &it.by)) {
+        let mut references = named.iter().flat_map(|(kind, name)| after.references_of(*kind, name, before));
+        if let Some(crossing) = references.find_map(|reference| self.link.scope.crosses(reference)) {
             return Err(SiteRefusal::Crosses(crossing).into());
         }
         self.link.wants_snapshot |= self.link.skipped_keys.iter().any(|id| !after.keys.contains_key(id));

@@ -264,9 +264,8 @@ impl LinkedSite<'_, '_> {
 
     fn change_identities(&mut self, changes: Vec<IdentityChange>) -> Decision {
         if !changes.is_empty() {
-            let mut after = self.draft.identities().change(changes).map_err(RootRefusal::Identity)?;
-            after.version = self.draft.place.position.index;
-            self.draft.put_identities(after);
+            let after = self.draft.identities().change(changes).map_err(RootRefusal::Identity)?;
+            self.draft.put_identities(after, true);
         }
         Ok(())
     }

@@ -1,0 +1,81 @@
+//! A process's one copy of the identities, which its gateway and its admin API share.
+//!
+//! The copy is never used unchecked. Every read names it to the root group, and applies the changes in the response.
+
+use holdfast_wire::identity::{Identities, IdentityUpdate};
+use holdfast_wire::request::{Response, RootRequest, TrailingField};
+use holdfast_wire::site::{SiteLink, SiteSettings};
+use parking_lot::Mutex;
+
+#[derive(Default)]
+pub struct IdentityCopy {
+    newest: Mutex<Identities>,
+    /// Orders this process's changes. Of concurrent ones, the root group would accept only one.
+    pub(crate) changing: tokio::sync::Mutex<()>,
+}
+
+/// The result of a linearizable read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IdentityRead {
+    /// `None` if a node of an older release has nothing newer than the version that the caller knows.
+    pub identities: Option<Identities>,
+    /// The link to another site. The identities are not older than it.
+    pub site: Option<SiteLink>,
+}
+
+impl IdentityCopy {
+    /// Reads the identities through `ask`, which sends a request to the root group. `known` is the version that the
+    /// caller has, or 0. Returns `None` for an unexpected response.
+    pub async fn read<E, F: Future<Output = Result<Response, E>>>(
+        &self,
+        known: u64,
+        ask: impl Fn(RootRequest) -> F,
+    ) -> Result<Option<IdentityRead>, E> {
+        for base in self.bases() {
+            let copy = TrailingField(Some(base.stamp()));
+            let (update, site) = match ask(RootRequest::Identities { known, copy }).await? {
+                Response::IdentityUpdate(update, site) => (*update, site),
+                Response::Identities(Some(whole), site) => (IdentityUpdate::Whole(whole), site.0),
+                Response::Identities(None, site) => {
+                    return Ok(Some(IdentityRead { identities: None, site: site.0.map(|link| *link) }));
+                }
+                _ => break,
+            };
+            if let Some(identities) = self.update(&base, update) {
+                return Ok(Some(IdentityRead { identities: Some(identities), site: site.map(|link| *link) }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`read`](Self::read), with everything else that concerns a pair of sites.
+    pub async fn read_settings<E, F: Future<Output = Result<Response, E>>>(
+        &self,
+        ask: impl Fn(RootRequest) -> F,
+    ) -> Result<Option<SiteSettings>, E> {
+        for base in self.bases() {
+            let response = ask(RootRequest::SiteSettings { copy: base.stamp() }).await?;
+            let Response::SiteSettings(settings, update) = response else { break };
+            if let Some(identities) = self.update(&base, *update) {
+                return Ok(Some(SiteSettings { identities, ..*settings }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The copy, and nothing in case the update does not fit it. The root group then sends everything.
+    fn bases(&self) -> [Identities; 2] {
+        [self.newest.lock().clone(), Identities::default()]
+    }
+
+    fn update(&self, base: &Identities, update: IdentityUpdate) -> Option<Identities> {
+        let updated = base.updated(update)?;
+        let mut newest = self.newest.lock();
+        let held = newest.stamp();
+        // A concurrent read may have stored a later version. Otherwise the root group is right, even if it went back.
+        if held.version < updated.version || held == base.stamp() || base.version == 0 {
+            newest.clone_from(&updated);
+        }
+        Some(updated)
+    }
+}

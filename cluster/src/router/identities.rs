@@ -1,0 +1,104 @@
+//! Reads and changes the identities. Reads are always strong.
+
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{GroupId, RequestId};
+use holdfast_wire::identity::{Identities, IdentityChange, IdentityRefusal};
+use holdfast_wire::request::{Request, Response, RootRefusal, RootRequest};
+use tokio::time::timeout;
+
+use super::{RouteError, Router};
+use crate::identity_copy::{IdentityCopy, IdentityRead};
+
+/// How long a change waits for the earlier changes of this process.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often a change is computed. The leader keeps the turn of one that has lost, so two attempts usually suffice.
+const ATTEMPTS_MAX: usize = 16;
+
+/// Why [`Router::change_identities`] has failed.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub enum IdentityChangeError<E> {
+    /// The caller's function has rejected the change.
+    #[error("{0}")]
+    Rejected(E),
+    #[error("{0}")]
+    Refused(RootRefusal),
+    #[error("too many changes of the identities are in progress; try again")]
+    Contention,
+    /// The change may or may not have been applied.
+    #[error("{0}")]
+    Call(CallError),
+    #[error("the leader sent an unexpected response")]
+    UnexpectedResponse,
+}
+
+impl Router {
+    /// The cluster's identities. Only the changes since this process's last read are transferred.
+    pub async fn current_identities(&self) -> Result<Identities, RouteError> {
+        Ok(self.identities_and_site(0).await?.identities.unwrap_or_default())
+    }
+
+    /// The identities and the link to another site, for a caller that has the version `known`.
+    pub async fn identities_and_site(&self, known: u64) -> Result<IdentityRead, RouteError> {
+        let deadline = self.core.deadline();
+        let read = self.identity_copy().read(known, |request| self.core.ask_root(request, deadline)).await?;
+        read.ok_or_else(unexpected_response)
+    }
+
+    pub fn identity_copy(&self) -> &IdentityCopy {
+        &self.core.membership.identities
+    }
+
+    /// Applies the changes that `decide` computes from the current identities, and computes them again after a
+    /// concurrent change. Returns whether there were any.
+    pub async fn change_identities<E>(
+        &self,
+        decide: impl Fn(&Identities) -> Result<Vec<IdentityChange>, E>,
+    ) -> Result<bool, IdentityChangeError<E>> {
+        let (copy, caller) = (self.identity_copy(), self.core.request_id());
+        let _place = timeout(QUEUE_TIMEOUT, copy.changing.lock()).await.map_err(|_| IdentityChangeError::Contention)?;
+        for _ in 0..ATTEMPTS_MAX {
+            let read = Box::pin(copy.read(0, |request| self.ask_root_leader(Request::Root(request)))).await;
+            let read = read.map_err(IdentityChangeError::Call)?.ok_or(IdentityChangeError::UnexpectedResponse)?;
+            let now = read.identities.unwrap_or_default();
+            let changes = decide(&now).map_err(IdentityChangeError::Rejected)?;
+            if changes.is_empty() {
+                return Ok(false);
+            }
+            let response = Box::pin(self.submit_changes(caller, &now, changes)).await;
+            match response.map_err(IdentityChangeError::Call)? {
+                Response::Done => return Ok(true),
+                Response::RootRefused(RootRefusal::Identity(IdentityRefusal::Moved)) => {}
+                Response::RootRefused(refusal) => return Err(IdentityChangeError::Refused(refusal)),
+                _ => return Err(IdentityChangeError::UnexpectedResponse),
+            }
+        }
+        Err(IdentityChangeError::Contention)
+    }
+
+    async fn submit_changes(
+        &self,
+        caller: RequestId,
+        now: &Identities,
+        changes: Vec<IdentityChange>,
+    ) -> Result<Response, CallError> {
+        let (request, expect, edits) = (self.core.request_id(), now.version, now.shorten(changes.clone()));
+        let edit = Request::root_for_client(RootRequest::EditIdentities { request, caller, expect, edits });
+        match self.ask_root_leader(edit).await {
+            // The leader runs an older release. The same request ID keeps the change from being applied twice.
+            Err(CallError::Malformed { .. }) => {
+                self.ask_root_leader(Request::Root(RootRequest::ChangeIdentities { request, expect, changes })).await
+            }
+            response => response,
+        }
+    }
+
+    async fn ask_root_leader(&self, request: Request) -> Result<Response, CallError> {
+        self.ask_leader(GroupId::ROOT, &request, self.core.deadline()).await
+    }
+}
+
+pub(super) fn unexpected_response() -> RouteError {
+    RouteError::SlowDown("the root group sent an unexpected response to a read of the identities".to_owned())
+}

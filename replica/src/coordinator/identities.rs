@@ -1,0 +1,114 @@
+//! Reads and changes of the identities.
+//!
+//! A change names the version on which it is based, so only one of several concurrent changes succeeds. The process
+//! that is nearest to the leader would win every time. Changes therefore take turns, and one that has lost keeps its
+//! turn for its next attempt. The turns only provide fairness: the state machine still compares the version.
+
+use std::time::Duration;
+
+use holdfast_wire::error::CallError;
+use holdfast_wire::format::IDENTITY_ROWS_FORMAT;
+use holdfast_wire::id::{GroupId, RequestId};
+use holdfast_wire::identity::{IdentityEdit, IdentityRefusal, IdentityStamp};
+use holdfast_wire::request::{Response, RootRefusal, TrailingField};
+use tokio::sync::{Mutex, MutexGuard, watch};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Coordinator, format, propose, respond};
+use crate::index::Index;
+use crate::index::command::{CommandOutcome, RootCommand};
+
+/// How long other changes wait for the next attempt of one that has lost. Its caller may have given up.
+const TURN: Duration = Duration::from_millis(250);
+
+/// Responds to a read from an index that is fresh.
+pub fn read(index: &Index, known: u64, copy: Option<IdentityStamp>) -> Response {
+    // The link is read first, so that the identities are at least those of its version.
+    let site = index.site().map(|link| Box::new((*link).clone()));
+    let identities = index.identities();
+    match copy {
+        Some(copy) => Response::IdentityUpdate(Box::new(index.identity_update(&identities, copy)), site),
+        None => {
+            let newer = (identities.version > known).then(|| Box::new((*identities).clone()));
+            Response::Identities(newer, TrailingField(site))
+        }
+    }
+}
+
+/// Like [`read`], with everything else that concerns a pair of sites.
+pub fn read_settings(index: &Index, copy: IdentityStamp) -> Result<Response, CallError> {
+    let mut settings = index.site_settings().ok_or(CallError::NotFresh)?;
+    let update = index.identity_update(&std::mem::take(&mut settings.identities), copy);
+    Ok(Response::SiteSettings(Box::new(settings), Box::new(update)))
+}
+
+/// One attempt at a change.
+pub struct ChangeAttempt {
+    pub request: RequestId,
+    /// The same for all attempts. Older releases send none.
+    pub caller: Option<RequestId>,
+    pub expect: u64,
+    pub edits: Vec<IdentityEdit>,
+}
+
+pub async fn change(
+    coordinator: &Coordinator,
+    attempt: ChangeAttempt,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let ChangeAttempt { request, caller, expect, edits } = attempt;
+    let turns = &coordinator.identity_turns;
+    let late = |_| CallError::unavailable("other changes of the identities are in progress");
+    let _place = timeout_at(deadline, turns.wait(caller)).await.map_err(late)?;
+    let root = coordinator.member.group(GroupId::ROOT)?;
+    if root.index().identities().version < expect {
+        // The edits must be expanded with the version that they are based on, which a new leader may yet have to apply.
+        root.wait_applied(root.read_index(deadline).await?, deadline).await?;
+    }
+    let command =
+        match root.index().identities_need_rows() && format::read_by_all(coordinator, IDENTITY_ROWS_FORMAT).is_ok() {
+            true => RootCommand::EditIdentities { expect, edits },
+            false => RootCommand::ChangeIdentities { expect, changes: root.index().identities().expand(edits) },
+        };
+    // An outdated change is proposed too, because it may repeat one that has succeeded.
+    let outcome = propose(&coordinator.member, Some(request), command, deadline).await;
+    let has_lost = matches!(outcome, Ok(CommandOutcome::RootRefused(RootRefusal::Identity(IdentityRefusal::Moved))));
+    turns.end(caller, has_lost);
+    respond(coordinator, outcome?)
+}
+
+/// The order in which the leader proposes changes.
+#[derive(Default)]
+pub struct ChangeTurns {
+    queue: Mutex<()>,
+    /// The caller whose next attempt comes before the queue, and until when.
+    kept: watch::Sender<Option<(RequestId, Instant)>>,
+}
+
+impl ChangeTurns {
+    async fn wait(&self, caller: Option<RequestId>) -> Option<MutexGuard<'_, ()>> {
+        if self.kept().is_some_and(|(holder, _)| Some(holder) == caller) {
+            return None;
+        }
+        let place = self.queue.lock().await;
+        if let Some((_, until)) = self.kept() {
+            let mut kept = self.kept.subscribe();
+            // Whether the holder has finished or is late, its turn is over.
+            let _ = timeout_at(until, kept.wait_for(Option::is_none)).await;
+            self.kept.send_replace(None);
+        }
+        Some(place)
+    }
+
+    fn end(&self, caller: Option<RequestId>, has_lost: bool) {
+        self.kept.send_modify(|kept| {
+            if kept.is_none_or(|(holder, _)| Some(holder) == caller) {
+                *kept = caller.filter(|_| has_lost).map(|caller| (caller, Instant::now() + TURN));
+            }
+        });
+    }
+
+    fn kept(&self) -> Option<(RequestId, Instant)> {
+        *self.kept.borrow()
+    }
+}
