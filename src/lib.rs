@@ -15,6 +15,7 @@ mod console;
 mod data_dir;
 mod host;
 mod http;
+mod iam;
 mod import;
 mod master_keys;
 mod mc;
@@ -37,6 +38,8 @@ use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};
 
 pub use crate::admin::{Admin, RemoteAccess};
 pub use crate::backup::source as backup_source;
+#[cfg(feature = "fuzzing")]
+pub use crate::iam::simulation as iam_simulation;
 #[cfg(feature = "fuzzing")]
 pub use crate::mc::fuzzing;
 pub use crate::release::Release;

@@ -24,6 +24,7 @@
 //! | `replication` | the same for the rules of replication |
 //! | `partner` | a damaged `?replica` frame is refused; a signed one takes bounded memory and is validated |
 //! | `mc` | MinIO's admin API takes only signed heads and intact bodies; a translated policy keeps its denials |
+//! | `iam` | IAM requests leave no record without its owner; reads and refusals change nothing |
 //!
 //! These known and harmless deviations are not reported. s3s uses the last of several trailer signatures, ignores an
 //! unsigned trailer with another name, and ignores text after the digits of a chunk length. A tab in a signed header

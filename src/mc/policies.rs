@@ -15,6 +15,7 @@ use super::error::McError;
 use super::{managed, users};
 use crate::admin::AdminError;
 use crate::resource::group::{self, GroupSpec};
+use crate::resource::identity;
 use crate::resource::policy::{self, PolicySpec};
 use crate::resource::user::{self, UserSpec};
 use crate::text::timestamp;
@@ -70,8 +71,7 @@ pub async fn remove(call: &Call<'_>) -> Reply {
     if PREDEFINED.contains(&name.as_str()) {
         return Err(McError::Argument("A predefined policy cannot be removed"));
     }
-    call.change(|now| Ok(find(now, &name).map(|_| IdentityChange::Policy(name.clone(), None)).into_iter().collect()))
-        .await?;
+    call.change(|now| Ok(find(now, &name).map(|_| policy::remove(now, &name)).unwrap_or_default())).await?;
     Ok(call::empty(StatusCode::OK))
 }
 
@@ -87,7 +87,7 @@ pub async fn change(call: &mut Call<'_>, attachment: Attachment) -> Reply {
     policies.iter().try_for_each(|name| managed::check_name(name))?;
     let changed = Mutex::new(BTreeSet::new());
     call.change(|now| {
-        let before = holder.policies(now)?;
+        let before = &holder.policies(now)?;
         let after = if attachment == Attachment::Attach { before | &policies } else { before - &policies };
         *changed.lock() = before ^ &after;
         holder.changes(now, after)
@@ -111,8 +111,8 @@ pub async fn set(call: &mut Call<'_>) -> Reply {
     call.subject = holder.subject(&policies);
     policies.iter().try_for_each(|name| managed::check_name(name))?;
     call.change(|now| {
-        let kept = holder.policies(now)?.iter().filter(|name| managed::is_managed(name));
-        holder.changes(now, kept.chain(&policies).cloned().collect())
+        let kept = holder.policies(now)?.into_iter().filter(|name| managed::is_managed(name));
+        holder.changes(now, kept.chain(policies.iter().cloned()).collect())
     })
     .await?;
     Ok(call::empty(StatusCode::OK))
@@ -127,14 +127,11 @@ impl Holder {
         }
     }
 
-    fn policies<'a>(&self, now: &'a Identities) -> Result<&'a BTreeSet<String>, AdminError> {
-        match self {
-            Self::User(name) => Ok(&users::find(now, name)?.policies),
-            Self::Group(name) => match now.groups.get(name) {
-                Some(group) => Ok(&group.policies),
-                None => Err(AdminError::NoSuch { kind: EntityKind::Group, name: name.clone() }),
-            },
-        }
+    fn policies(&self, now: &Identities) -> Result<BTreeSet<String>, AdminError> {
+        Ok(identity::named_policies(match self {
+            Self::User(name) => &users::find(now, name)?.policies,
+            Self::Group(name) => identity::policies_of(now, EntityKind::Group, name)?,
+        }))
     }
 
     /// The changes after which it has exactly these policies.

@@ -9,6 +9,7 @@ use super::call::{self, Call, Reply};
 use super::error::McError;
 use super::managed;
 use crate::admin::AdminError;
+use crate::resource::identity;
 use crate::resource::key::{self, KeyUpdate};
 use crate::resource::principal::{self, Principal};
 use crate::resource::user::{self, UserSpec};
@@ -88,7 +89,8 @@ pub fn is_enabled(status: &str) -> Result<bool, McError> {
 }
 
 fn describe(now: &Identities, name: &str, user: &User) -> Value {
-    let policies: Vec<&str> = user.policies.iter().map(String::as_str).filter(|it| !managed::is_managed(it)).collect();
+    let named = identity::named_policies(&user.policies);
+    let policies: Vec<&str> = named.iter().map(String::as_str).filter(|it| !managed::is_managed(it)).collect();
     let groups = now.groups_of(name);
     json!({
         "status": if user.enabled { "enabled" } else { "disabled" },

@@ -41,6 +41,7 @@ use crate::config::Config;
 use crate::config::key::CommandRole;
 use crate::console::{Console, ConsoleParts};
 use crate::http::{self, HttpHandler};
+use crate::iam::IamApi;
 use crate::master_keys::{MasterKeys, distinguished};
 use crate::mc::McAdmin;
 use crate::minio::webhooks;
@@ -334,6 +335,7 @@ impl Process {
             let other_gateways = nodes.is_empty() || (nodes.len() == 1 && config.peers.len() > 1);
             let version = config.release.version;
             server.serve_minio_admin(McAdmin::new(admin.clone(), keyring.clone(), other_gateways, version));
+            server.serve_iam(IamApi::new(admin.clone(), &config.oidc));
         }
         if let (Some(S3Components { server, .. }), Some((_, service))) = (&gateway, &keys)
             && let Some(listener) = sockets.take(&config.website.listen)

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use holdfast_gateway_iam::records;
+use holdfast_gateway_iam::records::details::Details;
 use holdfast_gateway_protocol::document_limits::IDENTITY_NAME_CHARS;
-use holdfast_wire::identity::{EntityKind, IdentityChange};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 
 use crate::admin::AdminError;
 use crate::text::is_invisible;
@@ -36,12 +37,38 @@ pub fn policy_name(name: &str) -> Result<&str, AdminError> {
     }
 }
 
-/// The policies to attach: the requested ones, or else the previous ones.
+/// All policies of a user, group or role, including the inline ones.
+pub fn policies_of<'a>(now: &'a Identities, kind: EntityKind, name: &str) -> Result<&'a BTreeSet<String>, AdminError> {
+    let policies = match kind {
+        EntityKind::User => now.users.get(name).map(|user| &user.policies),
+        EntityKind::Group => now.groups.get(name).map(|group| &group.policies),
+        EntityKind::Role => now.roles.get(name).map(|role| &role.policies),
+        EntityKind::Policy | EntityKind::Key => None,
+    };
+    policies.ok_or_else(|| AdminError::NoSuch { kind, name: name.to_owned() })
+}
+
+/// The policies that can be attached and detached by name, which excludes inline policies.
+pub fn named_policies(policies: &BTreeSet<String>) -> BTreeSet<String> {
+    policies.iter().filter(|name| !records::is_record(name)).cloned().collect()
+}
+
+/// The policies to attach: the requested ones, or else the previous ones. Inline policies always stay, because they may
+/// deny something.
 pub fn attached(
     requested: Option<&BTreeSet<String>>,
     before: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, AdminError> {
-    requested.map_or(Ok(before), |names| names.iter().map(|name| policy_name(name).map(str::to_owned)).collect())
+    let Some(names) = requested else { return Ok(before) };
+    let inline = before.into_iter().filter(|name| records::is_record(name));
+    names.iter().map(|name| policy_name(name).map(str::to_owned)).chain(inline.map(Ok)).collect()
+}
+
+/// The changes that must accompany the removal of an entity: its inline policies and its details go too.
+pub fn remove_records(now: &Identities, kind: EntityKind, name: &str) -> Vec<IdentityChange> {
+    let prefix = records::inline::record(kind, name, "");
+    let inline = now.policies.with_prefix(&prefix).map(|(record, _)| IdentityChange::Policy(record.clone(), None));
+    inline.chain(Details::remove(now, kind, name)).collect()
 }
 
 /// The change that stores `requested`, or none if that is already stored.

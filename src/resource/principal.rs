@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::command::output::cell;
-use crate::resource::{bucket, key};
+use crate::resource::{bucket, identity, key};
 
 fn check_exists(principal: Principal<'_>, now: &Identities) -> Result<(), AdminError> {
     let (kind, name) = match principal {
@@ -24,7 +24,7 @@ fn check_exists(principal: Principal<'_>, now: &Identities) -> Result<(), AdminE
 }
 
 /// The changes that remove a principal from the identities. A site that `follows` another changes only local roles.
-fn changes(principal: Principal<'_>, now: &Identities, follows: Option<&SiteScope>) -> Vec<IdentityChange> {
+pub fn changes(principal: Principal<'_>, now: &Identities, follows: Option<&SiteScope>) -> Vec<IdentityChange> {
     let mut changes = records::mark_removed(now, &principal.owner());
     for (name, role) in now.roles.iter().filter(|(name, _)| follows.is_none_or(|scope| scope.is_local(name))) {
         if !matches!(principal, Principal::Role(own) if own == name) {
@@ -35,8 +35,12 @@ fn changes(principal: Principal<'_>, now: &Identities, follows: Option<&SiteScop
         Principal::User(name) => {
             changes.extend(now.keys_of(name).flat_map(|(id, _)| key::remove(now, id)));
             changes.push(IdentityChange::User(name.to_owned(), None));
+            changes.extend(identity::remove_records(now, EntityKind::User, name));
         }
-        Principal::Role(name) => changes.push(IdentityChange::Role(name.to_owned(), None)),
+        Principal::Role(name) => {
+            changes.push(IdentityChange::Role(name.to_owned(), None));
+            changes.extend(identity::remove_records(now, EntityKind::Role, name));
+        }
     }
     changes
 }
@@ -61,8 +65,18 @@ pub struct PrincipalRemoval {
 
 /// Removes a user or a role. Bucket policies are changed first, so that repeating an interrupted removal completes it.
 pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<PrincipalRemoval, AdminError> {
+    remove_if(admin, principal, |_| Ok(())).await
+}
+
+/// Like [`remove`], but `precondition` must accept the identities, both at first and when the removal is committed.
+pub async fn remove_if(
+    admin: &Admin,
+    principal: Principal<'_>,
+    precondition: impl Fn(&Identities) -> Result<(), AdminError>,
+) -> Result<PrincipalRemoval, AdminError> {
+    let check = |now: &Identities| check_exists(principal, now).and_then(|()| precondition(now));
     let before = admin.identities().await?;
-    check_exists(principal, &before)?;
+    check(&before)?;
     // The root group would refuse only the last step, after the policies of excluded buckets had lost their grants.
     let (Principal::User(own) | Principal::Role(own)) = principal;
     let site = match admin.cluster.root(RootRequest::Identities { known: u64::MAX, copy: TrailingField(None) }).await? {
@@ -91,7 +105,7 @@ pub async fn remove(admin: &Admin, principal: Principal<'_>) -> Result<Principal
         _ => None,
     };
     removed.changed_trust_policies = changes(principal, &before, follows).into_iter().filter_map(trusting).collect();
-    admin.change_identities(|now| check_exists(principal, now).map(|()| changes(principal, now, follows))).await?;
+    admin.change_identities(|now| check(now).map(|()| changes(principal, now, follows))).await?;
     Ok(removed)
 }
 

@@ -100,10 +100,10 @@ class Listeners(unittest.TestCase):
 
     def test_slow_anonymous_bodies_leave_room_for_everybody_else(self):
         server = self.server
-        for listener in [*LISTENERS, "mc"]:
+        for listener in [*LISTENERS, "mc", "iam"]:
             for length in (1000, MIB - 1):
                 with self.subTest(f"{listener} {length}"):
-                    port = "s3" if listener == "mc" else listener
+                    port = listener if listener in LISTENERS else "s3"
                     links = [server.send(port, server.unfinished(listener, length) + b" ") for _ in range(400)]
                     try:
                         # Connections are accepted in order, so the flood has arrived when this has been answered.

@@ -88,9 +88,9 @@ class Server:
     def peak_mib(self):
         return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[1]) >> 10
 
-    def run(self, *arguments):
+    def run(self, *arguments, check=True):
         env = {**self.env, "HOLDFAST_ADMIN": f"http://{self.address('admin')}"}
-        return subprocess.run([self.binary, *arguments], env=env, check=True, stdout=subprocess.PIPE).stdout
+        return subprocess.run([self.binary, *arguments], env=env, check=check, stdout=subprocess.PIPE).stdout
 
     def allow(self, user, action):
         (self.path / "policy").write_text(policy({"Effect": "Allow", "Action": action, "Resource": "*"}))
@@ -103,14 +103,14 @@ class Server:
         key = json.loads(self.run("key", "create", name, "-o", "json"))
         return key["access_key"], key["secret_key"]
 
-    def signed(self, method, target, body=b"", region="us-east-1", key=ROOT):
+    def signed(self, method, target, body=b"", region="us-east-1", key=ROOT, service="s3"):
         """The headers of a SigV4 signature. `target` must be in canonical form."""
         stamp, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body).hexdigest()
         headers = {"host": self.address("s3"), "x-amz-content-sha256": digest, "x-amz-date": stamp}
         path, _, query = target.partition("?")
         lines, names = "".join(f"{name}:{value}\n" for name, value in headers.items()), ";".join(headers)
         canonical = hashlib.sha256("\n".join([method, path, query, lines, names, digest]).encode()).hexdigest()
-        scope, mac = f"{stamp[:8]}/{region}/s3/aws4_request", f"AWS4{key[1]}".encode()
+        scope, mac = f"{stamp[:8]}/{region}/{service}/aws4_request", f"AWS4{key[1]}".encode()
         for text in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{canonical}"]:
             mac = hmac.digest(mac, text.encode(), "sha256")
         signature = f"Credential={key[0]}/{scope}, SignedHeaders={names}, Signature={mac.hex()}"
@@ -163,6 +163,10 @@ class Server:
             "admin": ("POST", "/v1/cluster/remove-node"),
             "ops": ("GET", "/health/live"),
             "mc": ("PUT", "/minio/admin/v3/add-user"),
+            "iam": ("POST", "/?Action=ListUsers"),
         }[listener]
         headers = {"Content-Length": length, "Content-MD5": "1B2M2Y8AsgTpgAmY7PhCfg=="}
-        return self.head("s3" if listener == "mc" else listener, method, target, headers)
+        if listener == "iam":
+            # The body is read before the signature can be checked.
+            headers["Authorization"] = self.signed(method, target, service="iam")["Authorization"]
+        return self.head(listener if listener in LISTENERS else "s3", method, target, headers)

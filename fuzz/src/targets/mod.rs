@@ -4,6 +4,7 @@ mod blob;
 mod chunked;
 pub mod configuration;
 mod form;
+mod iam;
 mod identity;
 mod log;
 pub mod mc;
@@ -34,7 +35,7 @@ pub struct Target {
     pub run: fn(&[u8]),
 }
 
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     Target { name: "sigv4", run: sigv4::run },
     Target { name: "chunked", run: chunked::run },
     Target { name: "xml", run: xml::run },
@@ -53,6 +54,7 @@ pub const TARGETS: [Target; 18] = [
     Target { name: "replication", run: replication::run },
     Target { name: "partner", run: partner::run },
     Target { name: "mc", run: mc::run },
+    Target { name: "iam", run: iam::run },
 ];
 
 /// The target of that name.
@@ -134,12 +136,13 @@ mod tests {
     fn generated_documents_are_both_accepted_and_refused() {
         type Judge = fn(&mut Unstructured<'_>) -> arbitrary::Result<bool>;
         let count: usize = std::env::var("HOLDFAST_FUZZ_INPUTS").map_or(100, |count| count.parse().expect("a number"));
-        let judges: [(&str, Judge); 5] = [
+        let judges: [(&str, Judge); 6] = [
             ("website", website::judge),
             ("notification", notification::judge),
             ("replication", replication::judge),
             ("partner", partner::judge),
             ("mc", mc::judge),
+            ("iam", iam::judge),
         ];
         for (name, judge) in judges {
             let input = |seed: usize| [0, 1].map(|half| Sha512::digest(format!("{seed} {half}")).to_vec()).concat();

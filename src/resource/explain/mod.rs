@@ -264,7 +264,9 @@ impl Explainer<'_> {
             };
             document::statement(&document::from_text(text), *index)
         });
-        let mut policies: Vec<String> = who.policies().0.iter().map(|(name, _)| name.clone()).collect();
+        let names =
+            who.policies().0.iter().map(|(name, _)| records::inline::label(name).unwrap_or_else(|| name.clone()));
+        let mut policies: Vec<String> = names.collect();
         // The same policy may be attached both to the user and to a group.
         policies.sort();
         policies.dedup();

@@ -5,12 +5,14 @@ pub mod routes;
 
 use std::collections::BTreeSet;
 
-use holdfast_wire::identity::{Identities, IdentityChange, NameSet, UserGroup};
+use holdfast_gateway_iam::records;
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, NameSet, UserGroup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::AdminError;
-use crate::resource::identity::{self, attached, unless_same};
+use crate::resource::identity::{self, attached, named_policies, unless_same};
+use crate::resource::inline;
 
 /// The settings of a group. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -29,6 +31,9 @@ pub struct GroupView {
     pub name: String,
     pub members: BTreeSet<String>,
     pub policies: BTreeSet<String>,
+    /// The names of the inline policies, which the IAM API manages.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub inline_policies: Vec<String>,
 }
 
 pub fn list(now: &Identities) -> Vec<GroupView> {
@@ -37,7 +42,8 @@ pub fn list(now: &Identities) -> Vec<GroupView> {
         .map(|(name, group)| GroupView {
             name: name.clone(),
             members: group.members.iter().cloned().collect(),
-            policies: group.policies.clone(),
+            policies: named_policies(&group.policies),
+            inline_policies: inline::names(&group.policies),
         })
         .collect()
 }
@@ -49,4 +55,45 @@ pub fn changes(now: &Identities, which: &str, spec: &GroupSpec) -> Result<Vec<Id
     next.members = spec.members.clone().map_or(next.members, NameSet::from);
     next.policies = attached(spec.policies.as_ref(), next.policies)?;
     Ok(unless_same(known, next, |group| IdentityChange::Group(which.to_owned(), Some(group))))
+}
+
+/// The changes that add one member to a group, or remove it.
+pub fn set_member(
+    now: &Identities,
+    which: &str,
+    user: &str,
+    is_member: bool,
+) -> Result<Vec<IdentityChange>, AdminError> {
+    let mut next = find(now, which)?.clone();
+    let is_changed = if is_member { next.members.insert(user.to_owned()) } else { next.members.remove(user) };
+    Ok(Vec::from_iter(is_changed.then(|| IdentityChange::Group(which.to_owned(), Some(next)))))
+}
+
+/// The changes that give a group another name. It keeps its members and policies.
+pub fn rename(now: &Identities, which: &str, new_name: &str) -> Result<Vec<IdentityChange>, AdminError> {
+    let (known, kind) = (find(now, which)?, EntityKind::Group);
+    if now.groups.contains_key(identity::name(new_name)?) {
+        return Err(AdminError::Exists { kind, name: new_name.to_owned() });
+    }
+    let (mut changes, mut policies) = (Vec::new(), named_policies(&known.policies));
+    for name in inline::names(&known.policies) {
+        let (record, text) =
+            (records::inline::record(kind, new_name, &name), inline::document(now, kind, which, &name)?);
+        changes.push(IdentityChange::Policy(record.clone(), Some(text.to_owned())));
+        policies.insert(record);
+    }
+    changes.push(IdentityChange::Group(new_name.to_owned(), Some(UserGroup { policies, ..known.clone() })));
+    changes.extend(remove(now, which));
+    Ok(changes)
+}
+
+/// The changes that remove a group with its records.
+pub fn remove(now: &Identities, which: &str) -> Vec<IdentityChange> {
+    let mut changes = vec![IdentityChange::Group(which.to_owned(), None)];
+    changes.extend(identity::remove_records(now, EntityKind::Group, which));
+    changes
+}
+
+fn find<'a>(now: &'a Identities, which: &str) -> Result<&'a UserGroup, AdminError> {
+    now.groups.get(which).ok_or_else(|| AdminError::NoSuch { kind: EntityKind::Group, name: which.to_owned() })
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use holdfast_wire::identity::IdentityChange;
 use http::Method;
 
 use super::GroupSpec;
@@ -23,5 +22,5 @@ pub fn routes() -> Vec<Route> {
 }
 
 async fn remove(admin: Arc<Admin>, request: RouteRequest) -> Result<bool, AdminError> {
-    admin.change_identities(|_| Ok(vec![IdentityChange::Group(request.parameter(0).to_owned(), None)])).await
+    admin.change_identities(|now| Ok(super::remove(now, request.parameter(0)))).await
 }

@@ -7,7 +7,7 @@ pub mod routes;
 
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_iam::records;
-use holdfast_wire::identity::{Identities, IdentityChange};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -44,4 +44,11 @@ pub fn changes(now: &Identities, which: &str, spec: &PolicySpec) -> Result<Vec<I
     Policy::parse_replacing(&text, PolicyKind::Identity, "", known.map(String::as_str))
         .map_err(|error| AdminError::Policy { name: which.to_owned(), error })?;
     Ok(vec![IdentityChange::Policy(which.to_owned(), Some(text))])
+}
+
+/// The changes that remove a policy with its details and earlier versions.
+pub fn remove(now: &Identities, which: &str) -> Vec<IdentityChange> {
+    let mut changes = vec![IdentityChange::Policy(which.to_owned(), None)];
+    changes.extend(identity::remove_records(now, EntityKind::Policy, which));
+    changes
 }

@@ -6,7 +6,7 @@ use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_iam::records;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::identity::Identities;
+use holdfast_wire::identity::{INLINE_RECORD, Identities};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -50,6 +50,9 @@ pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
     for (id, text) in now.keys.keys().filter_map(|id| Some((id, records::key_policy(now, id)?))) {
         found.extend(of_policy(format!("key {id}"), text, PolicyKind::Identity, ""));
         found.extend(dropped_denial(format!("key {id}"), text, records::original(now, &records::key_policy_name(id))));
+    }
+    for (record, text) in now.policies.with_prefix(INLINE_RECORD) {
+        found.extend(of_policy(records::inline::label(record).unwrap_or_default(), text, PolicyKind::Identity, ""));
     }
     for (name, role) in &now.roles {
         found.extend(of_policy(format!("role {name}"), &role.trust, PolicyKind::Trust, ""));

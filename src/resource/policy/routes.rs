@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_wire::identity::{EntityKind, IdentityChange};
+use holdfast_wire::identity::EntityKind;
 use http::Method;
 
 use super::{PolicySpec, PolicyView, document, review};
@@ -49,5 +49,5 @@ async fn show(admin: Arc<Admin>, request: RouteRequest) -> Result<PolicyView, Ad
 
 async fn remove(admin: Arc<Admin>, request: RouteRequest) -> Result<bool, AdminError> {
     let name = identity::policy_name(request.parameter(0))?;
-    admin.change_identities(|_| Ok(vec![IdentityChange::Policy(name.to_owned(), None)])).await
+    admin.change_identities(|now| Ok(super::remove(now, name))).await
 }

@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::admin::AdminError;
-use crate::resource::identity::{attached, principal_name, unless_same};
+use crate::resource::identity::{attached, named_policies, principal_name, unless_same};
+use crate::resource::inline;
 use crate::resource::policy::document;
 use crate::resource::principal::TRUSTS_NOBODY;
 
@@ -35,6 +36,9 @@ pub struct RoleSpec {
 pub struct RoleView {
     pub name: String,
     pub policies: BTreeSet<String>,
+    /// The names of the inline policies, which the IAM API manages.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub inline_policies: Vec<String>,
     /// The maximum session duration, in seconds.
     pub session_max_s: u32,
     /// The trust policy, which specifies who may assume the role.
@@ -46,7 +50,8 @@ pub fn list(now: &Identities) -> Vec<RoleView> {
     roles
         .map(|(name, role)| RoleView {
             name: name.clone(),
-            policies: role.policies.clone(),
+            policies: named_policies(&role.policies),
+            inline_policies: inline::names(&role.policies),
             session_max_s: role.session_max_s,
             trust: document::from_text(&role.trust),
         })

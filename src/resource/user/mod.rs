@@ -10,7 +10,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::AdminError;
-use crate::resource::identity::{attached, principal_name, unless_same};
+use crate::resource::identity::{attached, named_policies, principal_name, unless_same};
+use crate::resource::inline;
 
 /// The settings of a user. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +31,9 @@ pub struct UserView {
     /// Whether the user's keys are accepted.
     pub enabled: bool,
     pub policies: BTreeSet<String>,
+    /// The names of the inline policies, which the IAM API manages.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub inline_policies: Vec<String>,
     pub groups: Vec<String>,
     /// The user's access key IDs.
     pub keys: Vec<String>,
@@ -39,7 +43,8 @@ pub fn list(now: &Identities) -> Vec<UserView> {
     let view = |(name, user): (&String, &User)| UserView {
         name: name.clone(),
         enabled: user.enabled,
-        policies: user.policies.clone(),
+        policies: named_policies(&user.policies),
+        inline_policies: inline::names(&user.policies),
         groups: now.groups_of(name).map(|(name, _)| name.clone()).collect(),
         keys: now.keys_of(name).map(|(id, _)| id.clone()).collect(),
     };

@@ -12,7 +12,12 @@ const LIMIT: Duration = Duration::from_secs(300);
 
 #[tokio::test]
 async fn every_listener_and_route_is_behind_the_front() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("front/listeners.py");
+    run("listeners.py").await;
+}
+
+/// Runs a script in `tests/front`, which starts its own server.
+pub async fn run(script: &str) {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("front").join(script);
     let mut command = Command::new(python());
     command.arg("-B").arg(script).arg(binary::find().unwrap()).kill_on_drop(true);
     let done = tokio::time::timeout(LIMIT, command.output()).await.unwrap().expect("Python runs (`make tools`)");

@@ -26,6 +26,7 @@ mod forms;
 mod golden;
 mod haproxy;
 mod hosts;
+mod iam;
 mod identities;
 mod images;
 mod import;

@@ -94,7 +94,9 @@ impl SiteScope {
 
     /// The reference, if it is one between a local and a replicated identity.
     pub fn crosses(&self, (by_kind, by, kind, name): Reference<'_>) -> Option<CrossReference> {
-        let crosses = by_kind != EntityKind::Key && self.is_local(by) != self.is_local(name);
+        // A key and an inline policy are local if their owner is.
+        let crosses =
+            by_kind != EntityKind::Key && !name.starts_with(INLINE_RECORD) && self.is_local(by) != self.is_local(name);
         crosses.then(|| CrossReference { by_kind, by: by.clone(), kind, name: name.clone() })
     }
 }

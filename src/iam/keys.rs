@@ -1,0 +1,68 @@
+//! Access keys. Without `UserName`, an action is about the keys of the calling user.
+
+use holdfast_wire::identity::{AccessKey, EntityKind, Identities};
+
+use super::entity::Entity;
+use super::error::ActionError;
+use super::page::Page;
+use super::request::Request;
+use super::response::{Changed, Xml};
+use crate::admin::{Admin, AdminError};
+use crate::resource::key::{self, CreatedKey, KeyUpdate};
+
+pub fn create(request: &Request<'_>, admin: &Admin, now: &Identities) -> Result<Changed, ActionError> {
+    let user = owner(request, now)?;
+    user.check_changeable()?;
+    let CreatedKey { access_key: id, secret_key } = key::generate(admin);
+    let update = KeyUpdate { user: Some(&user.name), secret: Some(&secret_key), ..KeyUpdate::default() };
+    let changes = key::changes(admin, now, &id, update)?;
+    let after = now.change(changes.clone()).map_err(AdminError::Refused)?;
+    let result = describe((&id, find(&after, &id)?)).text("SecretAccessKey", &secret_key);
+    let created = Some(format!("AccessKeyId={id}"));
+    Ok(Changed { created, ..Changed::new(changes) }.returning("AccessKey", result))
+}
+
+pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> {
+    let user = owner(request, now)?;
+    Ok(Page::of(request)?.list("AccessKeyMetadata", now.keys_of(&user.name).map(|key| (key.0, key)), describe))
+}
+
+/// Enables or disables a key.
+pub fn update(request: &Request<'_>, admin: &Admin, now: &Identities) -> Result<Changed, ActionError> {
+    request.one_of("Status", &["Active", "Inactive"])?;
+    let update = KeyUpdate { enabled: Some(request.required("Status")? == "Active"), ..KeyUpdate::default() };
+    Ok(Changed::new(key::changes(admin, now, to_change(request, now)?, update)?))
+}
+
+pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
+    Ok(Changed::new(key::remove(now, to_change(request, now)?)))
+}
+
+/// Names the owner of a key, which Terraform needs to import it. The use of keys is not recorded, so the result leaves
+/// that out instead of claiming that the key is unused.
+pub fn last_used(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> {
+    Ok(Xml::default().text("UserName", &find(now, request.required("AccessKeyId")?)?.user))
+}
+
+fn owner(request: &Request<'_>, now: &Identities) -> Result<Entity, ActionError> {
+    Entity::named(now, EntityKind::User, request.user_or_caller()?)
+}
+
+/// The ID of the key that a request names, which must belong to the user that it names.
+fn to_change<'a>(request: &Request<'a>, now: &Identities) -> Result<&'a str, ActionError> {
+    let (user, id) = (owner(request, now)?, request.required("AccessKeyId")?);
+    user.check_changeable()?;
+    match find(now, id)?.user == user.name {
+        true => Ok(id),
+        false => Err(ActionError::NotFound(format!("The access key {id:?} of user {:?}", user.name))),
+    }
+}
+
+fn find<'a>(now: &'a Identities, id: &str) -> Result<&'a AccessKey, AdminError> {
+    now.keys.get(id).ok_or_else(|| AdminError::NoSuch { kind: EntityKind::Key, name: id.to_owned() })
+}
+
+fn describe((id, key): (&String, &AccessKey)) -> Xml {
+    let xml = Xml::default().text("UserName", &key.user).text("AccessKeyId", id);
+    xml.text("Status", if key.enabled { "Active" } else { "Inactive" }).time("CreateDate", key.created_ms)
+}

@@ -1,0 +1,172 @@
+"""Checks the IAM API with boto3: its effect on S3, its access rules and its audit records. `iam.py BINARY`."""
+
+import json
+import sys
+import time
+import unittest
+from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import urlsplit
+
+import boto3
+from botocore.config import Config
+from botocore.exceptions import ClientError
+
+from server import ROOT, Server, policy
+
+BINARY = sys.argv.pop(1)
+FORM = {"Content-Type": "application/x-www-form-urlencoded"}
+FORM_BYTES = 256 << 10
+
+
+def statement(effect, action, resource="*"):
+    return policy({"Effect": effect, "Action": action, "Resource": resource})
+
+
+def code(call, **arguments):
+    """The error code of a call, or None if it succeeds."""
+    try:
+        call(**arguments)
+    except ClientError as error:
+        return error.response["Error"]["Code"]
+
+
+class Iam(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.server = Server(BINARY)
+        cls.addClassCleanup(cls.server.stop)
+        cls.iam = cls.client("iam", *ROOT)
+
+    @classmethod
+    def client(cls, service, access, secret, token=None, region="us-east-1"):
+        config = Config(retries={"total_max_attempts": 1}, proxies={})
+        endpoint = f"http://{cls.server.address('s3')}"
+        keys = {"aws_access_key_id": access, "aws_secret_access_key": secret, "aws_session_token": token}
+        return boto3.client(service, region, endpoint_url=endpoint, config=config, **keys)
+
+    def user(self, name, action):
+        """Creates a user with an inline policy that allows `action`, and returns the user's key."""
+        self.iam.create_user(UserName=name, Path="/team/")
+        self.iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=statement("Allow", action))
+        key = self.iam.create_access_key(UserName=name)["AccessKey"]
+        return key["AccessKeyId"], key["SecretAccessKey"]
+
+    def audited(self, **fields):
+        """Waits for an audit record of the IAM API with these fields."""
+        deadline = time.monotonic() + 30
+        while True:
+            lines = (self.server.path / "audit").read_text().split("\n")[:-1]
+            for record in map(json.loads, lines):
+                if record["interface"] == "iam" and fields.items() <= record.items():
+                    return record
+            self.assertLess(time.monotonic(), deadline, f"no audit record has {fields}")
+            time.sleep(0.05)
+
+    def test_an_inline_denial_applies_survives_the_command_line_and_goes_with_its_user(self):
+        key = self.user("ann", "s3:*")
+        read, page = self.client("s3", *key).get_object_tagging, {"Bucket": "site", "Key": "page"}
+        self.assertIsNone(code(read, **page))
+        self.iam.put_user_policy(UserName="ann", PolicyName="never", PolicyDocument=statement("Deny", "s3:Get*"))
+        self.server.allow("everything", "s3:*")
+        self.server.run("user", "set", "ann", "--policies", "everything")
+        self.assertEqual(self.iam.list_user_policies(UserName="ann")["PolicyNames"], ["never", "own"])
+        self.assertEqual(code(read, **page), "AccessDenied")
+        explained = self.server.run("explain", "--key", key[0], "--action", "s3:GetObject", "--resource", "site/page", check=False)
+        self.assertIn(b"inline policy never of user ann", explained)
+        self.assertEqual(code(self.iam.delete_user, UserName="ann"), "DeleteConflict")
+        self.server.run("user", "remove", "ann")
+        self.assertEqual(self.iam.create_user(UserName="ann")["User"]["Path"], "/")
+        self.assertEqual(self.iam.list_user_policies(UserName="ann")["PolicyNames"], [])
+
+    def test_keys_work_until_they_are_disabled_and_their_secrets_are_not_logged(self):
+        access, secret = self.user("bob", "s3:*")
+        s3 = self.client("s3", access, secret)
+        self.assertIsNone(code(s3.list_buckets))
+        self.iam.create_user(UserName="other")
+        self.assertEqual(code(self.iam.delete_access_key, UserName="other", AccessKeyId=access), "NoSuchEntity")
+        self.iam.update_access_key(UserName="bob", AccessKeyId=access, Status="Inactive")
+        self.assertEqual(code(s3.list_buckets), "InvalidAccessKeyId")
+        record = self.audited(what="CreateAccessKey", resource=f"UserName=bob AccessKeyId={access}", result="done")
+        self.assertEqual((record["who"], record["access_key"]), ("arn:aws:iam::000000000000:root", ROOT[0]))
+        self.audited(what="DeleteAccessKey", result="failed", code="NoSuchEntity")
+        for file in ("audit", "log"):
+            self.assertNotIn(secret, (self.server.path / file).read_text())
+
+    def test_only_the_admin_permissions_count(self):
+        denied = "AccessDenied"
+        for name, action, expected in (
+            ("star", ["*", "iam:*", "admin:*"], (denied, denied)),
+            ("reader", "admin:Read", (None, denied)),
+            ("writer", "admin:Write", (denied, None)),
+        ):
+            iam = self.client("iam", *self.user(name, action), region="eu-west-1")
+            self.assertEqual((code(iam.get_user), code(iam.create_group, GroupName=name)), expected, name)
+        record = self.audited(what="CreateGroup", resource="GroupName=star", result="refused")
+        self.assertEqual(record["needed"], {"action": "admin:Write", "resource": "*"})
+        self.audited(what="GetUser", who="arn:aws:iam::000000000000:user/writer", result="refused")
+
+    def test_key_and_session_policies_limit_an_administrator(self):
+        key, read_only = self.user("admin", ["admin:Read", "admin:Write"]), statement("Allow", "admin:Read")
+        trust = policy({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam:::user/team/admin"}})
+        role = self.iam.create_role(RoleName="admins", Path="/team/", AssumeRolePolicyDocument=trust)["Role"]
+        self.iam.put_role_policy(RoleName="admins", PolicyName="own", PolicyDocument=statement("Allow", ["admin:Read", "admin:Write"]))
+        (self.server.path / "limit").write_text(read_only)
+        limited = json.loads(self.server.run("key", "create", "admin", "--policy", self.server.path / "limit", "-o", "json"))
+        sts = self.client("sts", *key)
+
+        def session(**more):
+            made = sts.assume_role(RoleArn=role["Arn"], RoleSessionName="test", **more)["Credentials"]
+            return made["AccessKeyId"], made["SecretAccessKey"], made["SessionToken"]
+
+        for credentials, expected in (
+            (key, None),
+            (session(), None),
+            ((limited["access_key"], limited["secret_key"]), "AccessDenied"),
+            (session(Policy=read_only), "AccessDenied"),
+        ):
+            iam = self.client("iam", *credentials)
+            self.assertEqual((code(iam.list_roles), code(iam.tag_role, RoleName="admins", Tags=[])), (None, expected))
+
+    def test_the_signature_must_cover_the_parameters(self):
+        server, body = self.server, b"Action=CreateUser&UserName=signed"
+        self.assertEqual(code(self.client("iam", ROOT[0], "wrong-secret").list_users), "SignatureDoesNotMatch")
+        self.assertEqual(code(self.client("iam", "AKIAUNKNOWN", "wrong-secret").list_users), "InvalidClientTokenId")
+        self.audited(code="SignatureDoesNotMatch", result="refused")
+        headers = {**server.signed("POST", "/", body, service="iam"), **FORM}
+        self.assertEqual(server.status("s3", "POST", "/", headers, body.replace(b"signed", b"forged")), 403)
+        self.assertEqual(server.status("s3", "POST", "/", headers, body), 200)
+        self.assertEqual(server.status("s3", "GET", "/site/page", server.signed("GET", "/site/page", service="iam")), 400)
+        target = "/?" + urlsplit(self.iam.generate_presigned_url("get_user", HttpMethod="POST")).query
+        self.assertEqual(server.status("s3", "POST", target, FORM), 200)
+        self.assertEqual(server.status("s3", "POST", target, FORM, b"UserName=signed"), 403)
+        self.assertEqual(code(self.iam.get_user, UserName="forged"), "NoSuchEntity")
+
+    def test_a_body_ends_at_the_limit(self):
+        for size, expected in ((FORM_BYTES, 200), (FORM_BYTES + 1, 400)):
+            body = b"Action=GetUser".ljust(size, b"&")
+            headers = {**self.server.signed("POST", "/", body, service="iam"), **FORM}
+            self.assertEqual(self.server.status("s3", "POST", "/", headers, [body]), expected)
+
+    def test_concurrent_changes_of_one_group_are_all_kept(self):
+        self.iam.create_group(GroupName="crowd")
+        names = [f"member{number}" for number in range(10)]
+
+        def join(name):
+            self.iam.create_user(UserName=name)
+            self.iam.add_user_to_group(GroupName="crowd", UserName=name)
+
+        with ThreadPoolExecutor(len(names)) as pool:
+            list(pool.map(join, names))
+        pages = self.iam.get_paginator("get_group").paginate(GroupName="crowd", PaginationConfig={"PageSize": 3})
+        self.assertEqual([user["UserName"] for page in pages for user in page["Users"]], names)
+
+    def test_what_is_unsupported_is_refused_by_name_and_audited(self):
+        with self.assertRaisesRegex(ClientError, "InvalidAction.*does not support the IAM action GetAccountSummary"):
+            self.iam.get_account_summary()
+        with self.assertRaisesRegex(ClientError, "ValidationError.*parameter PermissionsBoundary"):
+            self.iam.create_user(UserName="bounded", PermissionsBoundary="arn:aws:iam:::policy/limit")
+        self.audited(what="GetAccountSummary", code="InvalidAction")
+        self.assertIn("PermissionsBoundary", self.audited(resource="UserName=bounded", result="failed")["why"])
+
+
+unittest.main()
