@@ -75,7 +75,7 @@ fn of_filter(filter: LifecycleRuleFilter) -> S3Result<RuleFilter> {
         return Err(malformed("several conditions of a Filter must be inside And"));
     }
     let and = filter.and.unwrap_or_default();
-    let tags = tags::of_object(and.tags.unwrap_or_default().into_iter().chain(filter.tag).collect())?;
+    let tags = tags::of_filter(and.tags.unwrap_or_default().into_iter().chain(filter.tag).collect())?;
     let greater_than = size(filter.object_size_greater_than.or(and.object_size_greater_than))?;
     let less_than = size(filter.object_size_less_than.or(and.object_size_less_than))?;
     if let (Some(greater), Some(less)) = (greater_than, less_than)
@@ -312,7 +312,7 @@ mod tests {
         let named = |prefix: &str| LifecycleRuleFilter { prefix: Some(prefix.to_owned()), ..Default::default() };
         let and = LifecycleRuleAndOperator {
             prefix: Some("p".to_owned()),
-            tags: Some(vec![tag(&("t".to_owned(), "v".to_owned()))]),
+            tags: Some(["t", "a", "z"].map(|key| tag(&(key.to_owned(), "v".to_owned()))).into()),
             object_size_greater_than: Some(1),
             object_size_less_than: Some(9),
         };

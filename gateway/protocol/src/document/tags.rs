@@ -49,11 +49,17 @@ pub fn decode_header(text: &str) -> S3Result<Vec<(String, String)>> {
     Ok(tags)
 }
 
-/// An object's tags from XML.
+/// An object's tags from XML, sorted by key.
 pub fn of_object(set: TagSet) -> S3Result<Vec<(String, String)>> {
-    let mut tags = from_set(set)?;
-    check(&tags, ON_OBJECT)?;
+    let mut tags = of_filter(set)?;
     tags.sort();
+    Ok(tags)
+}
+
+/// The object tags that a lifecycle rule selects, in the order given: Terraform polls until it reads back that order.
+pub fn of_filter(set: TagSet) -> S3Result<Vec<(String, String)>> {
+    let tags = from_set(set)?;
+    check(&tags, ON_OBJECT)?;
     Ok(tags)
 }
 
