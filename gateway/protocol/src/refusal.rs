@@ -74,6 +74,8 @@ pub struct GuardRefusal {
     pub details: Vec<(&'static str, String)>,
     /// The cause, for metrics.
     pub cause: RefusalCause,
+    /// Whether the document has the form of S3 Control, whose clients find the code only inside `ErrorResponse`.
+    pub is_for_control: bool,
 }
 
 impl GuardRefusal {
@@ -84,7 +86,7 @@ impl GuardRefusal {
         message: impl Into<Cow<'static, str>>,
         cause: RefusalCause,
     ) -> Self {
-        Self { status, code, message: message.into(), details: Vec::new(), cause }
+        Self { status, code, message: message.into(), details: Vec::new(), cause, is_for_control: false }
     }
 
     /// 400 `InvalidArgument`.
@@ -106,6 +108,11 @@ impl GuardRefusal {
     pub fn method_not_allowed(cause: RefusalCause) -> Self {
         let message = "The specified method is not allowed against this resource.";
         Self::new(StatusCode::METHOD_NOT_ALLOWED, "MethodNotAllowed", message, cause)
+    }
+
+    /// The response to S3 Control. After this code, Terraform manages a bucket's tags through S3 itself.
+    pub fn control_not_supported() -> Self {
+        Self { is_for_control: true, ..Self::method_not_allowed(RefusalCause::Query) }
     }
 
     /// 501 `NotImplemented`.
@@ -138,7 +145,12 @@ impl GuardRefusal {
     /// The error document.
     pub fn xml(&self, resource: &str, request_id: &str, host_id: &str) -> Bytes {
         let mut xml = String::with_capacity(384 + self.message.len());
-        xml.push_str("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error>");
+        let (start, end) = match self.is_for_control {
+            true => ("<ErrorResponse><Error>", "</Error></ErrorResponse>"),
+            false => ("<Error>", "</Error>"),
+        };
+        xml.push_str("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
+        xml.push_str(start);
         error_xml::element(&mut xml, "Code", self.code);
         error_xml::element(&mut xml, "Message", &self.message);
         for (name, value) in &self.details {
@@ -147,7 +159,7 @@ impl GuardRefusal {
         error_xml::element(&mut xml, "Resource", resource);
         error_xml::element(&mut xml, "RequestId", request_id);
         error_xml::element(&mut xml, "HostId", host_id);
-        xml.push_str("</Error>");
+        xml.push_str(end);
         xml.into()
     }
 }

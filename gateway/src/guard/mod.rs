@@ -82,9 +82,8 @@ const CONTROL: &str = "/v20180820/";
 /// Checks a request's head. `Ok` means that the request may go to s3s.
 pub fn inspect(parts: &Parts, domains: &Domains, limits: &Limits) -> Result<InspectedRequest, GuardRefusal> {
     head::check(parts, limits)?;
-    // Clients that detect a non-Amazon endpoint fall back to S3 itself after this response.
     if parts.uri.path().starts_with(CONTROL) && parts.headers.contains_key("x-amz-account-id") {
-        return Err(GuardRefusal::method_not_allowed(RefusalCause::Query));
+        return Err(GuardRefusal::control_not_supported());
     }
     let bucket_in_host = match head::host(parts) {
         Some(host) => domains.bucket(host)?.is_some(),

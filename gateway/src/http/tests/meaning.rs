@@ -78,7 +78,6 @@ async fn what_is_not_done_is_refused() {
         ("POST", "/bucket/k?uploads=", ("if-none-match", "*"), 501, "NotImplemented"),
         ("PUT", "/regional", ("x-amz-bucket-namespace", "account-regional"), 501, "NotImplemented"),
         ("GET", "/bucket?default-storage-class=", ("x-trace", "1"), 501, "NotImplemented"),
-        ("GET", "/v20180820/tags/arn", ("x-amz-account-id", "1"), 405, "MethodNotAllowed"),
     ] {
         let answer = ask(&stand, request(&stand, method, target).header(header.0, header.1), status).await;
         assert_eq!(answer.code(), code, "{method} {target} {header:?}");
@@ -87,6 +86,14 @@ async fn what_is_not_done_is_refused() {
     let refused = ask(&stand, request(&stand, "PUT", "/bucket/k?retention=").body(hold), 501).await;
     assert_eq!(refused.element("Element").as_deref(), Some("EventHold"));
     assert_eq!(stand.node.writes(), 0);
+}
+
+#[tokio::test]
+async fn s3_control_is_refused_in_its_own_format() {
+    let stand = Stand::start().await;
+    let tags = request(&stand, "GET", "/v20180820/tags/arn").header("x-amz-account-id", "1");
+    let error = ask(&stand, tags, 405).await.element("ErrorResponse").unwrap();
+    assert!(error.starts_with("<Error><Code>MethodNotAllowed</Code>") && error.ends_with("</Error>"), "{error}");
 }
 
 #[tokio::test]
