@@ -7,6 +7,7 @@ mod admin;
 mod audit;
 mod backup;
 mod cache;
+mod claims;
 mod cli;
 pub mod cluster;
 mod command;

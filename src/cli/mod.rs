@@ -45,6 +45,7 @@ commands! {
         Server(process::command::ServerCommand),
         Replica(process::command::ReplicaCommand),
         Gateway(process::command::GatewayCommand),
+        Claims(process::claims::ClaimsCommand),
     }
     "Manage buckets" {
         Bucket(resource::bucket::command::BucketCommand),

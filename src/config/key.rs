@@ -15,10 +15,12 @@ pub enum CommandRole {
     Gateway,
     /// `holdfast cluster`
     Client,
+    /// `holdfast claims`, which names the few keys of a gateway that it accepts.
+    Claims,
 }
 
 impl CommandRole {
-    /// Every role, in the order of the documentation.
+    /// Every role that keys list, in the order of the documentation.
     pub const ALL: [CommandRole; 5] =
         [CommandRole::Dev, CommandRole::Server, CommandRole::Replica, CommandRole::Gateway, CommandRole::Client];
 
@@ -29,6 +31,7 @@ impl CommandRole {
             Self::Replica => "replica",
             Self::Gateway => "gateway",
             Self::Client => "cluster",
+            Self::Claims => "claims",
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod cache;
 pub mod cgroup;
+mod claims;
 mod client;
 pub mod console;
 mod disks;
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use cache::{CacheConfigError, CacheTier};
+pub use claims::ClaimsConfig;
 pub use client::{ClientConfig, ImportConfig, ProbeAddress, ops};
 pub use console::{ConsoleConfig, WebAddress};
 pub use disks::{Disk, DiskCheck, DiskListError, DisksConfig, check_apart};
@@ -193,6 +195,8 @@ pub struct Config {
     pub access_log: AccessLog,
     /// Set only if the program was started under the name `minio`. No setting sets it.
     pub minio: Option<MinioConfig>,
+    /// Set only by `holdfast claims`.
+    pub claims: Option<ClaimsConfig>,
 }
 
 /// All layers as one: flags over environment over the file (that `config` names, or `./holdfast.toml`) over defaults.
@@ -374,6 +378,7 @@ impl Config {
             tls: tls::config(&from, role)?,
             access_log: from.access_log()?,
             minio: None,
+            claims: None,
             linger: Duration::from_secs(linger),
             threads: if threads { Some(from.number("threads", 1, 256)? as usize) } else { None },
         })

@@ -251,7 +251,12 @@ impl ConfigReader<'_> {
             CommandRole::Gateway if peers.is_empty() => {
                 return Err(required("peers", "a gateway stores no data and needs the addresses of the storage nodes"));
             }
-            CommandRole::Gateway => return Ok((String::new(), peers, String::new(), String::new())),
+            CommandRole::Claims if peers.is_empty() => {
+                return Err(required("peers", "the provisioner needs the addresses of the storage nodes"));
+            }
+            CommandRole::Gateway | CommandRole::Claims => {
+                return Ok((String::new(), peers, String::new(), String::new()));
+            }
             CommandRole::Server | CommandRole::Replica => {}
         }
         let name = match self.set("name") {

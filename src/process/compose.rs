@@ -33,6 +33,7 @@ use crate::admin::server::{AdminServer, Api};
 use crate::admin::{Admin, RemoteAccess};
 use crate::audit::activity::{AuditExchange, AuditForwarder};
 use crate::audit::log::AuditLog;
+use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::cluster::keys::GatewayReporter;
 use crate::cluster::machines::{MachineSampler, OwnMachine};
@@ -117,6 +118,9 @@ impl Process {
         let proxy = ProxySettings::of(&host::variable);
         let providers = gateway::provider_nets(&config, seams.net.clone(), &proxy, reading.clone())?;
         let master_keys = MasterKeys::new(&config, &seams, &proxy, reading.clone())?;
+        let mut registry = MetricsRegistry::default();
+        let claims = config.claims.as_ref().map(|it| Claims::new(it, &seams, reading.clone(), &mut registry));
+        let claims = claims.transpose()?;
         let reach = Arc::new(tls::ExternalNets { net: Arc::new(OutsideNet), proxy, sources: reading });
         let common = RemoteShared::new(reach, seams.clock.clone(), seams.turns.clone(), config.limits.clone());
         let common = Arc::new(common);
@@ -160,7 +164,6 @@ impl Process {
         }
 
         let meters: Vec<_> = names.iter().cloned().zip(nodes.iter().map(Node::meter)).collect();
-        let mut registry = MetricsRegistry::default();
         registry.register(move |page| {
             let counted = meters.iter().filter_map(|(name, meter)| Some((name.clone(), meter()?)));
             metrics::node::collect(page, &counted.collect::<Vec<_>>())
@@ -297,6 +300,7 @@ impl Process {
         supervised.push(workers.run(AuditForwarder(activity.clone())).boxed());
         let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
         let waiting = nodes.iter().map(|node| Box::new(node.waiting()) as WaitReason);
+        let waiting = waiting.chain(claims.iter().map(Claims::waiting));
         let waiting = waiting.chain(startup.iter().map(|startup| Box::new(startup.waiting()) as WaitReason)).collect();
         let ops = Ops::new(config.release.version, cluster.clone(), files, names, registry);
         let ops = ops.with_profiles(profiles).with_waiting(waiting).with_machine(machine.clone());
@@ -318,6 +322,7 @@ impl Process {
             ring_keys: config.encryption_keys.iter().flat_map(|ring| ring.names()).map(str::to_owned).collect(),
             ..Admin::new(cluster.clone(), &config.shared_secret(), seams.clone())
         };
+        claims.iter().for_each(|claims| claims.start(&admin, &workers));
         if config.other_cluster_secret.is_some() {
             initial.spawn(KeyRenewal(admin.clone()));
         }

@@ -1,6 +1,7 @@
 //! The life cycle of a server process: startup from its settings, supervision and orderly shutdown.
 
 pub mod announce;
+pub mod claims;
 pub mod command;
 pub mod compose;
 pub mod dev;

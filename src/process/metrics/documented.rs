@@ -34,6 +34,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
         kms::collect(page, &KmsStatus::default(), 0)?;
+        crate::claims::metrics::collect(page, &Default::default())?;
         remote::remotes(page, &[], &[])?;
         remote::migrations(page, &[])?;
         holdfast_gateway::metrics::collect(page, &GatewayMetrics::default())

@@ -144,7 +144,7 @@ pub async fn create_local(admin: &Admin, name: &str, owner: &str) -> Result<Buck
 }
 
 /// Like [`create_local`], with one more document.
-async fn create_with(
+pub async fn create_with(
     admin: &Admin,
     name: &str,
     owner: &str,

@@ -6,6 +6,7 @@ mod backup;
 mod balance;
 mod blob_disk;
 mod cache;
+mod claims;
 mod cli;
 mod clients;
 mod config;

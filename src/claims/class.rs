@@ -1,0 +1,77 @@
+//! A `StorageClass`, which only administrators can create.
+
+use holdfast_wire::id::{BucketName, BucketNameError};
+use holdfast_wire::usage::Quota;
+use serde_json::Value;
+
+use super::claim::text;
+use super::problem::quoted;
+use super::quota;
+
+/// Parameters of Rook's and NooBaa's classes that select a store, and so mean nothing to Holdfast.
+const IGNORED: [&str; 4] = ["objectStoreName", "objectStoreNamespace", "region", "bucketclass"];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Class {
+    pub name: String,
+    pub provisioner: String,
+    /// Whether `reclaimPolicy` is `Delete`.
+    pub deletes: bool,
+    /// The parameters, or the mistake in them.
+    pub parameters: Result<ClassParameters, String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClassParameters {
+    /// The existing bucket to which every claim gets access.
+    pub bucket: Option<String>,
+    /// The namespaces that may use the class; all if it is empty.
+    pub namespaces: Vec<String>,
+    /// The quota of each bucket, which a claim may lower.
+    pub limit: Quota,
+    pub versioning: bool,
+}
+
+impl Class {
+    pub fn parse(object: &Value) -> Option<Self> {
+        Some(Self {
+            name: object["metadata"]["name"].as_str()?.to_owned(),
+            provisioner: text(&object["provisioner"]),
+            deletes: object["reclaimPolicy"] == "Delete",
+            parameters: ClassParameters::parse(&object["parameters"]),
+        })
+    }
+}
+
+impl ClassParameters {
+    fn parse(parameters: &Value) -> Result<Self, String> {
+        let mut parsed = Self::default();
+        for (key, value) in parameters.as_object().into_iter().flatten() {
+            match (key.as_str(), value.as_str().unwrap_or_default()) {
+                ("bucketName", name) => {
+                    name.parse::<BucketName>().map_err(|_| format!("bucketName is invalid: {BucketNameError}"))?;
+                    parsed.bucket = Some(name.to_owned());
+                }
+                ("namespaces", list) => parsed.namespaces = list.split(',').map(|it| it.trim().to_owned()).collect(),
+                ("maxSize" | "maxObjects", value) => {
+                    let limit = quota::limit(key, value).map_err(|problem| problem.to_string())?;
+                    parsed.limit = quota::lower(parsed.limit, limit);
+                }
+                ("versioning", value) => {
+                    parsed.versioning = value.parse().map_err(|_| "versioning must be true or false")?;
+                }
+                (key, _) if IGNORED.contains(&key) => {}
+                (key, _) => return Err(format!("the parameter {} is unknown", quoted(key))),
+            }
+        }
+        match parsed.bucket {
+            Some(_) if parsed.namespaces.is_empty() => {
+                Err("bucketName needs the parameter namespaces, which lists those that may use the bucket".to_owned())
+            }
+            Some(_) if parsed.versioning || !parsed.limit.is_none() => {
+                Err("maxSize, maxObjects and versioning cannot be combined with bucketName".to_owned())
+            }
+            _ => Ok(parsed),
+        }
+    }
+}

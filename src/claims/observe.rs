@@ -1,0 +1,129 @@
+//! Reads the facts about one claim from Kubernetes and from the root group.
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::lifecycle::Lifecycle;
+use holdfast_wire::migration::ShardBucketState;
+use holdfast_wire::replication::SiteRole;
+use holdfast_wire::site::SiteMember;
+
+use super::claim::{Claim, ClaimId, is_object_name};
+use super::class::Class;
+use super::goal::{self, Goal, RecordLookup};
+use super::kubernetes::{Kind, KubernetesError, claim_path, core_path};
+use super::plan::{BucketFacts, Outputs, StoreFacts};
+use super::record::Record;
+use super::{Claims, access, manifest};
+use crate::admin::{Admin, AdminError};
+use crate::resource::lifecycle::rules::{self, RuleEntry};
+use crate::resource::{bucket, site};
+
+/// The length of a day in the rule that empties a bucket, in milliseconds.
+const EMPTYING_DAY_MS: u64 = 1000;
+
+/// An attempt to serve a claim has failed, and will be repeated.
+#[derive(Debug, thiserror::Error)]
+pub enum AttemptError {
+    #[error(transparent)]
+    Kubernetes(#[from] KubernetesError),
+    #[error("Holdfast: {0}")]
+    Store(#[from] AdminError),
+    #[error("other claims have every name that the ObjectBucket could have")]
+    NoRecordName,
+    #[error("the access key was removed, belongs to another user, or cannot be decrypted with the cluster secret")]
+    UnusableKey,
+    #[error("something else keeps changing the claim or its ObjectBucket")]
+    Unsettled,
+}
+
+/// The claim, unless it is gone, and what is to become of it.
+pub async fn goal(claims: &Claims, id: &ClaimId) -> Result<(Option<Claim>, Goal), AttemptError> {
+    let claim = match claims.kubernetes.get(&claim_path(id)).await? {
+        Some(object) => Some(Claim::parse(&object).ok_or(KubernetesError::Malformed)?),
+        None => None,
+    };
+    let claim = claim.filter(|claim| claim.id == *id);
+    let lookup = record(claims, id).await?;
+    let class = match (&claim, &lookup) {
+        (Some(claim), RecordLookup::Free(_)) if is_object_name(&claim.class) => {
+            claims.kubernetes.get(&format!("{}/{}", Kind::Classes.path(), claim.class)).await?
+        }
+        _ => None,
+    };
+    let goal = goal::decide(&claims.config, claim.as_ref(), lookup, class.as_ref().and_then(Class::parse).as_ref());
+    Ok((claim, goal))
+}
+
+async fn record(claims: &Claims, id: &ClaimId) -> Result<RecordLookup, AttemptError> {
+    let mut free = None;
+    for name in Record::names(id) {
+        match claims.kubernetes.get(&format!("{}/{name}", Kind::Records.path())).await?.as_ref().map(Record::parse) {
+            Some(Some(record)) if record.claim == *id => return Ok(RecordLookup::Found(Box::new(record))),
+            Some(_) => {}
+            None => free = free.or(Some(name)),
+        }
+    }
+    free.map(RecordLookup::Free).ok_or(AttemptError::NoRecordName)
+}
+
+/// Finds out with dry runs which names are taken. That needs no right to read Secrets.
+pub async fn outputs(claims: &Claims, id: &ClaimId) -> Result<Outputs, KubernetesError> {
+    Ok(Outputs {
+        has_secret: exists(claims, id, "Secret", "secrets").await?,
+        has_config_map: exists(claims, id, "ConfigMap", "configmaps").await?,
+    })
+}
+
+async fn exists(claims: &Claims, id: &ClaimId, kind: &str, plural: &str) -> Result<bool, KubernetesError> {
+    let path = format!("{}?dryRun=All", core_path(id, plural));
+    Ok(!claims.kubernetes.create(&path, &manifest::output(&claims.config, id, kind)).await?)
+}
+
+pub async fn is_standby(admin: &Admin) -> Result<bool, AdminError> {
+    Ok(site::link(admin).await?.is_some_and(|link| !link.takes_changes()))
+}
+
+/// The bucket is read last, so that little time passes between the check of its owner and a change.
+pub async fn store(admin: &Admin, id: &ClaimId, record: Option<&Record>) -> Result<StoreFacts, AdminError> {
+    let (is_standby, identities, user) = (is_standby(admin).await?, admin.identities().await?, access::user(id));
+    let mut facts = StoreFacts {
+        is_standby,
+        bucket: None,
+        has_user: identities.users.contains_key(&user),
+        has_policy: identities.policies.contains_key(&user),
+        has_key: identities.keys.contains_key(&access::key_id(id)),
+    };
+    let Some(record) = record else { return Ok(facts) };
+    let found = match admin.bucket(&record.bucket).await {
+        Err(AdminError::NoSuchBucket(_)) => return Ok(facts),
+        found => found?,
+    };
+    let mut known = bucket_facts(&found, id)?;
+    if known.is_own && record.deletes && !facts.has_user {
+        let usage = bucket::quota::usage(admin, Some(&record.bucket)).await?;
+        known.is_empty = usage.iter().all(|usage| usage.objects == 0 && usage.versions == 0);
+    }
+    facts.bucket = Some(known);
+    Ok(facts)
+}
+
+fn bucket_facts(bucket: &Bucket, id: &ClaimId) -> Result<BucketFacts, AdminError> {
+    let is_replicated = SiteRole::of(bucket).is_some() && SiteMember::of(bucket).is_none();
+    Ok(BucketFacts {
+        is_own: bucket.owner == access::owner(id),
+        has_grant: access::is_named_in(bucket.document(Document::Policy), id),
+        is_versioned: bucket.versioning() != Versioning::Off,
+        quota: bucket.configuration.quota.unwrap_or_default(),
+        has_object_lock: bucket.configuration.lock.is_some(),
+        is_linked: is_replicated || ShardBucketState::of(bucket) != ShardBucketState::Here,
+        is_emptying: bucket.configuration.lifecycle == emptying_rules()?,
+        is_empty: false,
+    })
+}
+
+/// The rules under which every object, version and delete marker expires within seconds, unless it is locked.
+pub fn emptying_rules() -> Result<Option<Lifecycle>, AdminError> {
+    let id = "the bucket's claim was deleted".to_owned();
+    let rule = RuleEntry { id, expire_days: Some(1), noncurrent_days: Some(1), ..RuleEntry::default() };
+    rules::parse(&[rule], EMPTYING_DAY_MS)
+}

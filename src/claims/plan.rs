@@ -1,0 +1,201 @@
+//! Decides the next step for a claim. Each step is a single change, and the result of any of them is a valid start.
+
+use holdfast_wire::usage::Quota;
+
+use super::claim::{Claim, Phase};
+use super::problem::Problem;
+use super::record::Record;
+
+/// What Holdfast has for a claim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoreFacts {
+    /// Whether this site follows another, and so refuses changes.
+    pub is_standby: bool,
+    /// The bucket that has the record's name.
+    pub bucket: Option<BucketFacts>,
+    pub has_user: bool,
+    pub has_policy: bool,
+    pub has_key: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BucketFacts {
+    /// Whether the bucket was created for this claim, and has not been given away.
+    pub is_own: bool,
+    /// Whether its policy names the claim's user.
+    pub has_grant: bool,
+    pub is_versioned: bool,
+    pub quota: Quota,
+    pub has_object_lock: bool,
+    /// Whether it is paired on its own, replicated to another store, or being migrated.
+    pub is_linked: bool,
+    /// Whether it has the lifecycle rule that empties it.
+    pub is_emptying: bool,
+    /// Whether it is known to have no object and no version.
+    pub is_empty: bool,
+}
+
+/// Whether a Secret and a ConfigMap with the claim's name exist.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Outputs {
+    pub has_secret: bool,
+    pub has_config_map: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Claim(ClaimStep),
+    Record(RecordStep),
+    Bucket(BucketStep),
+    /// Creates what is missing of the user, its policy and its key, in one change.
+    CreateUser,
+    /// Removes the user with its key, and its grant in the bucket's policy.
+    RemoveUser,
+    RemovePolicy,
+    CreateSecret,
+    CreateConfigMap,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClaimStep {
+    /// Adds the finalizer and the label.
+    Accept,
+    /// Writes the names of the bucket and the record into `spec`.
+    Link,
+    SetPhase(Phase),
+    RemoveFinalizer,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordStep {
+    Create,
+    NoteQuota(Quota),
+    SetPhase(Phase),
+    RemoveFinalizer,
+    Delete,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BucketStep {
+    /// Creates the bucket together with its grant, so that no gateway can cache it without one.
+    Create,
+    Grant,
+    EnableVersioning,
+    SetQuota(Quota),
+    StartEmptying,
+    StopEmptying,
+    Delete,
+}
+
+/// The next step, or `None` if the goal is reached.
+pub type Decision = Result<Option<Step>, Problem>;
+
+/// The next step towards a bound claim. `label` is this provisioner's.
+pub fn bind(
+    claim: &Claim,
+    label: &str,
+    record: &Record,
+    quota: Quota,
+    store: &StoreFacts,
+    outputs: Outputs,
+) -> Decision {
+    if store.is_standby {
+        return Err(Problem::Standby);
+    }
+    let name = || record.bucket.clone();
+    match (&store.bucket, record.is_shared) {
+        (None, true) => return Err(Problem::NoSuchBucket(name())),
+        (Some(_), true) | (Some(BucketFacts { is_own: true, .. }), false) => {}
+        (_, false) if record.is_bound() => return Err(Problem::BucketLost(name())),
+        // Somebody else was faster. Without its record, the claim may ask for another name.
+        (Some(_), false) => return discard(record).map(Some).ok_or_else(|| Problem::BucketExists(name())),
+        (None, false) => {}
+    }
+    match outputs {
+        Outputs { has_secret: true, .. } if !record.is_bound() => return Err(Problem::NameTaken("Secret")),
+        Outputs { has_config_map: true, .. } if !record.is_bound() => return Err(Problem::NameTaken("ConfigMap")),
+        Outputs { has_secret: true, .. } if !store.has_key => return Err(Problem::KeyRemoved),
+        _ => {}
+    }
+    let is_linked = claim.record == record.name && !claim.bucket.is_empty();
+    Ok(first([
+        (!claim.metadata.has_finalizer() || claim.label != label).then_some(Step::Claim(ClaimStep::Accept)),
+        record.metadata.is_none().then_some(Step::Record(RecordStep::Create)),
+        configure(record, quota, store.bucket.as_ref()),
+        (!store.has_key).then_some(Step::CreateUser),
+        (!record.is_bound()).then_some(Step::Record(RecordStep::SetPhase(Phase::Bound))),
+        (!outputs.has_secret).then_some(Step::CreateSecret),
+        (!outputs.has_config_map).then_some(Step::CreateConfigMap),
+        // Only once, because a GitOps tool may reset these fields as often as they are written.
+        (!claim.is_bound() && !is_linked).then_some(Step::Claim(ClaimStep::Link)),
+        (!claim.is_bound()).then_some(Step::Claim(ClaimStep::SetPhase(Phase::Bound))),
+    ]))
+}
+
+fn configure(record: &Record, quota: Quota, bucket: Option<&BucketFacts>) -> Option<Step> {
+    if record.is_shared {
+        return None;
+    }
+    let Some(bucket) = bucket else { return Some(Step::Bucket(BucketStep::Create)) };
+    let lacks_versioning = record.versioning && !bucket.is_versioned;
+    first([
+        (!bucket.has_grant).then_some(Step::Bucket(BucketStep::Grant)),
+        lacks_versioning.then_some(Step::Bucket(BucketStep::EnableVersioning)),
+        (record.applied != quota && bucket.quota != quota).then_some(Step::Bucket(BucketStep::SetQuota(quota))),
+        (record.applied != quota).then_some(Step::Record(RecordStep::NoteQuota(quota))),
+    ])
+}
+
+/// The next step for a claim that is being deleted, or that has vanished because its finalizer was removed. The latter
+/// loses its key, but its bucket and its record stay: only a claim's own deletion deletes data.
+pub fn release(claim: Option<&Claim>, record: Option<&Record>, store: &StoreFacts) -> Decision {
+    let in_store = match (claim.and(record), &store.bucket) {
+        _ if store.has_user => Ok(Some(Step::RemoveUser)),
+        _ if store.has_policy => Ok(Some(Step::RemovePolicy)),
+        (Some(record), Some(bucket)) if bucket.is_own && !record.is_shared => reclaim(record, bucket),
+        _ => Ok(None),
+    };
+    match in_store {
+        Ok(None) => {}
+        _ if store.is_standby => return Err(Problem::Standby),
+        _ => return in_store,
+    }
+    Ok(match claim {
+        Some(claim) => first([
+            record.and_then(discard),
+            claim.metadata.has_finalizer().then_some(Step::Claim(ClaimStep::RemoveFinalizer)),
+        ]),
+        None => record.and_then(|record| {
+            let released = Step::Record(RecordStep::SetPhase(Phase::Released));
+            first([(record.phase != Some(Phase::Released)).then_some(released), unprotect(record)])
+        }),
+    })
+}
+
+/// Applies the reclaim policy. Lifecycle expiration does the emptying, so Object Lock holds.
+fn reclaim(record: &Record, bucket: &BucketFacts) -> Decision {
+    let name = || record.bucket.clone();
+    let step = match bucket {
+        _ if !record.deletes => return Ok(bucket.is_emptying.then_some(Step::Bucket(BucketStep::StopEmptying))),
+        BucketFacts { is_linked: true, .. } => return Err(Problem::Linked(name())),
+        BucketFacts { is_empty: true, .. } => BucketStep::Delete,
+        BucketFacts { is_emptying: false, .. } => BucketStep::StartEmptying,
+        BucketFacts { has_object_lock: true, .. } => return Err(Problem::Locked(name())),
+        _ => return Err(Problem::Emptying(name())),
+    };
+    Ok(Some(Step::Bucket(step)))
+}
+
+/// The next step that removes a stored record.
+fn discard(record: &Record) -> Option<Step> {
+    let is_live = record.metadata.as_ref().is_some_and(|metadata| !metadata.is_deleting);
+    first([is_live.then_some(Step::Record(RecordStep::Delete)), unprotect(record)])
+}
+
+fn unprotect(record: &Record) -> Option<Step> {
+    record.metadata.as_ref()?.has_finalizer().then_some(Step::Record(RecordStep::RemoveFinalizer))
+}
+
+fn first<const N: usize>(steps: [Option<Step>; N]) -> Option<Step> {
+    steps.into_iter().flatten().next()
+}

@@ -1,0 +1,89 @@
+//! The record of a claim: a cluster-scoped `ObjectBucket`, which tenants cannot edit. It keeps what the class said when
+//! the claim was accepted, and exists before anything is created in Holdfast.
+
+use holdfast_wire::usage::Quota;
+use serde_json::{Map, Value};
+
+use super::claim::{ClaimId, Metadata, NAME_MAX, Phase, text};
+
+/// The prefixes of the two quotas among the keys of `spec.additionalState`.
+const LIMIT: &str = "max";
+const APPLIED: &str = "applied";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    pub name: String,
+    /// `None` while the record is only planned.
+    pub metadata: Option<Metadata>,
+    /// It becomes `Bound` just before the Secret and the ConfigMap are created. The provisioner may not read those, so
+    /// this tells its own from those that were there before.
+    pub phase: Option<Phase>,
+    pub provisioner: String,
+    pub claim: ClaimId,
+    pub class: String,
+    pub bucket: String,
+    /// Whether the class named an existing bucket, which is never changed or deleted.
+    pub is_shared: bool,
+    /// Whether `reclaimPolicy` is `Delete`. An administrator may change it.
+    pub deletes: bool,
+    pub versioning: bool,
+    /// The class's quota.
+    pub limit: Quota,
+    /// The quota that was last set. An operator's own stays until the claim asks for another.
+    pub applied: Quota,
+}
+
+impl Record {
+    pub fn parse(object: &Value) -> Option<Self> {
+        let (spec, state) = (&object["spec"], &object["spec"]["additionalState"]);
+        let number = |key: String| state[key].as_str()?.parse::<u64>().ok();
+        let quota =
+            |prefix| Quota { bytes: number(format!("{prefix}Size")), objects: number(format!("{prefix}Objects")) };
+        Some(Self {
+            name: object["metadata"]["name"].as_str()?.to_owned(),
+            metadata: Some(Metadata::of(object)),
+            phase: Phase::of(object),
+            provisioner: text(&state["provisioner"]),
+            claim: ClaimId::parse(&spec["claimRef"])?,
+            class: text(&spec["storageClassName"]),
+            bucket: text(&spec["endpoint"]["bucketName"]),
+            is_shared: state["existingBucket"] == "true",
+            deletes: spec["reclaimPolicy"] == "Delete",
+            versioning: state["versioning"] == "true",
+            limit: quota(LIMIT),
+            applied: quota(APPLIED),
+        })
+    }
+
+    /// The value of `spec.additionalState`. An empty text means no limit.
+    pub fn state(&self) -> Map<String, Value> {
+        let mut state = Map::new();
+        let mut set = |key: &str, value: String| state.insert(key.to_owned(), value.into());
+        set("provisioner", self.provisioner.clone());
+        set("existingBucket", self.is_shared.to_string());
+        set("versioning", self.versioning.to_string());
+        for (prefix, quota) in [(LIMIT, self.limit), (APPLIED, self.applied)] {
+            for (suffix, limit) in [("Size", quota.bytes), ("Objects", quota.objects)] {
+                set(&format!("{prefix}{suffix}"), limit.map(|limit| limit.to_string()).unwrap_or_default());
+            }
+        }
+        state
+    }
+
+    pub fn is_bound(&self) -> bool {
+        self.phase == Some(Phase::Bound)
+    }
+
+    /// The quota that the bucket should have if its claim asks for `requested`.
+    pub fn quota(&self, requested: Quota) -> Quota {
+        if self.is_shared { Quota::default() } else { super::quota::lower(self.limit, requested) }
+    }
+
+    /// The names that a claim's record can have. The customary one is ambiguous, as `a-b/c` and `a/b-c` show.
+    pub fn names(claim: &ClaimId) -> Vec<String> {
+        let customary = format!("obc-{}-{}", claim.namespace, claim.name);
+        let start: String = customary.chars().take(NAME_MAX.saturating_sub(claim.uid.len() + 1)).collect();
+        let unique = format!("{}-{}", start.trim_end_matches(['.', '-']), claim.uid);
+        [customary, unique].into_iter().filter(|name| name.len() <= NAME_MAX).collect()
+    }
+}

@@ -1,0 +1,227 @@
+//! Lists one kind of object and then follows its changes ("Efficient detection of changes" in Kubernetes' API concepts).
+
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_cluster::worker::{Activity, Next, Worker};
+use http::{Method, StatusCode};
+use http_body_util::BodyExt;
+use serde_json::Value;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::Claims;
+use super::backlog::Backlog;
+use super::claim::{Claim, LABEL};
+use super::class::Class;
+use super::kubernetes::{Kind, KubernetesError, OBJECT_MAX, PAGE_SIZE};
+use super::record::Record;
+use crate::command::api::encode;
+
+/// The server ends a watch after this time. One that lasts longer than the deadline has lost its connection.
+const WATCH_SECONDS: u64 = 50;
+const WATCH_DEADLINE: Duration = Duration::from_secs(WATCH_SECONDS + 10);
+/// The server forgets a list after five minutes.
+const LIST_DEADLINE: Duration = Duration::from_secs(300);
+/// The shortest time from one watch to the next.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// An object of which the backlog keeps a copy.
+pub trait Watched: Sized + Send + 'static {
+    const KIND: Kind;
+    /// The name of the worker.
+    const WORKER: &'static str;
+
+    /// The object and its key. `None` if it has nothing to do with claims.
+    fn keyed(object: &Value) -> Option<(String, Self)>;
+    fn keys(backlog: &Backlog) -> Vec<String>;
+    fn put(self, backlog: &mut Backlog, now: Instant);
+    fn remove(key: &str, backlog: &mut Backlog, now: Instant);
+}
+
+impl Watched for Claim {
+    const KIND: Kind = Kind::Claims;
+    const WORKER: &'static str = "watch-claims";
+
+    fn keyed(object: &Value) -> Option<(String, Self)> {
+        Self::parse(object).map(|claim| (claim.id.uid.clone(), claim))
+    }
+
+    fn keys(backlog: &Backlog) -> Vec<String> {
+        backlog.claims.keys().cloned().collect()
+    }
+
+    fn put(self, backlog: &mut Backlog, now: Instant) {
+        backlog.put_claim(self, now);
+    }
+
+    fn remove(key: &str, backlog: &mut Backlog, now: Instant) {
+        backlog.remove_claim(key, now);
+    }
+}
+
+impl Watched for Record {
+    const KIND: Kind = Kind::Records;
+    const WORKER: &'static str = "watch-object-buckets";
+
+    fn keyed(object: &Value) -> Option<(String, Self)> {
+        Self::parse(object).map(|record| (record.claim.uid.clone(), record))
+    }
+
+    fn keys(backlog: &Backlog) -> Vec<String> {
+        backlog.records.keys().cloned().collect()
+    }
+
+    fn put(self, backlog: &mut Backlog, now: Instant) {
+        backlog.put_record(self, now);
+    }
+
+    fn remove(key: &str, backlog: &mut Backlog, _: Instant) {
+        backlog.records.remove(key);
+    }
+}
+
+impl Watched for Class {
+    const KIND: Kind = Kind::Classes;
+    const WORKER: &'static str = "watch-storage-classes";
+
+    fn keyed(object: &Value) -> Option<(String, Self)> {
+        Self::parse(object).map(|class| (class.name.clone(), class))
+    }
+
+    fn keys(backlog: &Backlog) -> Vec<String> {
+        backlog.classes.keys().cloned().collect()
+    }
+
+    fn put(self, backlog: &mut Backlog, now: Instant) {
+        backlog.put_class(self, now);
+    }
+
+    fn remove(key: &str, backlog: &mut Backlog, _: Instant) {
+        backlog.classes.remove(key);
+    }
+}
+
+/// The worker that keeps the backlog's copies of one kind current. Each round is one watch.
+pub struct Watcher<T> {
+    claims: Arc<Claims>,
+    /// The `resourceVersion` up to which the backlog is current. `None` calls for a list.
+    version: Option<String>,
+    kind: PhantomData<fn() -> T>,
+}
+
+impl<T: Watched> Watcher<T> {
+    pub fn new(claims: Arc<Claims>) -> Self {
+        Self { claims, version: None, kind: PhantomData }
+    }
+
+    /// The path with the start of its query.
+    fn path(&self) -> String {
+        match T::KIND {
+            Kind::Records => format!("{}?labelSelector={LABEL}%3D{}&", T::KIND.path(), self.claims.config.label()),
+            Kind::Claims | Kind::Classes => format!("{}?", T::KIND.path()),
+        }
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Backlog, Instant)) {
+        change(&mut self.claims.backlog.lock(), Instant::now());
+        self.claims.changed.notify_one();
+    }
+
+    /// Replaces the backlog's copies once every page has arrived. Returns the version of the list.
+    async fn list(&self) -> Result<String, KubernetesError> {
+        let (mut found, mut next) = (BTreeMap::new(), String::new());
+        let version = loop {
+            let path = format!("{}limit={PAGE_SIZE}&continue={}", self.path(), encode(&next));
+            let page = self.claims.kubernetes.call(Method::GET, &path, None).await?;
+            found.extend(page["items"].as_array().ok_or(KubernetesError::Malformed)?.iter().filter_map(T::keyed));
+            match page["metadata"]["continue"].as_str() {
+                None | Some("") => break version_of(&page)?,
+                Some(token) => next = token.to_owned(),
+            }
+        };
+        self.update(|backlog, now| {
+            for key in T::keys(backlog).iter().filter(|key| !found.contains_key(key.as_str())) {
+                T::remove(key, backlog, now);
+            }
+            found.into_values().for_each(|object| object.put(backlog, now));
+        });
+        Ok(version)
+    }
+
+    async fn watch(&mut self) -> Result<(), KubernetesError> {
+        let version = match self.version.clone() {
+            Some(version) => version,
+            None => timeout(LIST_DEADLINE, self.list()).await.map_err(KubernetesError::unanswered)??,
+        };
+        let query = format!("watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_SECONDS}");
+        let path = format!("{}{query}&resourceVersion={}", self.path(), encode(&version));
+        self.version = Some(version);
+        let mut body = self.claims.kubernetes.stream(&path).await?;
+        self.update(|backlog, _| backlog.watching(T::KIND));
+        let (deadline, mut line) = (Instant::now() + WATCH_DEADLINE, Vec::new());
+        while let Some(frame) = timeout_at(deadline, body.frame()).await.map_err(KubernetesError::unanswered)? {
+            let data = frame.map_err(KubernetesError::unanswered)?.into_data().unwrap_or_default();
+            for piece in data.split_inclusive(|byte| *byte == b'\n') {
+                line.extend_from_slice(piece);
+                if line.len() > OBJECT_MAX {
+                    return Err(KubernetesError::Malformed);
+                }
+                if line.ends_with(b"\n") {
+                    self.apply(&std::mem::take(&mut line))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, line: &[u8]) -> Result<(), KubernetesError> {
+        let event: Value = serde_json::from_slice(line).map_err(|_| KubernetesError::Malformed)?;
+        let object = &event["object"];
+        match (event["type"].as_str(), T::keyed(object)) {
+            (Some("ERROR"), _) => {
+                let code = object["code"].as_u64().and_then(|code| StatusCode::from_u16(code.try_into().ok()?).ok());
+                return Err(code.map_or(KubernetesError::Malformed, |code| KubernetesError::refused(code, object)));
+            }
+            (Some("ADDED" | "MODIFIED"), Some((_, found))) => self.update(|backlog, now| found.put(backlog, now)),
+            (Some("DELETED"), Some((key, _))) => self.update(|backlog, now| T::remove(&key, backlog, now)),
+            _ => {}
+        }
+        self.version = Some(version_of(object)?);
+        Ok(())
+    }
+}
+
+impl<T: Watched> Worker for Watcher<T> {
+    const NAME: &'static str = T::WORKER;
+    const RUNS_AT_START: bool = true;
+
+    fn interval(&self) -> Option<Duration> {
+        None
+    }
+
+    async fn work(&mut self, activity: &Activity) -> Next {
+        let began = Instant::now();
+        if let Err(error) = self.watch().await {
+            // The server cannot continue from this version. 504 says that it is too new, as after a restore of etcd.
+            let is_outdated = error.is(StatusCode::GONE) || error.is(StatusCode::GATEWAY_TIMEOUT);
+            if is_outdated || matches!(error, KubernetesError::Malformed) {
+                self.version = None;
+            }
+            // 410 is routine, and the next list catches up.
+            if !error.is(StatusCode::GONE) {
+                if self.claims.backlog.lock().watch_failed(T::KIND, error.to_string()) {
+                    tracing::warn!(kind = T::KIND.plural(), %error, "failed to watch the Kubernetes API; will retry");
+                }
+                activity.failed(error);
+                return Next::After(PAUSE * 2);
+            }
+        }
+        Next::After(PAUSE.saturating_sub(began.elapsed()))
+    }
+}
+
+fn version_of(object: &Value) -> Result<String, KubernetesError> {
+    object["metadata"]["resourceVersion"].as_str().map(str::to_owned).ok_or(KubernetesError::Malformed)
+}
