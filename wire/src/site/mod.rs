@@ -17,6 +17,7 @@ mod check;
 mod hold;
 mod link;
 mod member;
+mod partial;
 mod plan;
 mod scope;
 mod snapshot;

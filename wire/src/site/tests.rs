@@ -1,5 +1,7 @@
 use std::collections::BTreeSet;
 
+use proptest::prelude::{ProptestConfig, prop, proptest};
+
 use super::*;
 use crate::id::ClusterId;
 use crate::identity::{AccessKey, EntityKind, Identities, IdentityChange, User};
@@ -104,4 +106,63 @@ fn only_a_sender_whose_settings_are_confirmed_has_no_lag() {
     link.adopted = Some(link.version());
     assert_eq!(link.lag_ms(400), 0);
     assert_eq!(link.restored().lag_ms(400), 400);
+}
+
+/// A change of few names, of which `own` is local and `K0` is a key of the standby's own.
+fn numbered_change((kind, number, is_set): (u8, u8, bool)) -> IdentityChange {
+    let (name, id) = (["ann", "bob", "own"][usize::from(number % 3)], format!("K{}", number / 3));
+    let text = is_set.then(|| number.to_string());
+    match (kind, is_set) {
+        (0 | 1, true) => user(name, &[]),
+        (0, false) => IdentityChange::User(name.into(), None),
+        (2, true) => key(&id, name, number, 0),
+        (1 | 2, false) => IdentityChange::Key(id, None),
+        (3, _) => IdentityChange::Policy(format!("holdfast,key,{id}"), text),
+        _ => IdentityChange::Policy(name.into(), text),
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn changes_have_the_effect_of_the_whole_snapshot(
+        rounds in prop::collection::vec(prop::collection::vec((0..5u8, 0..12u8, prop::bool::weighted(0.7)), 1..4), 1..40),
+    ) {
+        let (scope, base) = (scope(&["own"]), SettingsVersion::default());
+        let link = SiteLink { partner: Some(ClusterId(1)), adopted: Some(base), ..standby(scope.clone()).unwrap() };
+        let (mut east, mut west) = (site(None, Vec::new()), site(Some(link), vec![user("own", &[]), key("K0", "own", 99, 0)]));
+        for round in rounds {
+            let before = east.identities.clone();
+            for change in round.into_iter().map(numbered_change) {
+                east.identities = east.identities.change(vec![change]).unwrap_or(east.identities.clone());
+            }
+            let changes = scope.shared_changes(&before, &east.identities);
+            assert_eq!(changes, scope.shared(&before).changes_to(&scope.shared(&east.identities)));
+            let (whole, after) = plan(&west, &east, &scope);
+            let skips_keys = !west.link.as_ref().unwrap().skipped_keys.is_empty() || !whole.adoption.skipped_keys.is_empty();
+            let partial = west.plan_changes(&east.preview(ClusterId(2), &scope, 0), base, changes);
+            assert_eq!(partial.as_ref(), Some(&whole.adoption).filter(|_| !skips_keys));
+            west.link.as_mut().unwrap().skipped_keys = whole.adoption.skipped_keys;
+            west.identities = after;
+        }
+    }
+}
+
+#[test]
+fn changes_need_the_version_and_the_scope_on_which_they_are_based() {
+    let (east, base) = (site(None, Vec::new()), SettingsVersion::default());
+    let bare = east.preview(ClusterId(2), &scope(&[]), 0);
+    let link = SiteLink { partner: Some(east.cluster), adopted: Some(base), ..standby(scope(&[])).unwrap() };
+    let is_planned = |link| site(Some(link), Vec::new()).plan_changes(&bare, base, vec![user("ann", &[])]).is_some();
+    assert!(is_planned(link.clone()));
+    for other in [
+        SiteLink { adopted: Some(SettingsVersion { index: 1, ..base }), ..link.clone() },
+        SiteLink { scope: scope(&["own"]), ..link.clone() },
+        SiteLink { partner: Some(ClusterId(3)), ..link.clone() },
+        SiteLink { role: SiteRole::Fenced, ..link.clone() },
+        SiteLink { wants_snapshot: true, ..link },
+    ] {
+        assert!(!is_planned(other.clone()), "{other:?}");
+    }
 }

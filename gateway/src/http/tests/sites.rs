@@ -162,6 +162,31 @@ async fn a_conflict_changes_nothing_and_only_the_site_key_may_call() {
 }
 
 #[tokio::test]
+async fn after_the_first_snapshot_only_changes_travel_unless_they_meet_a_local_key() {
+    let (east, west) = paired().await;
+    let user = |name: &str| {
+        IdentityChange::User(name.to_owned(), Some(User { enabled: true, policies: ["all".to_owned()].into() }))
+    };
+    // A whole snapshot would repair this key, so the damage shows that none has arrived.
+    let expect = west.router.current_identities().await.unwrap().version;
+    west.router.change_site(SiteChange::Reseal { expect, sealed: vec![(USER_KEY.to_owned(), vec![0])] }).await.unwrap();
+    let bob = ("AKBOB", "the-secret-of-bob");
+    for (changes, status) in
+        [(vec![user("bob"), east.new_key("bob", bob)], 200), (vec![IdentityChange::User("bob".to_owned(), None)], 403)]
+    {
+        east.node.change_identities(changes).await;
+        east.send_settings().await;
+        assert_eq!((west.send(bob, "GET", "/").await.status, west.as_user("GET", "/").await), (status, 403));
+    }
+
+    west.node.change_identities(vec![west.new_key(SITE_USER, bob)]).await;
+    east.node.change_identities(vec![east.new_key("ann", bob)]).await;
+    east.control.promote(false).await.unwrap();
+    assert_eq!(Vec::from_iter(west.link().await.skipped_keys), [bob.0]);
+    assert_eq!(west.as_user("GET", "/").await, 200);
+}
+
+#[tokio::test]
 async fn an_object_waits_for_the_settings_that_preceded_it() {
     let (east, west) = paired().await;
     east.node.change_identities(vec![IdentityChange::Key(USER_KEY.to_owned(), None)]).await;

@@ -39,6 +39,7 @@ use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::site::{SiteChange, SiteLink};
+use parking_lot::Mutex;
 
 pub use self::check::{SiteCheckDepth, SiteCheckJob, SiteCheckReport, is_known_ready};
 pub use self::demote::SiteDemotion;
@@ -46,6 +47,7 @@ pub use self::error::SiteError;
 pub use self::job::SiteJob;
 pub use self::promote::{SitePromotion, SitePromotionFacts};
 pub use self::rejoin::keep_name;
+use self::send::SentSnapshot;
 pub use self::server::ServedCall;
 pub use self::start::{ScopeChange, ScopeOutcome, SiteStart};
 pub use self::status::{MemberStatus, SiteStatus, status};
@@ -58,12 +60,13 @@ pub struct SiteReplicator {
     seal: Arc<Seal>,
     /// The root access key ID, which owns buckets and objects, and so must be the same at both sites.
     root_key: String,
+    sent: Arc<Mutex<Option<SentSnapshot>>>,
 }
 
 impl SiteReplicator {
     /// `seal` is the key with which this cluster encrypts secret keys.
     pub fn new(replicator: Replicator, seal: Seal, root_key: String) -> Self {
-        Self { replicator, seal: Arc::new(seal), root_key }
+        Self { replicator, seal: Arc::new(seal), root_key, sent: Arc::default() }
     }
 
     fn router(&self) -> &Router {

@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::check::SiteSurvey;
-use super::secrets::PlainSnapshot;
+use super::secrets::{PlainChanges, PlainSnapshot};
 use crate::replication::protocol::validate::TIME_MAX_MS;
 
 const MAGIC: &[u8] = b"HFS";
@@ -56,6 +56,8 @@ pub enum SiteCall {
     Survey,
     /// These held buckets have every write before these times, in Unix milliseconds.
     Release(BTreeMap<BucketName, u64>),
+    /// Like [`Adopt`](Self::Adopt), for a standby that has the snapshot on which the changes are based.
+    AdoptChanges(Box<PlainChanges>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -82,6 +84,8 @@ pub enum SiteAnswer {
     Rehearsed(Vec<String>),
     Snapshot(Box<PlainSnapshot>),
     Surveyed(SiteSurvey),
+    /// The standby has not taken the changes, and needs the whole snapshot.
+    NeedsSnapshot,
 }
 
 /// The reason why a message is not used.
@@ -125,6 +129,7 @@ impl SiteRequest {
             SiteCall::Probe | SiteCall::Rehearse | SiteCall::Survey | SiteCall::Release(_) => Ok(()),
             SiteCall::Heartbeat { version, read_ms } => in_range(version.era, *read_ms),
             SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
+            SiteCall::AdoptChanges(changes) => validate_snapshot(&changes.bare, self.from),
             SiteCall::Grant(era) => in_range(*era, 0),
             SiteCall::Pull(report) if report.cluster != self.from => Err(InvalidSiteMessage::Sender),
             SiteCall::Pull(report) => in_range(report.era, 0),

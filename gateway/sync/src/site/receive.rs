@@ -3,7 +3,7 @@
 use holdfast_wire::site::{AdoptionPlan, SiteAdoption, SiteChange, SiteLink, SiteRefusal, SiteSettings};
 
 use super::protocol::SiteAnswer;
-use super::secrets::PlainSnapshot;
+use super::secrets::{PlainChanges, PlainSnapshot};
 use super::{SiteError, SiteReplicator, conflicts, grants};
 
 /// How often an adoption is planned again because another change has come first.
@@ -28,6 +28,21 @@ impl SiteReplicator {
         match adopted.await {
             Ok(_) => Ok(SiteAnswer::Adopted(self.router().site_settings().await?.standbys())),
             Err(SiteError::Refused(SiteRefusal::Outdated)) => Ok(SiteAnswer::Outdated),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Makes one attempt. Whatever is in the way, the whole snapshot is the remedy.
+    pub(super) async fn adopt_changes(&self, changes: &PlainChanges) -> Result<SiteAnswer, SiteError> {
+        let own = self.router().site_settings().await?;
+        let sealed = changes.seal(&self.seal, &*self.replicator.seams().random, &own.identities);
+        let Some(mut adoption) = sealed.and_then(|sealed| own.plan_changes(&changes.bare, changes.base, sealed)) else {
+            return Ok(SiteAnswer::NeedsSnapshot);
+        };
+        grants::erase(&own, &mut adoption);
+        match self.transition(SiteChange::Adopt(Box::new(adoption))).await {
+            Ok(_) => Ok(SiteAnswer::Adopted(self.router().site_settings().await?.standbys())),
+            Err(SiteError::Refused(_)) => Ok(SiteAnswer::NeedsSnapshot),
             Err(error) => Err(error),
         }
     }

@@ -5,11 +5,11 @@ use std::fmt;
 
 use holdfast_gateway_iam::records;
 use holdfast_wire::encryption::secrets::Seal;
-use holdfast_wire::identity::Identities;
+use holdfast_wire::identity::{Identities, IdentityChange, IdentityEdit};
 use holdfast_wire::seam::Random;
-use holdfast_wire::site::SiteSnapshot;
+use holdfast_wire::site::{SettingsVersion, SiteSnapshot};
 use serde::{Deserialize, Serialize};
-use zeroize::Zeroize;
+use zeroize::{Zeroize, Zeroizing};
 
 /// A snapshot whose secret keys are not encrypted. It is never printed. A key that does not work at the primary,
 /// because its secret cannot be decrypted, has an empty one.
@@ -26,17 +26,61 @@ impl PlainSnapshot {
     /// so that it is no difference, and the console sessions that depend on those bytes go on.
     pub fn seal(&self, seal: &Seal, random: &dyn Random, own: &Identities) -> SiteSnapshot {
         let mut snapshot = self.0.clone();
-        convert(&mut snapshot.identities, |id, context, plain| match own.keys.get(id) {
-            _ if plain.is_empty() => Vec::new(),
-            Some(stored) if seal.open(context, &stored.sealed).is_ok_and(|had| had == plain) => stored.sealed.clone(),
-            _ => seal.seal(random, context, plain),
-        });
+        convert(&mut snapshot.identities, |id, context, plain| stored_form(seal, random, own, id, context, plain));
         snapshot
     }
 
     /// For everything but the secrets.
     pub fn view(&self) -> &SiteSnapshot {
         &self.0
+    }
+}
+
+/// Like a [`PlainSnapshot`], with only the changes to the identities since the version `base`.
+#[derive(Serialize, Deserialize)]
+pub struct PlainChanges {
+    pub base: SettingsVersion,
+    /// Everything but the identities.
+    pub bare: SiteSnapshot,
+    edits: Vec<IdentityEdit>,
+}
+
+impl PlainChanges {
+    /// `before` are the primary's identities at `base`, and `after` those that belong to `bare`.
+    pub fn open(base: SettingsVersion, bare: SiteSnapshot, [before, after]: [&Identities; 2], seal: &Seal) -> Self {
+        let mut changes = bare.scope.shared_changes(before, after);
+        for (id, secret) in changes.iter_mut().filter_map(secret_of) {
+            *secret = seal.open(&records::context_of(after, id), secret).unwrap_or_default();
+        }
+        Self { base, bare, edits: before.shorten(changes) }
+    }
+
+    /// Like [`PlainSnapshot::seal`]. Returns `None` if the changes do not apply to `own`.
+    pub fn seal(&self, seal: &Seal, random: &dyn Random, own: &Identities) -> Option<Vec<IdentityChange>> {
+        let mut changes = own.expand(self.edits.clone());
+        let secrets = changes.iter_mut().filter_map(secret_of);
+        let secrets: Vec<_> = secrets.map(|(_, secret)| Zeroizing::new(std::mem::take(secret))).collect();
+        let after = own.change(changes.clone()).ok()?;
+        for ((id, secret), plain) in changes.iter_mut().filter_map(secret_of).zip(secrets) {
+            *secret = stored_form(seal, random, own, id, &records::context_of(&after, id), &plain);
+        }
+        Some(changes)
+    }
+}
+
+fn secret_of(change: &mut IdentityChange) -> Option<(&str, &mut Vec<u8>)> {
+    match change {
+        IdentityChange::Key(id, Some(key)) => Some((id.as_str(), &mut key.sealed)),
+        _ => None,
+    }
+}
+
+/// The bytes that the cluster with the identities `own` stores for a secret.
+fn stored_form(seal: &Seal, random: &dyn Random, own: &Identities, id: &str, context: &[u8], plain: &[u8]) -> Vec<u8> {
+    match own.keys.get(id) {
+        _ if plain.is_empty() => Vec::new(),
+        Some(stored) if seal.open(context, &stored.sealed).is_ok_and(|had| had == plain) => stored.sealed.clone(),
+        _ => seal.seal(random, context, plain),
     }
 }
 
@@ -59,6 +103,22 @@ impl fmt::Debug for PlainSnapshot {
 impl Drop for PlainSnapshot {
     fn drop(&mut self) {
         self.0.identities.keys.update_secrets(|_, secret| secret.zeroize());
+    }
+}
+
+impl fmt::Debug for PlainChanges {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PlainChanges({} to {})", self.base, self.bare.version)
+    }
+}
+
+impl Drop for PlainChanges {
+    fn drop(&mut self) {
+        for edit in &mut self.edits {
+            if let IdentityEdit::Whole(IdentityChange::Key(_, Some(key))) = edit {
+                key.sealed.zeroize();
+            }
+        }
     }
 }
 

@@ -39,7 +39,7 @@ impl SiteReplicator {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse | SiteCall::Survey => None,
             SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
-            SiteCall::Adopt(_) => Some("adopt"),
+            SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => Some("adopt"),
             SiteCall::Grant(_) => Some("grant"),
             SiteCall::Pull(_) => Some("pull"),
         };
@@ -78,12 +78,13 @@ impl SiteReplicator {
             }
             SiteCall::Preview(snapshot) => return self.preview(&snapshot, &root_key).await,
             SiteCall::Adopt(snapshot) => return self.adopt(&snapshot, &root_key).await,
+            SiteCall::AdoptChanges(changes) => return self.adopt_changes(&changes).await,
             SiteCall::Rehearse | SiteCall::Survey if link.partner != Some(from) => {
                 return Err(SiteRefusal::OtherPartner.into());
             }
             SiteCall::Rehearse => return Ok(SiteAnswer::Rehearsed(self.rehearse_site(link, &root_key).await)),
             SiteCall::Survey => return Ok(SiteAnswer::Surveyed(self.survey().await)),
-            SiteCall::Pull(report) => return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?.1))),
+            SiteCall::Pull(report) => return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?))),
         };
         self.transition(change).await.map(|_| SiteAnswer::Done)
     }
