@@ -13,8 +13,8 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{blobs, erasure, events, kms, meter, peers, rebuild, replication, scale, used};
-use holdfast_tests::cluster::{Cluster, Options};
+use holdfast_tests::bench::{blobs, erasure, events, identities, kms, meter, peers, rebuild, replication, scale, used};
+use holdfast_tests::cluster::{Cluster, Options, binary};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
@@ -42,7 +42,7 @@ struct Arguments {
     seconds: f64,
     /// Only cases whose name contains one of these (`put-4KiB`, `get`, `-32`; for `events`: `cpu`, `latency`,
     /// `backlog`; for `replication`: `lag`, `distant`, `large`, `switch`; for `erasure`: `disk`, `get`, `down`, `put`,
-    /// `latency`, `refill`; for `scale`: `blobs` or a row's name; for `rebuild`: `6`, `12`, `24`; for `peers`
+    /// `latency`, `refill`; for `scale`: `blobs` or a row's name; for `rebuild`: `6`, `12`, `24`; for `identities`: `cluster`, `sites`; for `peers`
     /// also `prefixes`, `parts`, `aws-up`, `aws-down`).
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -70,7 +70,7 @@ struct Arguments {
     /// Skip measuring the machine's baseline speeds.
     #[arg(long)]
     no_floors: bool,
-    /// Compare with another `holdfast` binary, alternating between the two for each case.
+    /// Compare with another `holdfast` binary, alternating between the two for each case. `identities` measures it instead.
     #[arg(long)]
     against: Option<PathBuf>,
     /// The stores that `peers` compares with, if they are installed.
@@ -111,6 +111,8 @@ enum Figure {
     Erasure,
     /// Measure the CPU time and latency of bucket notifications, and how fast a backlog drains.
     Events,
+    /// Compare the cost of a change of the identities, and of a request, between 100 and 10,000 users.
+    Identities,
     /// Compare the CPU time of SSE-KMS with that of SSE-S3. Requires `vault` in PATH.
     Kms,
     /// Compare CPU time, throughput and memory with MinIO, SeaweedFS, Garage and Ceph. With `PLOT=FILE`, plot them.
@@ -244,6 +246,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 events::backlog(&options, arguments.backlog).await?;
             }
             return Ok(());
+        }
+        Some(Figure::Identities) => {
+            let measured = arguments.against.clone().map_or_else(binary::find, Ok)?;
+            return identities::table(&measured, &options, arguments.turns, asked).await;
         }
         Some(Figure::Kms) => return kms::table(&options, span, arguments.turns).await,
         Some(Figure::Peers) => {

@@ -4,6 +4,7 @@
 //! east ──▶ west.relay ──▶ west's gateways        east's gateways ◀── east.relay ◀── west
 //! ```
 
+use std::path::Path;
 use std::time::Duration;
 
 use http::Method;
@@ -51,6 +52,12 @@ impl Sites {
         Ok(Self { east, west })
     }
 
+    /// Like [`start_empty`](Self::start_empty), with another binary.
+    pub async fn start_of(binary: &Path, east: Options, west: Options) -> Result<Self, Failure> {
+        let east = Site::of("east", Cluster::start_of(binary.to_owned(), east).await?).await?;
+        Ok(Self { east, west: Site::of("west", Cluster::start_of(binary.to_owned(), west).await?).await? })
+    }
+
     /// Adds each site as a remote of the other. `buckets` is east's `--for` list; west gets its mirror image.
     pub async fn connect(&self, buckets: &str) -> Result<(), Failure> {
         let mirror = |entry: &str| entry.rsplit('=').collect::<Vec<_>>().join("=");
@@ -88,7 +95,10 @@ impl Sites {
 impl Site {
     /// Starts an empty cluster.
     pub async fn start(name: &'static str, options: Options) -> Result<Self, Failure> {
-        let cluster = Cluster::start_with(options).await?;
+        Self::of(name, Cluster::start_with(options).await?).await
+    }
+
+    async fn of(name: &'static str, cluster: Cluster) -> Result<Self, Failure> {
         let relay = Relay::start(cluster.gateways()).await?;
         Ok(Self { name, relay, partner_keys: cluster.keys().clone(), cluster })
     }

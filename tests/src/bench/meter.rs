@@ -49,6 +49,21 @@ pub fn device_written(dir: &Path) -> Option<u64> {
     Some(stat.split_whitespace().nth(6)?.parse::<u64>().ok()? * 512)
 }
 
+/// Bytes that a process has passed to `write` and its variants, which it also uses for some sockets.
+pub fn written(pid: u32) -> io::Result<u64> {
+    let counters = std::fs::read_to_string(format!("/proc/{pid}/io"))?;
+    let written = counters.lines().find_map(|line| line.strip_prefix("wchar:")?.trim().parse().ok());
+    written.ok_or_else(|| io::Error::other("the kernel does not count the bytes that a process writes"))
+}
+
+/// Bytes that all processes of this network namespace have sent over loopback.
+pub fn loopback_sent() -> io::Result<u64> {
+    let interfaces = std::fs::read_to_string("/proc/net/dev")?;
+    let counters = interfaces.lines().find_map(|line| line.trim_start().strip_prefix("lo:"));
+    let sent = counters.and_then(|counters| counters.split_whitespace().nth(8)?.parse().ok());
+    sent.ok_or_else(|| io::Error::other("there is no loopback interface"))
+}
+
 /// Resets [`Usage::peak_rss`].
 pub fn reset_peak(pid: u32) -> io::Result<()> {
     std::fs::write(format!("/proc/{pid}/clear_refs"), "5")

@@ -1,6 +1,6 @@
 //! The benchmarks. [`load`] generates requests for a [`subject`], [`meter`] measures its processes and [`report`]
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
-//! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`]), caches ([`cache`]),
+//! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`], [`identities`]), caches ([`cache`]),
 //! notifications ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
 //! [`rebuild`] compares clusters of several sizes that have lost a disk.
 
@@ -10,6 +10,7 @@ pub mod compare;
 pub mod erasure;
 pub mod events;
 pub mod floor;
+pub mod identities;
 pub mod kms;
 pub mod least;
 pub mod load;

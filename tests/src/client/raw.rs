@@ -173,6 +173,13 @@ impl Raw {
         self
     }
 
+    /// Signs the next requests with another key, on the same connection.
+    pub fn sign_as(&mut self, keys: Keys) {
+        let region = self.signer.region;
+        self.signer = Signer::new(keys);
+        self.signer.region = region;
+    }
+
     /// Drops the connection and switches to another gateway.
     pub fn turn_to(&mut self, authority: impl Into<String>) {
         self.authority = authority.into();

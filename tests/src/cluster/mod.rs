@@ -321,8 +321,13 @@ impl Cluster {
     }
 
     async fn admin(&self, through: usize, path: &str, body: String) -> Result<(), ClusterError> {
+        self.request(through, Method::POST, path, body).await
+    }
+
+    /// Sends a request that must succeed to the admin API of node `through`.
+    pub async fn request(&self, through: usize, method: Method, path: &str, body: String) -> Result<(), ClusterError> {
         let admin = self.nodes[through].at(self.nodes[through].ports.admin);
-        let (status, body) = plain::request(Method::POST, &admin, path, Some(TOKEN), body).await?;
+        let (status, body) = plain::request(method, &admin, path, Some(TOKEN), body).await?;
         match status.is_success() {
             true => Ok(()),
             false => Err(ClusterError::Refused { status: status.as_u16(), body }),
