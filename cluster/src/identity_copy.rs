@@ -79,3 +79,39 @@ impl IdentityCopy {
         Some(updated)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    fn identities(version: u64, policies: &[&str]) -> Identities {
+        let policies = policies.iter().map(|name| (name.to_string(), String::new())).collect();
+        Identities { version, policies, ..Identities::default() }
+    }
+
+    /// Reads from a root group that takes every copy but the empty one for `assumed`. Returns the number of requests.
+    async fn read(copy: &IdentityCopy, current: &Identities, assumed: &Identities) -> u32 {
+        let requests = Cell::new(0);
+        let ask = |request: RootRequest| {
+            let RootRequest::Identities { copy: TrailingField(Some(stamp)), .. } = request else { unreachable!() };
+            requests.set(requests.get() + 1);
+            let update = current.update_from(Some(assumed).filter(|_| stamp.version > 0));
+            std::future::ready(Ok::<_, ()>(Response::IdentityUpdate(Box::new(update), None)))
+        };
+        assert_eq!(copy.read(0, ask).await.unwrap().unwrap().identities.as_ref(), Some(current));
+        requests.get()
+    }
+
+    #[tokio::test]
+    async fn the_copy_follows_the_root_group_even_if_it_goes_back_or_its_update_does_not_fit() {
+        let (copy, first, second) = (IdentityCopy::default(), identities(5, &["a"]), identities(9, &["a", "b"]));
+        assert_eq!(read(&copy, &first, &first).await, 1);
+        assert_eq!(read(&copy, &second, &first).await, 1);
+        for other in [identities(9, &["a"]), identities(3, &["c"])] {
+            assert_eq!(read(&copy, &other, &other).await, 2);
+            assert_eq!(read(&copy, &other, &other).await, 1);
+        }
+    }
+}

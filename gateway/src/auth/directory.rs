@@ -263,3 +263,6 @@ fn resolved<Stored, T>(
     results.write().insert(name.to_owned(), result.clone());
     result
 }
+
+#[cfg(test)]
+mod tests;

@@ -15,6 +15,7 @@ mod feed;
 mod formats;
 mod golden;
 mod hostile;
+mod identities;
 mod lifecycle;
 mod listing;
 mod locks;

@@ -29,6 +29,7 @@ mod haproxy;
 mod hosts;
 mod iam;
 mod identities;
+mod identity_rows;
 mod images;
 mod import;
 mod kms_access;

@@ -21,7 +21,7 @@ use crate::file;
 
 impl Cluster {
     /// A gateway of the given protocol version, which follows every node's heartbeats until it is dropped.
-    async fn gateway_speaking(&self, version: u8) -> JoinSet<()> {
+    pub(super) async fn gateway_speaking(&self, version: u8) -> JoinSet<()> {
         let seams = Seams { net: self.net.host("gateway"), ..Seams::real() };
         let client = Client::new(seams, self.config.secret.clone().speaking(version));
         let mut gateway = JoinSet::new();
@@ -34,7 +34,7 @@ impl Cluster {
         gateway
     }
 
-    async fn until_all_have_format(&self, format: u8) {
+    pub(super) async fn until_all_have_format(&self, format: u8) {
         let stored = |disk: &SimulatedFiles| file::read(&disk.process(), "/data/format".as_ref()).unwrap();
         let all = || self.disks.iter().all(|disk| stored(disk).as_deref() == Some(format!("{format}\n").as_bytes()));
         self.until(&format!("every directory has format {format}"), all).await;

@@ -15,6 +15,7 @@ mod handing_over;
 mod handover;
 mod hazards;
 mod healing;
+mod identities;
 mod joining;
 mod leaving;
 mod life;

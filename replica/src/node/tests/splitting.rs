@@ -97,7 +97,7 @@ impl Cluster {
     }
 
     /// That of a gateway which has just started.
-    fn router(&self) -> Router {
+    pub(super) fn router(&self) -> Router {
         let seams = Seams { net: self.net.host("gateway"), ..Seams::real() };
         let client = Client::new(seams.clone(), self.config.secret.clone());
         Router::new(
