@@ -17,6 +17,7 @@ import subprocess
 import sys
 
 import chart
+import claims
 import containers
 import features
 import jsonschema
@@ -537,6 +538,7 @@ def main():
     bootstraps()
     tested()
     chart.check()
+    claims.check(check)
     features.check()
     upgrades.check()
     provision.check()

@@ -12,7 +12,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "front"))
 
 from api import CLAIMS, RECORDS, Refusal
 from botocore.exceptions import ClientError
-from server import policy
+from server import free_ports, policy
 from stage import Stage, until
 
 BINARY = sys.argv.pop(1)
@@ -260,6 +260,15 @@ class Running(Case):
         api.patch(claim, {"metadata": {"annotations": {"rotated": "2"}}})
         self.assertNotEqual(stage.key(claim), key)
         stage.client(stage.key(claim)).put_object(Bucket=bucket, Key="x")
+
+    def test_a_standby_keeps_claims_waiting_until_it_takes_changes(self):
+        partner, secret = f"http://127.0.0.1:{free_ports(1)[0]}", stage.server.path / "site.secret"
+        stage.server.run("site", "accept", "east", "--endpoint", partner, "--secret-file", secret)
+        claim = stage.claim("team/standby", "retain", bucketName="standby")
+        stage.event(claim, "SiteIsStandby")
+        self.assertEqual((stage.phase(claim), api.get(claim)["metadata"].get("finalizers")), ("Pending", None))
+        stage.server.run("site", "stop", "--force", "--yes")
+        stage.bound(claim)
 
     def test_a_restart_waits_for_the_api_and_leaves_bound_claims_alone(self):
         stage.bound(stage.claim("idle/first", "retain", bucketName="idle-first"))

@@ -10,6 +10,7 @@ import time
 import traceback
 
 import checks
+import claims
 import installs
 import operations
 import overlays
@@ -33,6 +34,7 @@ PARTS = {
     "machine": [installs.servers, recovery.dead_machine],
     "backup": [installs.servers, installs.second_release, recovery.backup, recovery.restore],
     "certificates": [installs.own_certificates, checks.helm_test, checks.peer_mtls],
+    "claims": [installs.servers, claims.enable, claims.two_namespaces, claims.disable],
     "remotes": [sites.remotes],
     "sites": [sites.site_pair],
     **{f"overlay-{name}": [overlays.step(name)] for name in overlays.names()},

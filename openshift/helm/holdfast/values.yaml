@@ -98,6 +98,20 @@ provision:
   # AWS_ENDPOINT_URL in the generated Secrets. Default: the Service.
   endpoint: ""
 
+# Serves ObjectBucketClaims, as Rook and OpenShift Data Foundation do (docs/bucket-claims.md). Enabling it needs a cluster
+# administrator, and adds port 443 (or 80, without TLS in the pods) to the Service.
+claims:
+  enabled: false
+  # Each has a `name`, and optionally reclaimPolicy (default: Retain), maxSize, maxObjects, versioning, namespaces and
+  # bucketName. Default: holdfast, rook-ceph-bucket and openshift-storage.noobaa.io, except those that exist.
+  storageClasses: []
+  # The namespaces in which the provisioner may create Secrets. They must exist. Default: all.
+  namespaces: []
+  # Create the two CRDs if they are missing. They are never deleted. `helm template` cannot see whether they exist.
+  installCrds: true
+  # The ports of the Kubernetes API server, to which the NetworkPolicy allows egress.
+  apiPorts: [443, 6443, 8443]
+
 # Replicas learn their zone automatically from Kubernetes 1.35 on. These values are for older versions. A replica on an
 # unlisted node counts as a zone of its own. Changing the list restarts the replicas.
 zones:

@@ -61,6 +61,9 @@ spec:
     app.kubernetes.io/component: {{ $s3 }}
   ports:
     - {name: s3, port: 9000, targetPort: s3, protocol: TCP{{ if and $external $service.nodePort }}, nodePort: {{ $service.nodePort }}{{ end }}}
+    {{- if (.Values.claims).enabled }}
+    - {name: s3-claims, port: {{ include "holdfast.bucketPort" . }}, targetPort: s3, protocol: TCP}
+    {{- end }}
     {{- if .Values.console.host }}
     - {name: console, port: 9004, targetPort: console, protocol: TCP}
     {{- end }}

@@ -1,0 +1,63 @@
+"""The chart's values for bucket claims, which alone may create objects outside the release's namespace."""
+
+import shutil
+
+import yaml
+from chart import KUBERNETES, OPENSHIFT, must, render
+
+ON = {"claims": {"enabled": True}}
+OUTSIDE = {"ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition", "RoleBinding", "StorageClass"}
+CRDS = ["objectbucketclaims.objectbucket.io", "objectbuckets.objectbucket.io"]
+OURS = {"metadata": {"annotations": {"meta.helm.sh/release-name": "shop", "meta.helm.sh/release-namespace": "default"}}}
+THEIRS = {"metadata": {"annotations": {"meta.helm.sh/release-name": "rook"}}}
+
+
+def named(made, kind):
+    return {name: one for (found, name), one in made.items() if found == kind}
+
+
+def workload(check_form):
+    for apis, port in (OPENSHIFT, 443), (KUBERNETES, 80):
+        made = render(ON | {"monitoring": {"enabled": True}, "encryption": {"secretName": "keys"}}, apis)
+        pod = made["Deployment", "shop-claims"]["spec"]["template"]["spec"]
+        ports = {entry["port"]: entry["targetPort"] for entry in made["Service", "shop"]["spec"]["ports"]}
+        must(f"--bucket-port={port}" in pod["containers"][0]["args"] and ports[port] == ports[9000], f"serve claims on port {port}")
+        must("root-secret-key" not in str(pod) and "encryption" not in str(pod), "give the provisioner no root key and no master key")
+        must(pod["serviceAccountName"] == "shop-claims" and "shop-claims" not in str(made["StatefulSet", "shop"]), "give only the provisioner its rights")
+        if apis is OPENSHIFT:
+            check_form("claims", yaml.safe_dump_all(one for (kind, _), one in made.items() if kind not in {*OUTSIDE, "Pod"}))
+    rules = [rule for role in named(made, "ClusterRole").values() for rule in role["rules"]]
+    must([rule["verbs"] for rule in rules if "secrets" in rule["resources"]] == [["create"]], "let the provisioner only create Secrets")
+    must(not any("*" in str(rule) for rule in rules), "grant nothing by wildcard")
+
+
+def definitions():
+    made = render(ON, KUBERNETES, {})
+    crds, classes = named(made, "CustomResourceDefinition"), named(made, "StorageClass")
+    must([name for name, crd in crds.items() if crd["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"] == CRDS, "keep the CRDs")
+    must([one["reclaimPolicy"] for one in classes.values()] == ["Retain"] * 3, "retain buckets by default")
+    made = render(ON, KUBERNETES, {f"CustomResourceDefinition/{CRDS[0]}": THEIRS, f"CustomResourceDefinition/{CRDS[1]}": OURS,
+                                   "StorageClass/rook-ceph-bucket": THEIRS, "StorageClass/holdfast": OURS})
+    must(list(named(made, "CustomResourceDefinition")) == CRDS[1:], "leave the CRDs of others alone")
+    must(set(named(made, "StorageClass")) == {"holdfast", "openshift-storage.noobaa.io"} and "alone: rook-ceph-bucket" in made.notes, "skip a class that exists")
+    known = [*KUBERNETES, "objectbucket.io/v1alpha1/ObjectBucketClaim", "objectbucket.io/v1alpha1/ObjectBucket"]
+    must(not named(render(ON, known), "CustomResourceDefinition"), "leave existing CRDs alone under Argo CD")
+
+
+def choices():
+    classes = [{"name": "scratch", "reclaimPolicy": "Delete", "maxObjects": 10**9, "versioning": True, "namespaces": ["a", "b"]}]
+    made = render({"claims": {"enabled": True, "installCrds": False, "namespaces": ["a"], "storageClasses": classes}})
+    found = [(name, one["reclaimPolicy"], one["parameters"]) for name, one in named(made, "StorageClass").items()]
+    must(found == [("scratch", "Delete", {"maxObjects": "1000000000", "versioning": "true", "namespaces": "a,b"})], "write parameters as text")
+    must([one["metadata"]["namespace"] for one in named(made, "RoleBinding").values()] == ["a"], "bind its role in the listed namespaces")
+    must(list(named(made, "ClusterRoleBinding")) == ["holdfast:default:shop:provisioner"], "create Secrets in no other namespace")
+    must(not named(made, "CustomResourceDefinition"), "install no CRD on request")
+    must("namespaces" in render({"claims": {"storageClasses": [{"name": "open", "bucketName": "payroll"}]}}), "refuse to open a bucket to all namespaces")
+
+
+def check(check_form):
+    """`check_form` applies the rules of all forms to rendered objects."""
+    if shutil.which("helm"):
+        workload(check_form)
+        definitions()
+        choices()
