@@ -18,6 +18,7 @@ mod host;
 mod http;
 mod iam;
 mod import;
+mod ldap_client;
 mod master_keys;
 mod mc;
 mod minio;

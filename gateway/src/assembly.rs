@@ -13,12 +13,13 @@ use crate::auth::directory::KEYS;
 use crate::auth::superseded::CheckedSource;
 use crate::auth::{IdentitySource, Keyring};
 use crate::http::{Gateway, GatewayConfig, GatewayError, Readiness};
+use crate::ldap::{LdapService, LdapSettings};
 use crate::metrics::GatewayMetrics;
 use crate::s3::{S3Config, S3Service};
 
 /// Everything in which one gateway may differ from another.
 pub struct GatewaySettings {
-    /// The S3 listener. Its keyring is replaced by the one that [`assemble`] builds.
+    /// The S3 listener. Its keyring and its LDAP service are replaced by those that [`assemble`] builds.
     pub listener: GatewayConfig,
     pub s3: S3Config,
     /// The cluster secret, which decrypts the secret keys of identities and remotes.
@@ -27,6 +28,7 @@ pub struct GatewaySettings {
     pub session_secret: Option<ClusterSecret>,
     /// The source of users and roles, which is polled. With `None` only the root key exists.
     pub identities: Option<Arc<dyn IdentitySource>>,
+    pub ldap: Option<LdapSettings>,
     /// The networks and limits for connections to remotes.
     pub remotes: Arc<RemoteShared>,
     pub cache: Option<Arc<BodyCache>>,
@@ -45,6 +47,7 @@ impl GatewaySettings {
             secret: ClusterSecret::new(""),
             session_secret: None,
             identities: None,
+            ldap: None,
             remotes: Arc::new(remotes),
             cache: None,
             readiness: Arc::new(|| Ok(())),
@@ -57,6 +60,8 @@ pub struct AssembledGateway {
     pub server: Gateway,
     pub service: S3Service,
     pub keyring: Arc<Keyring>,
+    /// Its worker is not started.
+    pub ldap: Option<Arc<LdapService>>,
     pub remotes: Arc<RemoteRegistry>,
     pub metrics: Arc<GatewayMetrics>,
 }
@@ -67,9 +72,10 @@ pub async fn assemble(
     router: Router,
     seams: Seams,
 ) -> Result<AssembledGateway, GatewayError> {
-    let GatewaySettings { listener, s3, secret, session_secret, identities, remotes, cache, readiness } = settings;
+    let GatewaySettings { listener, s3, secret, session_secret, identities, ldap, remotes, cache, readiness } =
+        settings;
     let remotes = Arc::new(RemoteRegistry::new(Arc::new(router.clone()), &secret, remotes));
-    let service = S3Service::new(router, seams.random.clone(), s3).with_key_seal(Seal::new(&secret, KEYS));
+    let service = S3Service::new(router.clone(), seams.random.clone(), s3).with_key_seal(Seal::new(&secret, KEYS));
     let service = service.with_remotes(remotes.clone(), &seams).with_cache(cache);
     let identities: Option<Arc<dyn IdentitySource>> = match (identities, service.site_replicator()) {
         (Some(source), Some(site)) => Some(Arc::new(CheckedSource::new(source, site))),
@@ -81,8 +87,9 @@ pub async fn assemble(
     }
     let keyring = Arc::new(keyring);
     let metrics = Arc::new(GatewayMetrics::default());
-    let listener = GatewayConfig { keyring: Some(keyring.clone()), ..listener };
+    let ldap = ldap.map(|it| Arc::new(LdapService::new(it, keyring.clone(), Arc::new(router), listener.audit.clone())));
+    let listener = GatewayConfig { keyring: Some(keyring.clone()), ldap: ldap.clone(), ..listener };
     let buckets = Arc::new(service.clone());
     let server = Gateway::start(listener, seams, service.clone(), Some(buckets), readiness, metrics.clone()).await?;
-    Ok(AssembledGateway { server, service, keyring, remotes, metrics })
+    Ok(AssembledGateway { server, service, keyring, ldap, remotes, metrics })
 }

@@ -17,7 +17,7 @@ use crate::call::CallNotes;
 pub struct AuditRecord<'a> {
     /// Unix milliseconds.
     pub time_ms: u64,
-    /// `s3`, `iam`, `admin` or `console`.
+    /// `s3`, `iam`, `admin`, `console` or `ldap`.
     pub interface: &'static str,
     /// The caller's ARN, as far as it is known.
     pub who: &'a str,

@@ -21,6 +21,7 @@ pub mod front;
 pub mod guard;
 pub mod http;
 pub mod iam;
+pub mod ldap;
 pub mod metrics;
 pub mod minio;
 pub mod query_api;

@@ -2092,6 +2092,13 @@ spec:
           annotations:
             summary: 'The gateway {{ $labels.instance }} cannot use the KMS, so requests that need its keys fail.'
             runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastkmsunavailable
+        - alert: HoldfastLdapSyncFailing
+          expr: max without (instance, pod) (holdfast_ldap_sync_up) == 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: 'LDAP synchronization is failing, so people who have left may keep their access, and others will lose it.'
+            runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastldapsyncfailing
         - alert: HoldfastMigrationStalled
           expr: max by (bucket) (holdfast_migration_waiting) > 0
           for: 30m

@@ -2105,6 +2105,15 @@ spec:
       for: 2m
       labels:
         severity: critical
+    - alert: HoldfastLdapSyncFailing
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastldapsyncfailing
+        summary: LDAP synchronization is failing, so people who have left may keep
+          their access, and others will lose it.
+      expr: max without (instance, pod) (holdfast_ldap_sync_up) == 0
+      for: 15m
+      labels:
+        severity: warning
     - alert: HoldfastMigrationStalled
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastmigrationstalled

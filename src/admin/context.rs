@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway::auth::directory::KEYS;
+use holdfast_gateway::ldap::LdapService;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::records;
@@ -45,6 +46,8 @@ pub struct Admin {
     pub remote_access: Option<RemoteAccess>,
     /// The metrics and request trace of this process's gateway, if it has one.
     pub gateway: Option<Arc<GatewayMetrics>>,
+    /// The LDAP directory of this process's gateway, if it has one.
+    pub ldap: Option<Arc<LdapService>>,
     /// Starts, stops and switches the replication of buckets.
     pub replicator: Option<Replicator>,
     /// The master keys of this process's gateway, if it has any.
@@ -82,6 +85,7 @@ impl Admin {
             region: "us-east-1".into(),
             remote_access: None,
             gateway: None,
+            ldap: None,
             replicator: None,
             keys: None,
             ring_keys: Vec::new(),

@@ -1,6 +1,16 @@
 //! A configuration key, and the commands that accept it.
 
-pub use super::table::KEYS;
+use super::ldap_table::LDAP_KEYS;
+use super::table::GENERAL_KEYS;
+
+/// All keys. Flags, environment variables, the keys of `holdfast.toml` and `docs/configuration.md` all come from them.
+pub const KEYS: &[ConfigKey] = &{
+    let mut all = [GENERAL_KEYS[0]; GENERAL_KEYS.len() + LDAP_KEYS.len()];
+    let (general, ldap) = all.split_at_mut(GENERAL_KEYS.len());
+    general.copy_from_slice(GENERAL_KEYS);
+    ldap.copy_from_slice(LDAP_KEYS);
+    all
+};
 
 /// Which command a key is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +57,7 @@ impl CommandRole {
 }
 
 /// One configuration key.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct ConfigKey {
     /// The flag name, without the leading dashes.
     pub name: &'static str,

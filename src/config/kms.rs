@@ -7,7 +7,7 @@ use holdfast_gateway_store::encryption::kms::{KmsAuth, KmsConfig};
 
 use super::console::is_local;
 use super::key::KEYS;
-use super::{ConfigError, ConfigReader, WebAddress, layer, required};
+use super::{ConfigError, ConfigReader, WebAddress, required};
 
 /// Where Kubernetes mounts the token of a pod's service account.
 const SERVICE_ACCOUNT_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
@@ -19,7 +19,7 @@ pub(super) fn config(from: &ConfigReader<'_>) -> Result<Option<KmsConfig>, Confi
     let Some((name, found)) = from.set("kms-url") else {
         // Otherwise the key ring would serve the requests that the operator meant for the KMS.
         let mut dependents = KEYS.iter().filter(|key| key.name.starts_with("kms-"));
-        return dependents.try_for_each(|key| needs(from, key.name, &["kms-url"])).map(|()| None);
+        return dependents.try_for_each(|key| from.needs(key.name, &["kms-url"])).map(|()| None);
     };
     let is_usable = |url: &WebAddress| url.path == "/" && (url.is_secure() || is_local(url.host()));
     let Some(url) = WebAddress::parse(found).filter(is_usable) else {
@@ -47,10 +47,10 @@ fn auth(from: &ConfigReader<'_>) -> Result<KmsAuth, ConfigError> {
     if let (Some((one, _)), Some((other, _))) = (methods.next(), methods.next()) {
         return Err(ConfigError::Twice { one, other });
     }
-    needs(from, "kms-secret-id", &["kms-role-id"])?;
-    needs(from, "kms-kubernetes-token-file", &["kms-kubernetes-role"])?;
-    needs(from, "kms-auth-mount", &["kms-role-id", "kms-kubernetes-role"])?;
-    needs(from, "kms-url", &["kms-token-file", "kms-role-id", "kms-kubernetes-role"])?;
+    from.needs("kms-secret-id", &["kms-role-id"])?;
+    from.needs("kms-kubernetes-token-file", &["kms-kubernetes-role"])?;
+    from.needs("kms-auth-mount", &["kms-role-id", "kms-kubernetes-role"])?;
+    from.needs("kms-url", &["kms-token-file", "kms-role-id", "kms-kubernetes-role"])?;
     if let Some(path) = from.path("kms-token-file") {
         return Ok(KmsAuth::TokenFile(path));
     }
@@ -65,17 +65,6 @@ fn auth(from: &ConfigReader<'_>) -> Result<KmsAuth, ConfigError> {
         secret_id: secret_id.reveal().to_owned().into(),
         secret_id_file: from.file_of("kms-secret-id"),
     })
-}
-
-/// Fails if `key` is set, but none of `any_of` is.
-fn needs(from: &ConfigReader<'_>, key: &str, any_of: &[&str]) -> Result<(), ConfigError> {
-    let is_set = |key: &str| !layer::is_default(from.layer, key);
-    match from.set(key) {
-        Some((name, _)) if is_set(key) && !any_of.iter().any(|other| is_set(other)) => {
-            Err(ConfigError::Needs { name, needed: any_of.join(" or ") })
-        }
-        _ => Ok(()),
-    }
 }
 
 /// A mount path or a namespace, without surrounding slashes. It becomes part of a URL or a header.

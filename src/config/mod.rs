@@ -12,6 +12,8 @@ mod example;
 pub mod key;
 mod kms;
 pub mod layer;
+mod ldap;
+mod ldap_table;
 mod log;
 mod memory;
 mod minio;
@@ -38,6 +40,7 @@ pub use disks::{Disk, DiskCheck, DiskListError, DisksConfig, check_apart};
 pub use error::ConfigError;
 pub use example::example;
 use holdfast_gateway::access_log::AccessLog;
+use holdfast_gateway::ldap::LdapConfig;
 use holdfast_gateway::sampling::Sampling;
 use holdfast_gateway::sts::oidc::OidcConfig;
 use holdfast_gateway_iam::ownership::Ownership;
@@ -150,6 +153,10 @@ pub struct Config {
     pub oidc: Vec<OidcConfig>,
     /// CA bundle for verifying identity providers; `None` uses the system's trust store.
     pub oidc_ca: Option<PathBuf>,
+    /// The LDAP directory; `None` in a process without a gateway.
+    pub ldap: Option<LdapConfig>,
+    /// CA bundles for verifying its servers; with none, the system's trust store is used.
+    pub ldap_ca: Vec<PathBuf>,
     /// Provisioning file to apply at startup.
     pub provision: Option<PathBuf>,
     /// Audit log file; `None` writes the records to the process log.
@@ -356,6 +363,8 @@ impl Config {
             s3_domains: from.s3_domains(role)?,
             oidc: oidc::providers(&from)?,
             oidc_ca: from.path("oidc-ca"),
+            ldap: if role.has_gateway() { ldap::config(&from)? } else { None },
+            ldap_ca: from.list("ldap-ca").into_iter().map(PathBuf::from).collect(),
             provision: from.path("provision"),
             audit_log: from.path("audit-log"),
             trusted_proxies: from.networks("trusted-proxies")?,

@@ -15,7 +15,7 @@ use holdfast_replica::index::engine::check_url;
 use holdfast_replica::node::Bootstrap;
 
 use super::key::{CommandRole, ConfigKey};
-use super::layer::{Layer, Value};
+use super::layer::{self, Layer, Value};
 use super::peers::ParsePeersError;
 use super::{
     CacheTier, ConfigError, ConfiguredPeer, RootCredentials, SECRET_MIN, Secret, cache, peers, required, text,
@@ -40,6 +40,17 @@ impl ConfigReader<'_> {
 
     pub(super) fn path(&self, key: &str) -> Option<PathBuf> {
         self.set(key).map(|(_, text)| PathBuf::from(text))
+    }
+
+    /// Fails if `key` is set, but none of `any_of` is.
+    pub(super) fn needs(&self, key: &str, any_of: &[&str]) -> Result<(), ConfigError> {
+        let is_set = |key: &str| !layer::is_default(self.layer, key);
+        match self.set(key) {
+            Some((name, _)) if is_set(key) && !any_of.iter().any(|other| is_set(other)) => {
+                Err(ConfigError::Needs { name, needed: any_of.join(" or ") })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The file that contains a secret setting, if it has one.

@@ -1,5 +1,4 @@
-//! The one table of configuration keys. Flags, environment variables, the keys of `holdfast.toml` and
-//! `docs/configuration.md` all come from it.
+//! The main table of configuration keys.
 
 use super::key::{CommandRole, ConfigKey};
 
@@ -8,7 +7,7 @@ const RUNNING: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, Command
 const MEMBER: &[CommandRole] = &[CommandRole::Server, CommandRole::Replica, CommandRole::Gateway];
 const REPLICA: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, CommandRole::Replica];
 const NAMED: &[CommandRole] = &[CommandRole::Server, CommandRole::Replica];
-const GATEWAY: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, CommandRole::Gateway];
+pub(super) const GATEWAY: &[CommandRole] = &[CommandRole::Dev, CommandRole::Server, CommandRole::Gateway];
 const BALANCED: &[CommandRole] = &[CommandRole::Server, CommandRole::Gateway];
 const CLIENT: &[CommandRole] = &[CommandRole::Client];
 
@@ -27,8 +26,10 @@ macro_rules! key {
     };
 }
 
-/// All keys; those that most installations set come first.
-pub const KEYS: &[ConfigKey] = &[
+pub(super) use key;
+
+/// The keys that have no table of their own; those that most installations set come first.
+pub(super) const GENERAL_KEYS: &[ConfigKey] = &[
     key!(usual "config", "FILE", "", ALL, "Configuration file. Default: `./holdfast.toml`, if it exists."),
     key!(
         usual "name",

@@ -62,7 +62,7 @@ use crate::process::{gateway, metrics};
 use crate::resource::provision::Provision;
 use crate::sign_in::{self, RejectionMarkers, SharedSignIns};
 use crate::tls::{self, Port, Tls};
-use crate::{cache, host, resource};
+use crate::{cache, host, ldap_client, resource};
 
 /// Shutdown timeout for tasks that outlive their client's request.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -121,6 +121,7 @@ impl Process {
         let mut registry = MetricsRegistry::default();
         let claims = config.claims.as_ref().map(|it| Claims::new(it, &seams, reading.clone(), &mut registry));
         let claims = claims.transpose()?;
+        let directory = ldap_client::open(&config, &reading)?;
         let reach = Arc::new(tls::ExternalNets { net: Arc::new(OutsideNet), proxy, sources: reading });
         let common = RemoteShared::new(reach, seams.clock.clone(), seams.turns.clone(), config.limits.clone());
         let common = Arc::new(common);
@@ -175,7 +176,7 @@ impl Process {
         });
         let shown = certificates.clone();
         registry.register(move |page| metrics::certificates(page, &shown.expiries()));
-        let (mut gateway, mut watched, mut keys, mut remotes) = (None, None, None, None);
+        let (mut gateway, mut watched, mut keys, mut remotes, mut ldap) = (None, None, None, None, None);
         let (initial_tasks, worker_tasks, stop) = (TaskTracker::new(), TaskTracker::new(), CancellationToken::new());
         let workers = Workers::new(worker_tasks.clone(), stop.clone());
         let initial = workers.scope(initial_tasks.clone(), stop.clone());
@@ -190,16 +191,19 @@ impl Process {
                 initial.spawn(StartupBuckets(creator.clone()));
                 creator.gateway_defaults()
             });
-            let AssembledGateway { server, service, keyring, remotes: used, metrics: counters } = gateway::start(
+            let assembled = gateway::start(
                 &config,
                 root,
                 (&router, common.clone(), cache, minio),
                 (&seams, providers.clone(), &master_keys, &workers),
+                directory,
                 faults.as_deref(),
                 audit.clone(),
             )
             .await?;
-            remotes = Some(used.clone());
+            let AssembledGateway { server, service, keyring, remotes: used, metrics: counters, .. } = assembled;
+            (remotes, ldap) = (Some(used.clone()), assembled.ldap);
+            metrics::ldap::register(&mut registry, ldap.clone());
             registry.register(move |page| metrics::remote::remotes(page, &used.request_counts(), &used.errors()));
             registry.register(move |page| {
                 metrics::cache(page, &counted.as_ref().map(|cache| cache.counts()).unwrap_or_default())
@@ -318,6 +322,7 @@ impl Process {
             region: config.region.as_str().into(),
             remote_access: Some(RemoteAccess::new(common, &config.shared_secret())),
             gateway: watched,
+            ldap,
             keys: master_keys.provider(),
             ring_keys: config.encryption_keys.iter().flat_map(|ring| ring.names()).map(str::to_owned).collect(),
             ..Admin::new(cluster.clone(), &config.shared_secret(), seams.clone())

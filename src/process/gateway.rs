@@ -8,6 +8,7 @@ use holdfast_gateway::assembly::{AssembledGateway, GatewaySettings, assemble};
 use holdfast_gateway::audit::Auditor;
 use holdfast_gateway::auth::RootKey;
 use holdfast_gateway::http::{Gateway, GatewayConfig, Readiness};
+use holdfast_gateway::ldap::{LdapDirectory, LdapSettings};
 use holdfast_gateway::minio::MinioDefaults;
 use holdfast_gateway::s3::{S3Config, S3Service};
 use holdfast_gateway::sts::code::RelyingParty;
@@ -28,6 +29,8 @@ use super::ops;
 use crate::audit::log::AuditLog;
 use crate::config::{Config, Secret, oidc};
 use crate::master_keys::MasterKeys;
+use crate::resource::identity::principal_name;
+use crate::resource::provision::minio::ROOT as MINIO_ROOT_USER;
 use crate::tls::{self, Port, TlsError};
 
 /// The networks for connecting to identity providers, which do not use the peer TLS settings.
@@ -100,6 +103,7 @@ pub async fn start(
     root: &crate::config::RootCredentials,
     (router, remotes, cache, minio): (&Router, Arc<RemoteShared>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
     (seams, providers, keys, workers): (&Seams, OidcNets, &MasterKeys, &Workers),
+    directory: Option<Arc<dyn LdapDirectory>>,
     faults: Option<&FaultInjector>,
     audit: AuditLog,
 ) -> Result<AssembledGateway, StartError> {
@@ -146,9 +150,17 @@ pub async fn start(
         secret: config.shared_secret(),
         session_secret,
         identities: Some(Arc::new(router.clone())),
+        ldap: config.ldap.clone().zip(directory).map(|(config, directory)| LdapSettings {
+            config,
+            directory,
+            is_user_name: |name| principal_name(name).is_ok() && name != MINIO_ROOT_USER,
+        }),
         remotes,
         cache,
         readiness,
     };
-    Ok(assemble(settings, router.clone(), seams.clone()).await?)
+    let assembled = assemble(settings, router.clone(), seams.clone()).await?;
+    // Revocations depend on it, so it runs even with `background = false`.
+    assembled.ldap.iter().for_each(|ldap| workers.spawn(ldap.clone().worker()));
+    Ok(assembled)
 }

@@ -5,6 +5,7 @@ pub mod cluster;
 mod documented;
 pub mod feed;
 pub mod kms;
+pub mod ldap;
 pub mod node;
 pub mod process;
 pub mod remote;

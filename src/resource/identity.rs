@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_gateway_iam::ldap;
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::Details;
 use holdfast_gateway_protocol::document_limits::IDENTITY_NAME_CHARS;
@@ -64,11 +65,17 @@ pub fn attached(
     names.iter().map(|name| policy_name(name).map(str::to_owned)).chain(inline.map(Ok)).collect()
 }
 
-/// The changes that must accompany the removal of an entity: its inline policies and its details go too.
+/// The changes that must accompany the removal of an entity: its inline policies, its details and its link to the
+/// directory go too.
 pub fn remove_records(now: &Identities, kind: EntityKind, name: &str) -> Vec<IdentityChange> {
     let prefix = records::inline::record(kind, name, "");
     let inline = now.policies.with_prefix(&prefix).map(|(record, _)| IdentityChange::Policy(record.clone(), None));
-    inline.chain(Details::remove(now, kind, name)).collect()
+    let link = match kind {
+        EntityKind::User => ldap::forget_user(now, name),
+        EntityKind::Group => ldap::forget_group(now, name),
+        EntityKind::Role | EntityKind::Policy | EntityKind::Key => Vec::new(),
+    };
+    inline.chain(Details::remove(now, kind, name)).chain(link).collect()
 }
 
 /// The change that stores `requested`, or none if that is already stored.

@@ -7,3 +7,5 @@ pub mod policy;
 pub mod public_access;
 pub mod records;
 pub mod removal;
+
+pub use self::records::ldap;

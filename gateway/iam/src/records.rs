@@ -9,15 +9,20 @@
 //! holdfast,original,POLICY    Id: the MinIO policy that `mc admin` sent for POLICY, which may be a key's
 //! holdfast,inline,KIND,NAME,POLICY   an inline policy, which is attached to its owner
 //! holdfast,details,KIND,NAME         Id: the path, tags and other details that the IAM API has set
+//! holdfast,ldap-…                    the links to an LDAP directory (see `ldap`)
 //! ```
 //! They are stored among the policies, under names with a comma, which no policy can have. So they change atomically
 //! with the identities, and need no new data format: older releases replicate them as policies that are attached to
-//! nobody. A pair of sites replicates each record with its subject, except `ended`, because each has its own versions.
+//! nobody. A pair of sites replicates each record with its subject, except `ended` and `ldap-round`, of which each has
+//! its own.
 
 pub mod details;
 pub mod inline;
+pub mod ldap;
 
-use holdfast_wire::identity::{ENDED_RECORD, Identities, IdentityChange, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD};
+use holdfast_wire::identity::{
+    ENDED_RECORD, Identities, IdentityChange, KEY_RECORD, LDAP_USER_RECORD, ORIGINAL_RECORD, REMOVED_RECORD,
+};
 use serde_json::{Value, json};
 
 const ACCEPTED: &str = "holdfast,accepted";
@@ -55,9 +60,17 @@ pub fn seal_context(access_key: &str, has_policy: bool) -> Vec<u8> {
     if has_policy { format!("{KEY_RECORD}{access_key}") } else { access_key.to_owned() }.into_bytes()
 }
 
+/// The context of an access key of `user`. The keys of directory users have their own, so that an older release, which
+/// would not notice that the user has left, cannot use them.
+pub fn context_for(identities: &Identities, access_key: &str, user: &str, has_policy: bool) -> Vec<u8> {
+    let prefix = ldap::user(identities, user).map_or("", |_| LDAP_USER_RECORD);
+    [prefix.as_bytes(), &seal_context(access_key, has_policy)].concat()
+}
+
 /// The context of a stored access key.
 pub fn context_of(identities: &Identities, access_key: &str) -> Vec<u8> {
-    seal_context(access_key, key_policy(identities, access_key).is_some())
+    let user = identities.keys.get(access_key).map_or("", |key| &key.user);
+    context_for(identities, access_key, user, key_policy(identities, access_key).is_some())
 }
 
 /// The changes that record the removal of `name`, which is a user or `role/ROLE`. The previous incarnation may be a

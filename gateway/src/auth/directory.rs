@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_gateway_iam::policy::Policy;
-use holdfast_gateway_iam::records;
+use holdfast_gateway_iam::{ldap, records};
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
@@ -32,15 +32,28 @@ pub struct DirectoryKey {
     pub enabled: bool,
     /// The expiry time in Unix milliseconds.
     pub expires_ms: Option<u64>,
+    /// See [`DirectoryUser::stale_ms`].
+    pub stale_ms: u64,
     /// The hash of the encrypted secret as the root group stores it. It changes when the secret is re-encrypted.
     pub mark: Fingerprint,
     /// The caller of requests that are signed with this key.
     pub who: CallerIdentity,
 }
 
+impl DirectoryKey {
+    /// Whether the key is accepted at this time in Unix milliseconds.
+    pub fn works(&self, now_ms: u64) -> bool {
+        self.enabled && now_ms < self.stale_ms && self.expires_ms.is_none_or(|at| now_ms < at)
+    }
+}
+
 pub struct DirectoryUser {
     /// Whether the user's keys and sessions are valid.
     pub enabled: bool,
+    /// When they stop working unless the LDAP directory confirms the user again; `u64::MAX` for a local user.
+    pub stale_ms: u64,
+    /// See [`ldap::LdapUser::session_mark`]; `None` for a local user.
+    session_mark: Option<String>,
     /// See [`records::removed_at`].
     removed_at: Option<u64>,
 }
@@ -75,6 +88,7 @@ pub struct IdentityDirectory {
     root: RootKey,
     parsed: ParsedPolicies,
     keys: Resolved<DirectoryKey>,
+    users: Resolved<DirectoryUser>,
     roles: Resolved<DirectoryRole>,
 }
 
@@ -97,21 +111,27 @@ impl<'a> PolicyCompiler<'a> {
     pub fn user(&mut self, access_key: &str) -> Option<CallerIdentity> {
         let identities = self.identities;
         let name = &identities.keys.get(access_key)?.user;
-        let groups = identities.groups_of(name).map(|(_, group)| group);
-        let policies =
-            self.all(identities.users.get(name)?.policies.iter().chain(groups.flat_map(|it| &it.policies)))?;
         let limits = match records::key_policy(identities, access_key) {
             Some(_) => vec![("key".to_owned(), self.policy(&records::key_policy_name(access_key))?)],
             None => Vec::new(),
         };
+        self.named(name, access_key, limits.into(), None)
+    }
+
+    /// The caller that a user is with a key or a session whose own policies are `limits`.
+    pub fn named(
+        &mut self,
+        name: &str,
+        access_key: &str,
+        limits: Policies,
+        session: Option<Arc<Provenance>>,
+    ) -> Option<CallerIdentity> {
+        let identities = self.identities;
+        let groups = identities.groups_of(name).map(|(_, group)| group);
+        let policies =
+            self.all(identities.users.get(name)?.policies.iter().chain(groups.flat_map(|it| &it.policies)))?;
         let id = records::owner_id(identities, name).into();
-        Some(CallerIdentity::User {
-            name: name.as_str().into(),
-            id,
-            access_key: access_key.into(),
-            policies,
-            limits: limits.into(),
-        })
+        Some(CallerIdentity::User { name: name.into(), id, access_key: access_key.into(), policies, limits, session })
     }
 
     /// A role; `None` if it does not exist or one of its policies cannot be read.
@@ -159,8 +179,8 @@ impl IdentityDirectory {
     /// Creates the directory of `identities`, whose secrets `seal` decrypts.
     pub fn new(identities: &Identities, seal: &Seal, root: &RootKey) -> Self {
         let (seal, root) = (seal.clone(), root.clone());
-        let (none, parsed, keys, roles) = Default::default();
-        Self { version: 0, cluster: None, identities: none, seal, root, parsed, keys, roles }.updated(identities)
+        let (none, parsed, keys, users, roles) = Default::default();
+        Self { version: 0, cluster: None, identities: none, seal, root, parsed, keys, users, roles }.updated(identities)
     }
 
     /// The directory of other identities, which are usually a later version of these.
@@ -180,6 +200,7 @@ impl IdentityDirectory {
             root: self.root.clone(),
             parsed,
             keys: Resolved::default(),
+            users: Resolved::default(),
             roles: Resolved::default(),
         }
     }
@@ -207,9 +228,17 @@ impl IdentityDirectory {
     }
 
     /// A user with the name of the root key is unusable, because it would own everything that root owns.
-    pub fn user(&self, name: &str) -> Option<DirectoryUser> {
-        let user = self.identities.users.get(name).filter(|_| !self.root.is(name))?;
-        Some(DirectoryUser { enabled: user.enabled, removed_at: records::removed_at(&self.identities, name) })
+    pub fn user(&self, name: &str) -> Option<Arc<DirectoryUser>> {
+        resolved(&self.users, &self.identities.users, name, |user| {
+            let link = ldap::user(&self.identities, name);
+            let access = link.as_ref().map_or(Ok(u64::MAX), |link| link.access(&self.identities, name));
+            (!self.root.is(name)).then(|| DirectoryUser {
+                enabled: user.enabled && access.is_ok(),
+                stale_ms: access.unwrap_or(0),
+                session_mark: link.as_ref().map(ldap::LdapUser::session_mark),
+                removed_at: records::removed_at(&self.identities, name),
+            })
+        })
     }
 
     fn resolve_key(&self, id: &str, key: &identity::AccessKey) -> Option<DirectoryKey> {
@@ -229,7 +258,14 @@ impl IdentityDirectory {
             return None;
         };
         let (secret, mark) = (SigningSecret::new(secret), Sha256::digest(&key.sealed).into());
-        Some(DirectoryKey { secret, enabled: key.enabled && user.enabled, expires_ms: key.expires_ms, mark, who })
+        Some(DirectoryKey {
+            secret,
+            enabled: key.enabled && user.enabled,
+            expires_ms: key.expires_ms,
+            stale_ms: user.stale_ms,
+            mark,
+            who,
+        })
     }
 
     /// The provenance of a session that starts now, without its ancestors.
@@ -239,14 +275,32 @@ impl IdentityDirectory {
 
     /// The role of a session, unless the session has ended: that role, a role through which it was assumed or the user
     /// who began the chain was removed since, even if the name is in use again, or that user is disabled.
-    pub fn role_of_session(&self, role: &str, provenance: &Provenance) -> Option<Arc<DirectoryRole>> {
-        let is_same = |removed_at: Option<u64>| removed_at.is_none_or(|version| version < provenance.version);
-        let lasting = |name: &str| self.role(name).filter(|role| is_same(role.removed_at));
-        let user_lasts = |name: &String| self.user(name).is_some_and(|user| user.enabled && is_same(user.removed_at));
-        let ancestors_last =
-            provenance.user.iter().all(user_lasts) && provenance.roles.iter().all(|it| lasting(it).is_some());
-        lasting(role).filter(|_| ancestors_last && provenance.cluster.is_none_or(|id| Some(id) == self.cluster))
+    pub fn role_of_session(&self, role: &str, provenance: &Provenance, now_ms: u64) -> Option<Arc<DirectoryRole>> {
+        let lasting = |name: &str| self.role(name).filter(|role| precedes(role.removed_at, provenance));
+        let ancestors_last = provenance.user.iter().all(|name| self.lasting_user(name, provenance, now_ms).is_some())
+            && provenance.roles.iter().all(|it| lasting(it).is_some());
+        lasting(role).filter(|_| ancestors_last && self.has_issued(provenance))
     }
+
+    /// Whether a directory user's session with this mark goes on. It ends like one that the user began by assuming a
+    /// role, and also when the user is signed out.
+    pub fn keeps_user_session(&self, mark: &str, provenance: &Provenance, now_ms: u64) -> bool {
+        let user = provenance.user.as_ref().and_then(|name| self.lasting_user(name, provenance, now_ms));
+        user.is_some_and(|user| user.session_mark.as_deref() == Some(mark)) && self.has_issued(provenance)
+    }
+
+    fn lasting_user(&self, name: &str, provenance: &Provenance, now_ms: u64) -> Option<Arc<DirectoryUser>> {
+        self.user(name).filter(|user| user.enabled && now_ms < user.stale_ms && precedes(user.removed_at, provenance))
+    }
+
+    fn has_issued(&self, provenance: &Provenance) -> bool {
+        provenance.cluster.is_none_or(|id| Some(id) == self.cluster)
+    }
+}
+
+/// Whether the last removal of a name, if there was any, came before a session began.
+fn precedes(removed_at: Option<u64>, provenance: &Provenance) -> bool {
+    removed_at.is_none_or(|version| version < provenance.version)
 }
 
 /// Resolves an entity at most once. Unknown names are not remembered, because anybody can send them.

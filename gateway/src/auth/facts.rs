@@ -19,7 +19,7 @@ use time::format_description::well_known::Rfc3339;
 
 use super::required::{RequiredAction, RequirementReason};
 use super::upload;
-use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, FormFields, Params, Provenance, Tags};
+use crate::call::{Call, CallerIdentity, ClientOrigin, Federation, FormFields, Params, Tags};
 
 const DAY_MS: i128 = 86_400_000;
 const ANONYMOUS: &str = "anonymous";
@@ -60,15 +60,8 @@ impl<'a> CallerContext<'a> {
         Some(String::from_utf8_lossy(self.headers.get(name)?.as_bytes()).into_owned())
     }
 
-    fn provenance(&self) -> Option<&Provenance> {
-        match self.who {
-            CallerIdentity::Session { provenance, .. } => Some(provenance),
-            CallerIdentity::Anonymous | CallerIdentity::Root { .. } | CallerIdentity::User { .. } => None,
-        }
-    }
-
     fn federation(&self) -> Option<&Federation> {
-        self.provenance()?.federation.as_ref()
+        self.who.provenance()?.federation.as_ref()
     }
 
     fn global(&self, key: GlobalKey) -> Option<String> {
@@ -76,7 +69,7 @@ impl<'a> CallerContext<'a> {
             GlobalKey::CurrentTime => timestamp(self.now_ms)?,
             GlobalKey::EpochTime => (self.now_ms / 1000).to_string(),
             GlobalKey::FederatedProvider => Caller::Federated(&self.federation()?.provider).arn()?,
-            GlobalKey::MultiFactorAuthPresent => self.provenance().map(|_| false.to_string())?,
+            GlobalKey::MultiFactorAuthPresent => self.who.provenance().map(|_| false.to_string())?,
             GlobalKey::PrincipalAccount => self.who.access_key().map_or(ANONYMOUS, |_| ACCOUNT).to_owned(),
             GlobalKey::PrincipalArn => match self.who {
                 CallerIdentity::Anonymous => return None,
@@ -96,7 +89,7 @@ impl<'a> CallerContext<'a> {
             GlobalKey::ResourceAccount => ACCOUNT.to_owned(),
             GlobalKey::SecureTransport => self.origin?.secure.to_string(),
             GlobalKey::SourceIp => self.origin.filter(|origin| !origin.address.is_unspecified())?.address.to_string(),
-            GlobalKey::TokenIssueTime => timestamp(self.provenance()?.issued_ms)?,
+            GlobalKey::TokenIssueTime => timestamp(self.who.provenance()?.issued_ms)?,
             GlobalKey::UserAgent => self.header("user-agent")?,
             GlobalKey::UserId => match self.who {
                 CallerIdentity::Anonymous => ANONYMOUS.to_owned(),

@@ -206,7 +206,14 @@ mod tests {
 
     fn user(own: &[Value], limits: &[Value]) -> CallerIdentity {
         let (policies, limits) = (policies(own), policies(limits));
-        CallerIdentity::User { name: "ann".into(), id: "ann".into(), access_key: "AK".into(), policies, limits }
+        CallerIdentity::User {
+            name: "ann".into(),
+            id: "ann".into(),
+            access_key: "AK".into(),
+            policies,
+            limits,
+            session: None,
+        }
     }
 
     fn on_keys(effect: &str, condition: &Value) -> Value {

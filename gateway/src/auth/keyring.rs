@@ -237,9 +237,8 @@ impl Keyring {
     async fn copy_for(&self, access_key: &str) -> Result<Arc<IdentityDirectory>, KeyLookupError> {
         // Any invalid key triggers a refresh, whether it is known or not. The timing then does not reveal which keys
         // exist, and a key that was just enabled works too.
-        let works = |directory: &IdentityDirectory| {
-            directory.key(access_key).is_some_and(|key| self.works(key.enabled, key.expires_ms))
-        };
+        let works =
+            |directory: &IdentityDirectory| directory.key(access_key).is_some_and(|key| key.works(self.now_ms()));
         let mut directory = self.directory();
         let (age, arrived) = (self.age(), Instant::now());
         let missing = !works(&directory) && !self.sessions.is_one(access_key);
@@ -292,7 +291,7 @@ impl Keyring {
             return identified;
         }
         no_token(token)?;
-        let key = directory.key(access_key).filter(|key| self.works(key.enabled, key.expires_ms));
+        let key = directory.key(access_key).filter(|key| key.works(self.now_ms()));
         Ok(key.ok_or(KeyLookupError::Invalid)?.who.clone())
     }
 
@@ -314,10 +313,6 @@ impl Keyring {
     /// The expiry time of a user's key in Unix milliseconds.
     pub fn expires_ms(&self, access_key: &str) -> Option<u64> {
         self.directory.load().key(access_key)?.expires_ms
-    }
-
-    fn works(&self, enabled: bool, expires_ms: Option<u64>) -> bool {
-        enabled && expires_ms.is_none_or(|at| self.now_ms() < at)
     }
 }
 
@@ -360,7 +355,7 @@ impl S3Auth for SecretProvider {
         let found = directory.key(access_key);
         let secret = found.as_ref().map_or(root, |key| key.secret.key());
         match found {
-            Some(key) if ring.works(key.enabled, key.expires_ms) => Ok(secret),
+            Some(key) if key.works(ring.now_ms()) => Ok(secret),
             _ => Err(KeyLookupError::Invalid.into()),
         }
     }

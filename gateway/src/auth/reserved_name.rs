@@ -101,8 +101,14 @@ mod tests {
     /// Whether ann, who may create any bucket and has these further statements, may create `ann-docs`.
     fn may(own: &[Value], limits: &[Value], remotes: &[Remote]) -> bool {
         let (policies, limits) = (policies(&[&[allow(CREATE_BUCKET, "*")], own].concat()), policies(limits));
-        let who =
-            &CallerIdentity::User { name: "ann".into(), id: "ann".into(), access_key: "AK".into(), policies, limits };
+        let who = &CallerIdentity::User {
+            name: "ann".into(),
+            id: "ann".into(),
+            access_key: "AK".into(),
+            policies,
+            limits,
+            session: None,
+        };
         let headers = &HeaderMap::new();
         let context = CallerContext { who, origin: None, headers, call: None, now_ms: 0, region: "eu", given: &[] };
         let stores = remotes.iter().enumerate().map(|(number, remote)| (number.to_string(), remote.clone())).collect();

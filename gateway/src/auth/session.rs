@@ -34,8 +34,9 @@ pub const PREFIX: &str = crate::guard::credentials::SESSION_PREFIX;
 /// The contents of a session token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionClaims {
+    /// Empty for the session of a directory user, which an older release therefore refuses.
     pub role: String,
-    /// The session name.
+    /// The session name, or the [mark](holdfast_gateway_iam::ldap::LdapUser::session_mark) of a directory user.
     pub session: String,
     /// The session policy as IAM JSON.
     pub policy: Option<String>,
@@ -154,11 +155,17 @@ impl SessionIssuer {
                 "The role or user of this session was removed or disabled.",
             )
         };
-        let role = directory.role_of_session(&claims.role, &claims.provenance).ok_or_else(ended)?;
         let limits = match &claims.policy {
             None => Vec::new(),
             Some(text) => vec![("session".to_owned(), Arc::new(Policy::identity(text).map_err(|_| invalid_token())?))],
         };
+        if claims.role.is_empty() {
+            let is_kept = directory.keeps_user_session(&claims.session, &claims.provenance, now_ms);
+            let name = claims.provenance.user.clone().filter(|_| is_kept).ok_or_else(ended)?;
+            let session = Some(Arc::new(claims.provenance));
+            return directory.compiler().named(&name, access_key, Arc::new(limits), session).ok_or_else(ended);
+        }
+        let role = directory.role_of_session(&claims.role, &claims.provenance, now_ms).ok_or_else(ended)?;
         Ok(CallerIdentity::Session {
             role: claims.role.into(),
             id: role.id.clone(),

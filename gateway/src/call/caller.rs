@@ -27,7 +27,7 @@ pub enum CallerIdentity {
     Anonymous,
     /// The root key, which has every permission.
     Root { access_key: Arc<str> },
-    /// A user, authenticated by one of its access keys.
+    /// A user, authenticated by one of its access keys or by a session that began with its directory password.
     User {
         name: Arc<str>,
         /// Its [canonical id](holdfast_gateway_iam::records::owner_id).
@@ -35,8 +35,10 @@ pub enum CallerIdentity {
         access_key: Arc<str>,
         /// The user's policies and its groups'.
         policies: Policies,
-        /// The key's own policy, if it has one.
+        /// The policy of the key or session, if it has one.
         limits: Policies,
+        /// When the session was started; `None` for an access key.
+        session: Option<Arc<Provenance>>,
     },
     /// A session of a role.
     Session {
@@ -122,6 +124,20 @@ impl CallerIdentity {
     /// Whether the caller is the root key.
     pub fn is_root(&self) -> bool {
         matches!(self, Self::Root { .. })
+    }
+
+    /// When and by whom the caller's session was started, if its credentials are temporary.
+    pub fn provenance(&self) -> Option<&Provenance> {
+        match self {
+            Self::Anonymous | Self::Root { .. } => None,
+            Self::User { session, .. } => session.as_deref(),
+            Self::Session { provenance, .. } => Some(provenance),
+        }
+    }
+
+    /// Whether the caller has the temporary credentials of a role or a directory user.
+    pub fn is_session(&self) -> bool {
+        self.provenance().is_some()
     }
 
     /// The access key that signed the request.

@@ -55,6 +55,7 @@ use crate::front::{Front, FrontConfig, Traffic};
 use crate::guard::host::{DomainError, Domains};
 use crate::guard::request_id::RequestIds;
 use crate::iam::{Iam, IamHandler};
+use crate::ldap::LdapService;
 use crate::metrics::GatewayMetrics;
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
 use crate::s3s::protocol;
@@ -89,6 +90,8 @@ pub struct GatewayConfig {
     pub oidc: Vec<OidcConfig>,
     /// The networks for reaching those providers; with `None` the default network is used, and only over HTTP.
     pub oidc_nets: Option<OidcNets>,
+    /// The directory whose passwords STS accepts.
+    pub ldap: Option<Arc<LdapService>>,
     /// Receives audit records of changes and denials.
     pub audit: Auditor,
     /// Concurrency limits, size limits and timeouts.
@@ -118,6 +121,7 @@ impl GatewayConfig {
             trusted_proxies: Vec::new(),
             oidc: Vec::new(),
             oidc_nets: None,
+            ldap: None,
             audit: Auditor::default(),
             limits: Limits::default(),
             access_log: AccessLog::default(),
@@ -224,7 +228,8 @@ impl Gateway {
             iam: iam.clone(),
             region: config.region.clone(),
             domains: domains.clone(),
-            sts: Sts::new(keyring.clone(), seams.random.clone(), providers, config.region.clone()),
+            sts: Sts::new(keyring.clone(), seams.random.clone(), providers, config.region.clone())
+                .with_ldap(config.ldap.clone()),
             keyring: keyring.clone(),
             access: access.clone(),
         };

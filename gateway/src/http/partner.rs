@@ -90,6 +90,7 @@ mod tests {
     fn a_session_cannot_pass_for_the_key_that_an_operator_has_named() {
         let (policies, limits) = (Policies::default(), Policies::default());
         let user = CallerIdentity::User {
+            session: None,
             name: "east".into(),
             id: "east".into(),
             access_key: "AKEAST".into(),

@@ -1,6 +1,7 @@
 //! STS on the S3 port: temporary credentials for roles. Requests are `POST /` with a form, or `/?Action=…`, as in AWS's
 //! "Security Token Service API Reference": `AssumeRole` (signed for the service `sts`), `AssumeRoleWithWebIdentity`
-//! (unsigned, with an identity provider's token) and `GetCallerIdentity`.
+//! (unsigned, with an identity provider's token) and `GetCallerIdentity`. MinIO's `AssumeRoleWithLDAPIdentity` is in
+//! `ldap.rs`.
 //!
 //! ```text
 //! form ─▶ Ask ─▶ may the caller take on the role? (its trust policy) ─▶ Claims ─▶ a key that nobody has to store
@@ -9,6 +10,7 @@
 pub mod code;
 pub mod federated_user;
 pub mod jwt;
+mod ldap;
 pub mod oidc;
 mod response;
 #[cfg(test)]
@@ -38,6 +40,7 @@ use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
 use crate::auth::{Keyring, access};
 use crate::call::{Call, CallerIdentity, Provenance};
 use crate::guard::selection;
+use crate::ldap::{LdapService, SignInError};
 
 /// The minimum session duration in seconds.
 const SESSION_MIN_S: u32 = 900;
@@ -52,6 +55,7 @@ pub struct Sts {
     keyring: Arc<Keyring>,
     random: Arc<dyn Random>,
     providers: Vec<OidcProvider>,
+    ldap: Option<Arc<LdapService>>,
     region: String,
 }
 
@@ -82,6 +86,12 @@ pub enum StsError {
     /// The identity provider's keys cannot be fetched.
     #[error("{0}")]
     IdpCommunication(String),
+    /// A parameter of MinIO's action is invalid.
+    #[error("{0}")]
+    InvalidParameter(String),
+    /// A directory password was not accepted.
+    #[error("{0}")]
+    SignIn(SignInError),
 }
 
 impl StsError {
@@ -95,6 +105,10 @@ impl StsError {
             Self::InvalidIdentityToken(_) => ("InvalidIdentityToken", StatusCode::BAD_REQUEST),
             Self::ExpiredToken => ("ExpiredTokenException", StatusCode::BAD_REQUEST),
             Self::IdpCommunication(_) => ("IDPCommunicationError", StatusCode::BAD_REQUEST),
+            Self::SignIn(error @ SignInError::Throttled) => ("Throttling", error.status()),
+            Self::SignIn(error @ SignInError::Unavailable) => ("ServiceUnavailable", error.status()),
+            // MinIO's code for every refusal.
+            Self::InvalidParameter(_) | Self::SignIn(_) => ("InvalidParameterValue", StatusCode::BAD_REQUEST),
         }
     }
 }
@@ -131,7 +145,12 @@ impl StsParams {
 impl Sts {
     /// Creates the service for the roles in `keyring`. `providers` authenticate web identities.
     pub fn new(keyring: Arc<Keyring>, random: Arc<dyn Random>, providers: Vec<OidcProvider>, region: String) -> Self {
-        Self { keyring, random, providers, region }
+        Self { keyring, random, providers, ldap: None, region }
+    }
+
+    /// Also accepts the passwords of this directory.
+    pub fn with_ldap(self, ldap: Option<Arc<LdapService>>) -> Self {
+        Self { ldap, ..self }
     }
 
     async fn answer(&self, call: &Call, who: &CallerIdentity, body: Body) -> Result<StsResponse, StsError> {
@@ -155,6 +174,7 @@ impl Sts {
                 // Only the token matters, even if the request is also signed.
                 self.assume(&form, &CallerContext { who: &CallerIdentity::Anonymous, ..context }, Some(&person))
             }
+            ("AssumeRoleWithLDAPIdentity", _) => self.assume_with_password(call, &form).await,
             ("AssumeRole" | "GetCallerIdentity", CallerIdentity::Anonymous) => {
                 Err(StsError::AccessDenied("Request is missing Authentication Token".to_owned()))
             }
@@ -206,16 +226,7 @@ impl Sts {
         let action = assumption.action();
         let role = role
             .ok_or_else(|| StsError::AccessDenied(format!("Not authorized to perform {action} on resource: {arn}")))?;
-        let policy = form.get("Policy").ok().map(str::to_owned);
-        if let Some(text) = &policy {
-            if text.len() > SESSION_POLICY_BYTES {
-                return Err(StsError::Validation(format!(
-                    "Policy must not be longer than {SESSION_POLICY_BYTES} characters"
-                )));
-            }
-            Policy::parse_new(text, PolicyKind::Identity, "")
-                .map_err(|error| StsError::MalformedPolicy(error.to_string()))?;
-        }
+        let policy = session_policy(form)?;
         let seconds = duration(form.0.get("DurationSeconds").map(String::as_str), role.session_max_s, Some(who))?;
         let federation = person.map(|person| person.identity.clone());
         let subject = federation.clone().map(|it| (it.subject, it.audience.unwrap_or_default()));
@@ -230,6 +241,21 @@ impl Sts {
         let key = self.keyring.sessions().issue(&*self.random, &claims);
         Ok(StsResponse::Role { action: action.trim_start_matches("sts:"), claims: Box::new(claims), key, subject })
     }
+}
+
+/// The policy that limits a new session, if the form has one.
+fn session_policy(form: &StsParams) -> Result<Option<String>, StsError> {
+    let policy = form.get("Policy").ok().map(str::to_owned);
+    if let Some(text) = &policy {
+        if text.len() > SESSION_POLICY_BYTES {
+            return Err(StsError::Validation(format!(
+                "Policy must not be longer than {SESSION_POLICY_BYTES} characters"
+            )));
+        }
+        Policy::parse_new(text, PolicyKind::Identity, "")
+            .map_err(|error| StsError::MalformedPolicy(error.to_string()))?;
+    }
+    Ok(policy)
 }
 
 /// Adds the user and roles whose removal ends a session that `who` starts.
@@ -255,7 +281,7 @@ fn descend(who: &CallerIdentity, mut fresh: Provenance) -> Result<Provenance, St
 /// The session duration in seconds: as requested, within the role's maximum. Role chaining is limited to one hour,
 /// because the holder could otherwise continue forever.
 fn duration(asked: Option<&str>, of_role: u32, who: Option<&CallerIdentity>) -> Result<u32, StsError> {
-    let chained = matches!(who, Some(CallerIdentity::Session { .. }));
+    let chained = who.is_some_and(CallerIdentity::is_session);
     let most = if chained { of_role.min(CHAINED_MAX_S) } else { of_role };
     let Some(text) = asked else { return Ok(SESSION_S.min(most)) };
     match text.parse() {

@@ -22,6 +22,8 @@ pub enum StsResponse {
         /// Subject and audience of a web identity.
         subject: Option<(String, String)>,
     },
+    /// Temporary credentials for a directory user, which expire at this time in Unix milliseconds.
+    DirectoryUser { key: SessionKey, expires_ms: u64 },
     /// The caller's identity.
     Caller(CallerIdentity),
 }
@@ -34,6 +36,17 @@ fn document(action: &str, request_id: &str, fill: impl FnOnce(&mut String)) -> S
     xml + &format!("</ResponseMetadata></{action}Response>")
 }
 
+fn credentials(xml: &mut String, key: &SessionKey, expires_ms: u64) {
+    xml.push_str("<Credentials>");
+    element(xml, "AccessKeyId", &key.access_key);
+    element(xml, "SecretAccessKey", key.secret.expose());
+    element(xml, "SessionToken", &key.token);
+    let until = OffsetDateTime::from_unix_timestamp((expires_ms / 1000) as i64).ok();
+    let until = until.and_then(|until| until.format(&Rfc3339).ok()).unwrap_or_default();
+    element(xml, "Expiration", &until);
+    xml.push_str("</Credentials>");
+}
+
 impl StsResponse {
     /// Serializes the response as XML.
     pub fn xml(&self, request_id: &str) -> String {
@@ -44,19 +57,16 @@ impl StsResponse {
                 element(xml, "AssumedRoleId", &format!("{role}:{session}"));
                 let caller = Caller::Role { role, session };
                 element(xml, "Arn", &caller.arn().unwrap_or_default());
-                xml.push_str("</AssumedRoleUser><Credentials>");
-                element(xml, "AccessKeyId", &key.access_key);
-                element(xml, "SecretAccessKey", key.secret.expose());
-                element(xml, "SessionToken", &key.token);
-                let until = OffsetDateTime::from_unix_timestamp((expires_ms / 1000) as i64).ok();
-                let until = until.and_then(|until| until.format(&Rfc3339).ok()).unwrap_or_default();
-                element(xml, "Expiration", &until);
-                xml.push_str("</Credentials>");
+                xml.push_str("</AssumedRoleUser>");
+                credentials(xml, key, *expires_ms);
                 if let Some((subject, audience)) = subject {
                     element(xml, "SubjectFromWebIdentityToken", subject);
                     element(xml, "Audience", audience);
                 }
             }),
+            Self::DirectoryUser { key, expires_ms } => {
+                document("AssumeRoleWithLDAPIdentity", request_id, |xml| credentials(xml, key, *expires_ms))
+            }
             Self::Caller(who) => document("GetCallerIdentity", request_id, |xml| {
                 element(xml, "Arn", &who.arn());
                 element(xml, "UserId", &who.owner().unwrap_or_default());

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_cluster::router::RouterMetrics;
+use holdfast_gateway::ldap::LdapStatus;
 use holdfast_gateway::metrics::GatewayMetrics;
 use holdfast_gateway_store::encryption::kms::KmsStatus;
 use holdfast_wire::metrics::MetricsRegistry;
@@ -35,6 +36,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         cache(page, &[])?;
         kms::collect(page, &KmsStatus::default(), 0)?;
         crate::claims::metrics::collect(page, &Default::default())?;
+        ldap::collect(page, &LdapStatus::default())?;
         remote::remotes(page, &[], &[])?;
         remote::migrations(page, &[])?;
         holdfast_gateway::metrics::collect(page, &GatewayMetrics::default())

@@ -7,7 +7,7 @@ pub mod routes;
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway::auth::session;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
-use holdfast_gateway_iam::records;
+use holdfast_gateway_iam::{ldap, records};
 use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange, IdentityRefusal};
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::SiteChange;
@@ -136,12 +136,11 @@ pub fn changes(
     }
     let stored_secret = known.and_then(|key| admin.seal.open(&records::context_of(now, id), &key.sealed).ok());
     let secret = update.secret.map(str::as_bytes).or(stored_secret.as_deref());
-    let unchanged = secret == stored_secret.as_deref() && policy.is_some() == stored_policy.is_some();
+    let context = records::context_for(now, id, user, policy.is_some());
+    let unchanged = secret == stored_secret.as_deref() && context == records::context_of(now, id);
     let sealed = match (known.filter(|_| unchanged), secret) {
         (Some(key), _) => key.sealed.clone(),
-        (None, Some(secret)) => {
-            admin.seal.seal(&*admin.seams.random, &records::seal_context(id, policy.is_some()), secret)
-        }
+        (None, Some(secret)) => admin.seal.seal(&*admin.seams.random, &context, secret),
         (None, None) => return Err(AdminError::conflict(AccessKeyError::Undecryptable(id.to_owned()))),
     };
     let next = AccessKey {
@@ -168,13 +167,15 @@ pub async fn reencrypt(admin: &Admin) -> Result<bool, AdminError> {
     reseal(admin, None, |context, key| admin.seal.renew(&*admin.seams.random, context, &key.sealed)).await
 }
 
-/// Ends a user's console sessions by re-encrypting the user's keys. S3 clients are not affected.
+/// Ends a user's console sessions by re-encrypting the user's keys, which does not affect S3 clients. The sessions of
+/// a directory user end too, including those from STS.
 pub async fn sign_out(admin: &Admin, user: &str) -> Result<bool, AdminError> {
-    reseal(admin, Some(user), |context, key| {
+    let has_keys = reseal(admin, Some(user), |context, key| {
         let secret = admin.seal.open(context, &key.sealed).ok()?;
         Some(admin.seal.seal(&*admin.seams.random, context, &secret))
     })
-    .await
+    .await?;
+    Ok(admin.change_identities(|now| Ok(Vec::from_iter(ldap::end_sessions(now, user)))).await? || has_keys)
 }
 
 /// Replaces the encrypted secrets of one user, or of all, by those that `sealed` returns.

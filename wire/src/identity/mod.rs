@@ -21,7 +21,8 @@ pub use self::entities::{Entities, Entity};
 pub use self::map::{Difference, Differences, Iter, NameMap};
 pub use self::names::NameSet;
 pub use self::record::{
-    DETAILS_RECORD, ENDED_RECORD, INLINE_RECORD, KEY_RECORD, ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject,
+    DETAILS_RECORD, ENDED_RECORD, INLINE_RECORD, KEY_RECORD, LDAP_GROUP_RECORD, LDAP_ROUND_RECORD, LDAP_USER_RECORD,
+    ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject,
 };
 pub use self::references::Reference;
 pub use self::transfer::{IdentityEdit, IdentityStamp, IdentityUpdate};

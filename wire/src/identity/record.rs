@@ -17,11 +17,18 @@ pub const INLINE_RECORD: &str = "holdfast,inline,";
 /// Precedes `KIND,NAME`.
 pub const DETAILS_RECORD: &str = "holdfast,details,";
 
+/// Precedes the name of a directory user, or `KEY,NAME`.
+pub const LDAP_USER_RECORD: &str = "holdfast,ldap-user,";
+/// Precedes the name of a mapped group, or `KEY,NAME`.
+pub const LDAP_GROUP_RECORD: &str = "holdfast,ldap-group,";
+/// The latest synchronization with the directory.
+pub const LDAP_ROUND_RECORD: &str = "holdfast,ldap-round";
+
 /// What a record is about, which decides whether a pair of sites replicates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordSubject<'a> {
     Entity(EntityKind, &'a str),
-    /// It has a position in this cluster's log.
+    /// It concerns only this cluster, like a position in its log.
     Cluster,
     AllIdentities,
 }
@@ -39,7 +46,11 @@ impl<'a> RecordSubject<'a> {
             Some(key.unwrap_or(Self::Entity(EntityKind::Policy, policy)))
         } else if let Some(rest) = name.strip_prefix(INLINE_RECORD).or_else(|| name.strip_prefix(DETAILS_RECORD)) {
             Some(Self::of_kind_and_name(rest).unwrap_or(Self::AllIdentities))
-        } else if name.starts_with(ENDED_RECORD) {
+        } else if name.starts_with(LDAP_USER_RECORD) {
+            Some(Self::Entity(EntityKind::User, name.rsplit(',').next()?))
+        } else if name.starts_with(LDAP_GROUP_RECORD) {
+            Some(Self::Entity(EntityKind::Group, name.rsplit(',').next()?))
+        } else if name.starts_with(ENDED_RECORD) || name == LDAP_ROUND_RECORD {
             Some(Self::Cluster)
         } else {
             name.contains(',').then_some(Self::AllIdentities)

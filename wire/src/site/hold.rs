@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
 use crate::id::BucketName;
-use crate::identity::{INLINE_RECORD, Identities, IdentityChange, KEY_RECORD, RecordSubject};
+use crate::identity::{INLINE_RECORD, Identities, IdentityChange, KEY_RECORD, LDAP_USER_RECORD, RecordSubject};
 
 impl SiteSettings {
     /// The holds after the adoption of `snapshot`, which makes these changes to the identities.
@@ -37,6 +37,10 @@ fn may_grant(change: &IdentityChange, before: &Identities, after: &Identities) -
             let mut members = group.members.differences(&old.members);
             old.policies != group.policies || members.any(|(name, is_added)| is_added || after.users.contains_key(name))
         }),
+        // The directory may have enabled the user again.
+        IdentityChange::Policy(name, Some(_)) if name.starts_with(LDAP_USER_RECORD) => {
+            before.policies.contains_key(name)
+        }
         IdentityChange::Policy(name, text) => match name.strip_prefix(KEY_RECORD) {
             Some(key) => before.keys.contains_key(key) && after.keys.contains_key(key),
             // A policy that is new or gone counts through whoever it is attached to.

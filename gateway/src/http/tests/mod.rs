@@ -12,6 +12,7 @@ mod form;
 mod framing;
 mod front;
 mod guarding;
+mod ldap;
 mod matrix;
 mod meaning;
 mod range;

@@ -1,0 +1,57 @@
+//! Collects the changes to several directory users, who may share groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_wire::identity::{Identities, IdentityChange, User, UserGroup};
+
+use super::user::set_user;
+use super::{LdapUser, mapped_groups_of, user};
+
+/// Changes to directory users. Only what differs from `now` is changed.
+pub struct LdapEdit<'a> {
+    now: &'a Identities,
+    changes: Vec<IdentityChange>,
+    groups: BTreeMap<String, UserGroup>,
+}
+
+impl<'a> LdapEdit<'a> {
+    pub fn new(now: &'a Identities) -> Self {
+        Self { now, changes: Vec::new(), groups: BTreeMap::new() }
+    }
+
+    /// Stores a user's link, and creates the user if necessary. `groups` replaces its mapped groups. Returns a phrase for
+    /// each change that belongs in the audit log.
+    pub fn set(&mut self, name: &str, next: &LdapUser, groups: Option<&BTreeSet<String>>) -> Vec<String> {
+        let (now, mut phrases) = (self.now, Vec::new());
+        if !now.users.contains_key(name) {
+            let user = User { enabled: true, policies: BTreeSet::new() };
+            self.changes.push(IdentityChange::User(name.to_owned(), Some(user)));
+        }
+        let before = user(now, name);
+        if before.as_ref().is_none_or(|before| !before.agrees_with(next)) {
+            phrases.push(format!("the entry {} is {}", next.dn, next.state.as_str()));
+        }
+        if before.as_ref() != Some(next) {
+            self.changes.extend(set_user(now, name, Some(next)));
+        }
+        let Some(wanted) = groups else { return phrases };
+        let had: BTreeSet<String> = mapped_groups_of(now, name).into_keys().collect();
+        for group in had.symmetric_difference(wanted) {
+            let Some(stored) = now.groups.get(group) else { continue };
+            let members = &mut self.groups.entry(group.clone()).or_insert_with(|| stored.clone()).members;
+            if wanted.contains(group) {
+                members.insert(name.to_owned());
+                phrases.push(format!("joined the group {group}"));
+            } else {
+                members.remove(name);
+                phrases.push(format!("left the group {group}"));
+            }
+        }
+        phrases
+    }
+
+    pub fn finish(mut self) -> Vec<IdentityChange> {
+        self.changes.extend(self.groups.into_iter().map(|(name, group)| IdentityChange::Group(name, Some(group))));
+        self.changes
+    }
+}

@@ -1,0 +1,146 @@
+//! Decides which user a person is, and what to store about them. Pure.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use holdfast_gateway_iam::ldap::{self, Dn, LdapBlock, LdapState, LdapUser};
+use holdfast_wire::identity::Identities;
+use holdfast_wire::replication::SiteRole;
+use holdfast_wire::site::SiteLink;
+
+use super::person::Person;
+
+/// The cluster's identities and its place in a pair of sites, at one time.
+pub struct IdentityView {
+    pub now: Identities,
+    pub site: Option<Arc<SiteLink>>,
+    /// Unix milliseconds.
+    pub now_ms: u64,
+    pub stale_max_ms: u64,
+}
+
+/// The user that a person signs in as.
+pub struct Admission {
+    pub name: String,
+    pub link: LdapUser,
+    /// The mapped groups.
+    pub groups: BTreeSet<String>,
+}
+
+/// Why a person who is in the directory cannot sign in.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdmissionError {
+    #[error("{0}")]
+    Blocked(LdapBlock),
+    #[error("none of the person's groups is mapped; map one with `holdfast group set NAME --ldap DN`")]
+    Unmapped,
+    #[error("{0:?} cannot be the name of a user; choose one with `holdfast user set NAME --ldap DN`")]
+    InvalidName(String),
+    #[error(
+        "the name {0:?} belongs to a local user; remove that user, or choose another name with `holdfast user set \
+         NAME --ldap DN`"
+    )]
+    LocalName(String),
+    #[error(
+        "the name {0:?} belongs to the user of another directory entry, such as a former employee; remove that user, \
+         or choose another name with `holdfast user set NAME --ldap DN`"
+    )]
+    ReusedName(String),
+    #[error("this site is not the primary, so it cannot create or update the user")]
+    Standby,
+}
+
+impl IdentityView {
+    /// Whether this site may change replicated identities.
+    pub fn is_primary(&self) -> bool {
+        self.site.as_ref().is_none_or(|site| site.takes_changes())
+    }
+
+    /// Whether this site may change the user.
+    pub fn manages(&self, name: &str) -> bool {
+        self.is_primary() || self.is_local(name)
+    }
+
+    fn is_local(&self, name: &str) -> bool {
+        self.site.as_ref().is_some_and(|site| site.scope.is_local(name))
+    }
+
+    /// The groups that are mapped to these. A local user cannot be in a replicated group, or the reverse.
+    pub fn mapped(&self, name: &str, groups: &BTreeSet<Dn>) -> BTreeSet<String> {
+        let mapped = groups.iter().flat_map(|dn| ldap::groups_at(&self.now, dn));
+        mapped.filter(|group| self.is_local(group) == self.is_local(name)).collect()
+    }
+
+    /// The user that belongs to a person's entry.
+    pub fn user_of(&self, person: &Person) -> Option<(String, LdapUser)> {
+        ldap::user_with_id(&self.now, &person.id).or_else(|| ldap::pending_user_at(&self.now, &person.dn))
+    }
+
+    /// `link`, after the directory has confirmed that the person is active.
+    pub fn confirmed(&self, mut link: LdapUser, person: &Person) -> LdapUser {
+        (link.dn, link.id, link.state) = (person.dn.clone(), Some(person.id.clone()), LdapState::Active);
+        // The primary's rounds do not cover the local users of its standby.
+        link.deadline_ms = (!self.is_primary()).then(|| self.renewed(link.deadline_ms.unwrap_or(0)));
+        link
+    }
+
+    /// A deadline stays until half of its time has passed, so that most confirmations write nothing.
+    fn renewed(&self, until_ms: u64) -> u64 {
+        if until_ms >= self.now_ms + self.stale_max_ms / 2 { until_ms } else { self.now_ms + self.stale_max_ms }
+    }
+
+    /// Like [`identify`](Self::identify), but the user must have a policy or a group.
+    pub fn admit(
+        &self,
+        person: &Person,
+        groups: &BTreeSet<Dn>,
+        is_valid: impl Fn(&str) -> bool,
+    ) -> Result<Admission, AdmissionError> {
+        let (now, admission) = (&self.now, self.identify(person, groups, is_valid)?);
+        let has_policy = now.users.get(&admission.name).is_some_and(|user| !user.policies.is_empty());
+        let is_in_other_group = now.groups_of(&admission.name).any(|(group, _)| ldap::group_dn(now, group).is_none());
+        let has_access = has_policy || is_in_other_group || !admission.groups.is_empty();
+        has_access.then_some(admission).ok_or(AdmissionError::Unmapped)
+    }
+
+    /// The user of a person with these directory groups. `is_valid` tests the name of a new user.
+    pub fn identify(
+        &self,
+        person: &Person,
+        groups: &BTreeSet<Dn>,
+        is_valid: impl Fn(&str) -> bool,
+    ) -> Result<Admission, AdmissionError> {
+        let now = &self.now;
+        if person.is_disabled {
+            return Err(AdmissionError::Blocked(LdapBlock::Directory(LdapState::Disabled)));
+        }
+        let (name, link) = match (self.user_of(person), person.name.clone()) {
+            (Some(known), _) => known,
+            (None, name) if !is_valid(&name) => return Err(AdmissionError::InvalidName(name)),
+            (None, name) if !now.users.contains_key(&name) => {
+                let link = LdapUser::new(now, &name, person.dn.clone());
+                (name, link)
+            }
+            (None, name) if ldap::user(now, &name).is_some() => return Err(AdmissionError::ReusedName(name)),
+            (None, name) => return Err(AdmissionError::LocalName(name)),
+        };
+        let (user, groups) = (now.users.get(&name), self.mapped(&name, groups));
+        if user.is_some_and(|user| !user.enabled) {
+            return Err(AdmissionError::Blocked(LdapBlock::Operator));
+        }
+        let mut link = if self.manages(&name) { self.confirmed(link, person) } else { link };
+        let until_ms = link.until_ms(now);
+        if self.is_primary() && self.renewed(until_ms) != until_ms {
+            link.confirmed_until_ms = self.renewed(until_ms);
+        }
+        Ok(Admission { name, link, groups })
+    }
+
+    /// Whether a user that this site cannot change may sign in as it is stored, which must not be with a group that the
+    /// person has left.
+    pub fn admits_unchanged(&self, Admission { name, link, groups }: &Admission) -> bool {
+        self.site.as_ref().is_none_or(|site| site.role != SiteRole::Fenced)
+            && link.access(&self.now, name).is_ok_and(|until_ms| self.now_ms < until_ms)
+            && ldap::mapped_groups_of(&self.now, name).keys().all(|group| groups.contains(group))
+    }
+}

@@ -1,0 +1,69 @@
+//! Shows what a sign-in would find, without a password and without changing anything.
+
+use std::collections::BTreeSet;
+
+use holdfast_gateway_iam::ldap;
+
+use super::LdapService;
+use super::admission::AdmissionError;
+use super::directory::LdapError;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LdapCheck {
+    pub entry: Option<CheckedEntry>,
+    /// The user that the person is, or would become.
+    pub user: Option<String>,
+    /// The mapped groups.
+    pub groups: Vec<String>,
+    /// The policies of the user and of all its groups.
+    pub policies: Vec<String>,
+    /// Why a sign-in with the right password would fail.
+    pub refusal: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckedEntry {
+    pub dn: String,
+    pub id: String,
+    pub name: String,
+    /// The DNs of all groups, mapped or not.
+    pub groups: Vec<String>,
+}
+
+impl LdapService {
+    pub async fn check(&self, name: &str) -> Result<LdapCheck, LdapError> {
+        let refused = |why: &str| LdapCheck { refusal: Some(why.to_owned()), ..LdapCheck::default() };
+        let lookup = self.lookup().await?;
+        let person = match lookup.named(name).await {
+            Ok(Some(person)) => person,
+            Ok(None) => return Ok(refused("no entry under ldap-user-base matches ldap-user-filter with this name")),
+            Err(LdapError::Ambiguous) => return Ok(refused("more than one entry matches this name")),
+            Err(error) => return Err(error),
+        };
+        let dns = lookup.groups(&person).await?;
+        let Ok(view) = self.view().await else { return Ok(refused("the cluster's identities are unavailable")) };
+        let (now, admitted) = (&view.now, view.admit(&person, &dns, |name| self.is_new_name(name)));
+        let admitted = admitted.and_then(|it| match view.manages(&it.name) || view.admits_unchanged(&it) {
+            true => Ok(it.name),
+            false => Err(AdmissionError::Standby),
+        });
+        let user = admitted.clone().ok().or_else(|| Some(view.user_of(&person)?.0));
+        let groups = view.mapped(user.as_ref().unwrap_or(&person.name), &dns);
+        let mapped = groups.iter().filter_map(|group| now.groups.get(group));
+        let mut policies: BTreeSet<String> = mapped.flat_map(|group| group.policies.iter().cloned()).collect();
+        if let Some(user) = &user {
+            lookup.confirm_left(&person, &ldap::mapped_groups_of(now, user), &dns).await?;
+            let others = now.groups_of(user).filter(|(group, _)| ldap::group_dn(now, group).is_none());
+            policies.extend(others.flat_map(|(_, group)| group.policies.iter().cloned()));
+            policies.extend(now.users.get(user).into_iter().flat_map(|user| user.policies.iter().cloned()));
+        }
+        let dns = dns.iter().map(ToString::to_string).collect();
+        Ok(LdapCheck {
+            entry: Some(CheckedEntry { dn: person.spelled_dn, id: person.id, name: person.name, groups: dns }),
+            user,
+            groups: groups.into_iter().collect(),
+            policies: policies.into_iter().collect(),
+            refusal: admitted.err().map(|error| error.to_string()),
+        })
+    }
+}

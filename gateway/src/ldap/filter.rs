@@ -1,0 +1,91 @@
+//! Search filters (RFC 4515) with placeholders. Whatever replaces a placeholder is escaped, so it stays a value.
+
+use ldap3::ldap_escape;
+
+/// Finds a person by the name that they sign in with, which replaces `%s`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserFilter {
+    text: String,
+    attribute: String,
+}
+
+/// Finds the groups of a person, whose DN replaces `%d` and whose name replaces `%s`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupFilter(String);
+
+impl UserFilter {
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = parenthesized(text);
+        let comparison = text.split_once("%s")?.0.rsplit('(').next()?;
+        let attribute = comparison.split_once('=')?.0.to_ascii_lowercase();
+        // Approximate and ordering matches would find other people.
+        let is_equality = attribute.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        let filter = Self { text, attribute };
+        let is_usable = !filter.text.contains("%d") && is_valid(&filter.named("x")) && is_valid(&filter.anybody());
+        (is_equality && is_usable).then_some(filter)
+    }
+
+    /// The first attribute that is compared with `%s`, in lowercase. It has the user's name.
+    pub fn attribute(&self) -> &str {
+        &self.attribute
+    }
+
+    pub fn named(&self, name: &str) -> String {
+        fill(&self.text, &ldap_escape(name), "")
+    }
+
+    /// Matches everybody whom the filter finds under some name.
+    pub fn anybody(&self) -> String {
+        fill(&self.text.replace("*%s", "%s").replace("%s*", "%s"), "*", "")
+    }
+}
+
+impl GroupFilter {
+    /// A filter without a placeholder is refused, because it would put everybody into the same groups.
+    pub fn parse(text: &str) -> Option<Self> {
+        let filter = Self(parenthesized(text));
+        ((text.contains("%d") || text.contains("%s")) && is_valid(&filter.of("x", "cn=x"))).then_some(filter)
+    }
+
+    pub fn of(&self, name: &str, dn: &str) -> String {
+        fill(&self.0, &ldap_escape(name), &ldap_escape(dn))
+    }
+}
+
+fn parenthesized(text: &str) -> String {
+    let text = text.trim();
+    if text.starts_with('(') { text.to_owned() } else { format!("({text})") }
+}
+
+fn is_valid(filter: &str) -> bool {
+    ldap3::parse_filter(filter).is_ok()
+}
+
+/// Replaces the placeholders of the template, and never those in the values.
+fn fill(template: &str, name: &str, dn: &str) -> String {
+    template.split("%s").map(|part| part.replace("%d", dn)).collect::<Vec<_>>().join(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stays_a_value() {
+        let users = UserFilter::parse("(&(objectClass=user)(|(sAMAccountName=%s)(mail=%s)))").unwrap();
+        assert_eq!(users.attribute(), "samaccountname");
+        assert_eq!(users.anybody(), "(&(objectClass=user)(|(sAMAccountName=*)(mail=*)))");
+        assert_eq!(UserFilter::parse("uid=%s").unwrap().named("*)(a=\\"), r"(uid=\2a\29\28a=\5c)");
+        let groups = GroupFilter::parse("(|(member=%d)(memberUid=%s))").unwrap();
+        assert_eq!(groups.of("%d", r"cn=%s\, (x)"), r"(|(member=cn=%s\5c, \28x\29)(memberUid=%d))");
+    }
+
+    #[test]
+    fn filters_that_cannot_tell_people_apart_are_refused() {
+        for text in ["", "(uid=ann)", "(uid=%s", "(uid~=%s)", "(uid>=%s)", "(%s=a)", "(&(uid=%s)(member=%d))"] {
+            assert_eq!(UserFilter::parse(text), None, "{text}");
+        }
+        assert_eq!(GroupFilter::parse("(objectClass=group)"), None);
+        assert!(GroupFilter::parse("(member:1.2.840.113556.1.4.1941:=%d)").is_some());
+    }
+}

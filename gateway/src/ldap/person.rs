@@ -1,0 +1,106 @@
+//! What an entry says about a person, in the attributes of OpenLDAP, Active Directory and 389 Directory Server.
+
+use holdfast_gateway_iam::ldap::Dn;
+
+use super::directory::{Entry, LdapError};
+
+const GUID: &str = "objectguid";
+/// The attributes with an entry's permanent ID. Newer releases of 389 add the last to entries that have the second.
+const IDS: [&str; 3] = [GUID, "nsuniqueid", "entryuuid"];
+const ACCOUNT_CONTROL: &str = "useraccountcontrol";
+const ACCOUNT_DISABLED: i64 = 2;
+/// In steps of 100 nanoseconds since 1601; 0 means never.
+const ACCOUNT_EXPIRES: &str = "accountexpires";
+const FROM_1601_TO_1970_MS: u64 = 11_644_473_600_000;
+const ACCOUNT_LOCK: &str = "nsaccountlock";
+const LOCKED_TIME: &str = "pwdaccountlockedtime";
+/// An administrator's lock. Other times mean wrong passwords, which anybody could send to stop a person's keys.
+const LOCKED_PERMANENTLY: &str = "000001010000Z";
+
+/// A person's entry.
+#[derive(Clone, Debug)]
+pub struct Person {
+    pub dn: Dn,
+    /// The DN as the server spells it.
+    pub spelled_dn: String,
+    /// `ATTRIBUTE=VALUE`, with a GUID in hex.
+    pub id: String,
+    pub name: String,
+    pub is_disabled: bool,
+}
+
+impl Person {
+    /// The attributes to request, where `name` has the user's name.
+    pub fn attributes(name: &str) -> Vec<String> {
+        let others = [name, ACCOUNT_CONTROL, ACCOUNT_EXPIRES, ACCOUNT_LOCK, LOCKED_TIME];
+        IDS.iter().chain(&others).map(|attribute| (*attribute).to_owned()).collect()
+    }
+
+    pub fn of(entry: &Entry, name: &str, now_ms: u64) -> Result<Self, LdapError> {
+        let unreadable = |attribute: &str| LdapError::Unreadable { dn: entry.dn.clone(), attribute: attribute.into() };
+        let has = |attribute: &str, test: &dyn Fn(&str) -> bool| entry.texts(attribute).any(test);
+        let has_passed = |steps: u64| steps != 0 && steps / 10_000 <= now_ms + FROM_1601_TO_1970_MS;
+        Ok(Self {
+            dn: entry.dn.parse()?,
+            spelled_dn: entry.dn.clone(),
+            id: id_of(entry).ok_or_else(|| unreadable("entryUUID or objectGUID"))?,
+            name: entry.texts(name).min().ok_or_else(|| unreadable(name))?.to_owned(),
+            is_disabled: has(ACCOUNT_CONTROL, &|text| text.parse::<i64>().is_ok_and(|it| it & ACCOUNT_DISABLED != 0))
+                || has(ACCOUNT_EXPIRES, &|text| text.parse().is_ok_and(has_passed))
+                || has(ACCOUNT_LOCK, &|text| text.eq_ignore_ascii_case("true"))
+                || has(LOCKED_TIME, &|text| text == LOCKED_PERMANENTLY),
+        })
+    }
+}
+
+fn id_of(entry: &Entry) -> Option<String> {
+    IDS.iter().find_map(|attribute| {
+        let value = entry.attributes.get(*attribute)?.first().filter(|value| (1..=64).contains(&value.len()))?;
+        let text = if *attribute == GUID { hex::encode(value) } else { String::from_utf8(value.clone()).ok()? };
+        Some(format!("{attribute}={text}"))
+    })
+}
+
+/// The filter that matches the entry with this ID.
+pub fn id_filter(id: &str) -> String {
+    let (attribute, value) = id.split_once('=').unwrap_or_default();
+    let escaped: String = match hex::decode(value) {
+        Ok(bytes) if attribute == GUID => bytes.iter().map(|byte| format!("\\{byte:02x}")).collect(),
+        _ => ldap3::ldap_escape(value).into_owned(),
+    };
+    format!("({attribute}={escaped})")
+}
+
+/// The filter that matches every entry whose ID could be searched for like this one.
+pub fn any_id_filter(id: &str) -> String {
+    format!("({}=*)", id.split_once('=').unwrap_or_default().0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn person(attribute: &str, value: &str) -> Person {
+        let values: [(&str, &[u8]); 3] = [(GUID, b"\x00(\xff"), ("cn", b"Ann"), (attribute, value.as_bytes())];
+        let attributes = values.map(|(name, value)| (name.to_owned(), vec![value.to_vec()])).into();
+        Person::of(&Entry { dn: "CN=Ann,DC=org".to_owned(), attributes }, "cn", 1_700_000_000_000).unwrap()
+    }
+
+    #[test]
+    fn a_guid_is_searched_for_as_bytes() {
+        assert_eq!(id_filter(&person("mail", "a").id), r"(objectguid=\00\28\ff)");
+    }
+
+    #[test]
+    fn only_an_administrators_decision_disables_a_person() {
+        for (attribute, disabled, enabled) in [
+            (ACCOUNT_CONTROL, "514", "66048"),
+            (ACCOUNT_EXPIRES, "133000000000000000", "0"),
+            (ACCOUNT_EXPIRES, "1", "9223372036854775807"),
+            (ACCOUNT_LOCK, "TRUE", "false"),
+            (LOCKED_TIME, LOCKED_PERMANENTLY, "20240101120000Z"),
+        ] {
+            assert!(person(attribute, disabled).is_disabled && !person(attribute, enabled).is_disabled, "{attribute}");
+        }
+    }
+}

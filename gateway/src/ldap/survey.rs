@@ -1,0 +1,142 @@
+//! What a round finds out about one user, and what follows from it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_gateway_iam::ldap::{self, Dn, LdapEdit, LdapState, LdapUser};
+
+use super::admission::IdentityView;
+use super::directory::LdapError;
+use super::lookup::Lookup;
+use super::person::Person;
+
+/// One user as it was stored when the round began, and what the directory has said since.
+pub struct Survey {
+    pub name: String,
+    link: LdapUser,
+    groups: BTreeMap<String, Dn>,
+    /// Whether an operator has left the user enabled.
+    is_enabled: bool,
+    /// Whether the user has access, apart from being stale.
+    pub has_access: bool,
+    finding: Finding,
+}
+
+enum Finding {
+    /// With those of the person's groups that are mapped.
+    Active(Person, BTreeSet<Dn>),
+    Inactive(Person, LdapState),
+    Absent,
+    /// With the reason.
+    Unconfirmed(String),
+}
+
+impl Survey {
+    /// Looks a user up. Only an outage is an error, so that one unreadable entry does not hold up the revocation of others.
+    pub async fn of(lookup: &Lookup<'_>, view: &IdentityView, name: String) -> Result<Option<Self>, LdapError> {
+        let now = &view.now;
+        let (Some(user), Some(link)) = (now.users.get(&name), ldap::user(now, &name)) else { return Ok(None) };
+        let groups = ldap::mapped_groups_of(now, &name);
+        let finding = match find(lookup, view, &link, &groups).await {
+            Ok(finding) => finding,
+            Err(error) if error.is_outage() => return Err(error),
+            Err(error) => Finding::Unconfirmed(error.to_string()),
+        };
+        let (is_enabled, has_access) = (user.enabled, link.access(now, &name).is_ok());
+        Ok(Some(Self { name, link, groups, is_enabled, has_access, finding }))
+    }
+
+    /// Why the user could not be looked up, if that matters.
+    pub fn doubt(&self) -> Option<&str> {
+        match &self.finding {
+            Finding::Unconfirmed(why)
+                if self.has_access || self.is_enabled && self.link.state == LdapState::Pending =>
+            {
+                Some(why)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether the directory says explicitly that the account is disabled.
+    pub fn is_disabled(&self) -> bool {
+        matches!(self.finding, Finding::Inactive(_, LdapState::Disabled))
+    }
+
+    /// Whether the user is about to lose access in a way that wrong settings or permissions would also cause.
+    pub fn is_suspect(&self) -> bool {
+        self.has_access
+            && match &self.finding {
+                Finding::Active(_, groups) => groups.is_empty() && !self.groups.is_empty(),
+                Finding::Inactive(..) | Finding::Absent | Finding::Unconfirmed(_) => !self.is_disabled(),
+            }
+    }
+
+    /// Adds the consequences to `edit`, and returns their description. A user who has signed in or was changed since the
+    /// round began is left to the next round.
+    pub fn apply(&self, view: &IdentityView, edit: &mut LdapEdit<'_>) -> Vec<String> {
+        let (now, name) = (&view.now, &self.name);
+        let current = ldap::user(now, name).filter(|link| link.agrees_with(&self.link));
+        let Some(mut link) = current.filter(|_| now.users.contains_key(name) && view.manages(name)) else {
+            return Vec::new();
+        };
+        let mut groups = None;
+        match &self.finding {
+            Finding::Active(person, _) | Finding::Inactive(person, _) if other_user(view, &link, person).is_some() => {}
+            Finding::Active(person, found) => {
+                link = view.confirmed(link, person);
+                groups = (ldap::mapped_groups_of(now, name) == self.groups).then(|| view.mapped(name, found));
+            }
+            Finding::Inactive(person, state) => {
+                (link.dn, link.id, link.state) = (person.dn.clone(), Some(person.id.clone()), *state);
+            }
+            // The entry of a declared user may be created later, but it must not get the keys of a predecessor.
+            Finding::Absent if link.id.is_none() && now.keys_of(name).next().is_none() => {}
+            Finding::Absent => link.state = LdapState::Gone,
+            // The rounds go on renewing the others' deadline, so this user's is fixed where it stands.
+            Finding::Unconfirmed(_) if link.state == LdapState::Active => link.deadline_ms = Some(link.until_ms(now)),
+            Finding::Unconfirmed(_) => {}
+        }
+        edit.set(name, &link, groups.as_ref())
+    }
+}
+
+async fn find(
+    lookup: &Lookup<'_>,
+    view: &IdentityView,
+    link: &LdapUser,
+    had: &BTreeMap<String, Dn>,
+) -> Result<Finding, LdapError> {
+    let declared = if link.state == LdapState::Pending { lookup.at(&link.dn).await? } else { None };
+    if let Some(other) = declared.as_ref().and_then(|person| other_user(view, link, person)) {
+        return Ok(Finding::Unconfirmed(format!("the entry {} already belongs to the user {other:?}", link.dn)));
+    }
+    if let Some(id) = link.id.clone().or_else(|| Some(declared.as_ref()?.id.clone())) {
+        if let Some(person) = lookup.admitted(&id).await? {
+            if person.is_disabled {
+                return Ok(Finding::Inactive(person, LdapState::Disabled));
+            }
+            let mut groups = lookup.groups(&person).await?;
+            lookup.confirm_left(&person, had, &groups).await?;
+            groups.retain(|dn| !ldap::groups_at(&view.now, dn).is_empty());
+            return Ok(Finding::Active(person, groups));
+        }
+        if let Some(person) = lookup.with_id(&id).await?.or(declared) {
+            if person.is_disabled {
+                return Ok(Finding::Inactive(person, LdapState::Disabled));
+            }
+            if link.state != LdapState::Excluded {
+                lookup.confirm_excluded(&person).await?;
+            }
+            return Ok(Finding::Inactive(person, LdapState::Excluded));
+        }
+    }
+    if link.state != LdapState::Gone {
+        lookup.confirm_absent(&link.dn, link.id.as_deref()).await?;
+    }
+    Ok(Finding::Absent)
+}
+
+/// The user who already has the entry for which a pending user was declared.
+fn other_user(view: &IdentityView, link: &LdapUser, person: &Person) -> Option<String> {
+    link.id.is_none().then(|| ldap::user_with_id(&view.now, &person.id)).flatten().map(|(name, _)| name)
+}
