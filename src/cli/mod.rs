@@ -61,6 +61,7 @@ commands! {
         Group(resource::group::command::GroupCommand),
         Role(resource::role::command::RoleCommand),
         Policy(resource::policy::command::PolicyCommand),
+        Ldap(resource::ldap::command::LdapCommand),
         Explain(resource::explain::command::ExplainCommand),
         Provision(resource::provision::command::ProvisionCommand),
     }

@@ -217,7 +217,7 @@ fn an_inline_policy_is_attached_survives_other_interfaces_and_goes_with_its_owne
     assert_eq!(user::changes(&account.0, "own", &spec).unwrap(), []);
     let attached = Vec::from_iter(account.0.users["own"].policies.iter().map(|name| account.0.policies[name].as_str()));
     assert_eq!(attached, [DENY]);
-    let view = user::list(&account.0).remove(0);
+    let view = user::list(&account.0, 0).remove(0);
     assert_eq!((view.policies.len(), view.inline_policies), (0, vec!["never".to_owned()]));
     let stolen = UserSpec { policies: Some(account.0.roles["own"].policies.clone()), ..UserSpec::default() };
     assert!(user::changes(&account.0, "own", &stolen).is_err());

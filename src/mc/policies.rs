@@ -143,8 +143,8 @@ impl Holder {
         }
         let policies = Some(policies);
         changes.extend(match self {
-            Self::User(name) => user::changes(now, name, &UserSpec { enabled: None, policies })?,
-            Self::Group(name) => group::changes(now, name, &GroupSpec { members: None, policies })?,
+            Self::User(name) => user::changes(now, name, &UserSpec { policies, ..UserSpec::default() })?,
+            Self::Group(name) => group::changes(now, name, &GroupSpec { policies, ..GroupSpec::default() })?,
         });
         Ok(changes)
     }

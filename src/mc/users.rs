@@ -36,7 +36,7 @@ pub async fn add(call: &Call<'_>) -> Reply {
             true => (Vec::new(), None),
             false => (managed::create_no_owner_access(now)?, Some([managed::NO_OWNER_ACCESS.to_owned()].into())),
         };
-        changes.extend(user::changes(now, &name, &UserSpec { enabled, policies })?);
+        changes.extend(user::changes(now, &name, &UserSpec { enabled, policies, ldap: None })?);
         let (user, secret) = (Some(name.as_str()), Some(request.secret_key.as_str()));
         let update = KeyUpdate { user, secret, enabled: Some(true), ..KeyUpdate::default() };
         changes.extend(key::changes(admin, now, &name, update)?);
@@ -60,7 +60,7 @@ pub async fn list(call: &Call<'_>) -> Reply {
 
 pub async fn set_status(call: &mut Call<'_>) -> Reply {
     let (name, status) = (call.query("accessKey"), call.query("status"));
-    let spec = UserSpec { enabled: Some(is_enabled(&status)?), policies: None };
+    let spec = UserSpec { enabled: Some(is_enabled(&status)?), ..UserSpec::default() };
     call.subject = format!("{name}: {status}");
     call.change(|now| find(now, &name).and_then(|_| user::changes(now, &name, &spec))).await?;
     Ok(call::empty(StatusCode::OK))

@@ -16,6 +16,7 @@ pub mod health;
 pub mod identity;
 pub mod inline;
 pub mod key;
+pub mod ldap;
 pub mod lifecycle;
 pub mod migration;
 pub mod node;
@@ -53,6 +54,7 @@ pub fn routes() -> Vec<Route> {
         fault::routes::routes(),
         group::routes::routes(),
         key::routes::routes(),
+        ldap::routes::routes(),
         lifecycle::routes::routes(),
         migration::routes::routes(),
         node::routes::routes(),

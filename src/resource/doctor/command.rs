@@ -14,7 +14,7 @@ use crate::command::{CommandResult, FAILED, Program, Run, examples, on_one_threa
 use crate::config::Config;
 use crate::host;
 
-/// Check this machine's disk, clock, DNS, ports, certificates, KMS and limits
+/// Check this machine's disk, clock, DNS, ports, certificates, LDAP, KMS and limits
 #[derive(Debug, Args)]
 #[command(after_help = examples(&["holdfast doctor --role server --data /var/lib/holdfast"]))]
 pub struct DoctorCommand {

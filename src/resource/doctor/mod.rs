@@ -1,9 +1,10 @@
 //! Preflight checks of the machine, for a node that is running or about to start. They write only a temporary file of
-//! 4 KiB, which measures fsync latency. If a KMS is configured, they sign in to it, and record a rejected secret ID.
+//! 4 KiB, which measures fsync latency. They sign in to the LDAP directory and the KMS, and record a rejected secret ID.
 
 mod certificates;
 pub mod command;
 mod kms;
+mod ldap;
 mod limits;
 
 use std::path::Path;
@@ -98,6 +99,7 @@ pub async fn examine(config: &Config, files: Arc<dyn Files>, net: Arc<dyn Net>, 
     }
     found.extend(certificates::examine(config, &sources));
     let seams = Seams { net, clock: sources.clock.clone(), ..Seams::real() };
+    found.extend(ldap::examine(config, &sources).await);
     found.extend(kms::examine(config, &seams, sources).await);
     found.extend(limits::examine(config, &*files));
     found

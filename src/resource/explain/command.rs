@@ -7,7 +7,7 @@ use super::ExplainRequest;
 use crate::command::api::ApiArgs;
 use crate::command::{CommandResult, Program, Run, examples};
 
-/// Check whether an access key may perform an action, and show the deciding statement
+/// Check whether an access key or a user may perform an action, and show the deciding statement
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast explain --key AKIA… --action s3:GetObject --resource reports/q1.csv --fact aws:SourceIp=10.0.0.7",
@@ -16,6 +16,9 @@ pub struct ExplainCommand {
     /// Access key ID of the caller [default: anonymous]
     #[arg(long, value_name = "ACCESS-KEY")]
     key: Option<String>,
+    /// Instead of a key, a user, such as one from the LDAP directory
+    #[arg(long, value_name = "NAME", conflicts_with = "key")]
+    user: Option<String>,
     /// IAM action, such as s3:GetObject
     #[arg(long)]
     action: String,
@@ -31,10 +34,10 @@ pub struct ExplainCommand {
 
 impl Run for ExplainCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let Self { key, action, resource, fact, api } = self;
+        let Self { key, user, action, resource, fact, api } = self;
         let facts = fact.iter().map(|fact| fact.split_once('=').unwrap_or((fact, "")));
         let facts = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        let request = ExplainRequest { key, action, resource, facts, ..ExplainRequest::default() };
+        let request = ExplainRequest { key, user, action, resource, facts, ..ExplainRequest::default() };
         api.run(async |api| api.submit(Method::POST, "/v1/explain", &request).await)
     }
 }

@@ -14,7 +14,7 @@ use holdfast_gateway::auth::facts::CallerContext;
 use holdfast_gateway::auth::required::{RequiredAction, ResourceRef};
 use holdfast_gateway::auth::rights::{decide_without_bucket, plain_params};
 use holdfast_gateway::auth::{BucketSource, RecordUnavailable, key_use};
-use holdfast_gateway::call::{CallerIdentity, Provenance};
+use holdfast_gateway::call::{CallerIdentity, Policies, Provenance};
 use holdfast_gateway::sts::role_name;
 use holdfast_gateway::sts::trust::{ASSUME_ROLE, RoleAssumption};
 use holdfast_gateway_iam::policy::action::TAG_RESOURCE;
@@ -24,7 +24,7 @@ use holdfast_gateway_iam::policy::keys::ConditionKey;
 use holdfast_gateway_iam::policy::kms::is_key_action;
 use holdfast_gateway_iam::policy::principal::canonical_arn;
 use holdfast_gateway_iam::policy::{Decision, Policy, StatementSource, action};
-use holdfast_gateway_iam::records;
+use holdfast_gateway_iam::{ldap, records};
 use holdfast_gateway_store::encryption::key_name;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
@@ -41,13 +41,16 @@ use crate::resource::policy::document;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExplainRequest {
-    /// The caller's access key ID. Without it and `role`, the caller is anonymous.
+    /// The caller's access key ID. Without it, `user` and `role`, the caller is anonymous.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
+    /// Instead of a key, a user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
     /// Instead of a key, a role session: `ROLE` or `ROLE/SESSION`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// The session policy of that role session.
+    /// The policy of the session of that user or role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_policy: Option<String>,
     /// The IAM action, such as `s3:GetObject`.
@@ -68,6 +71,12 @@ impl ExplainRequest {
         ResourceRef { bucket, key, version }
     }
 
+    fn limits(&self) -> Result<Policies, AdminError> {
+        let limit = self.session_policy.as_deref().map(Policy::identity).transpose();
+        let limit = limit.map_err(|error| AdminError::Policy { name: "session".to_owned(), error })?;
+        Ok(Arc::new(Vec::from_iter(limit.map(|policy| ("session".to_owned(), Arc::new(policy))))))
+    }
+
     fn given(&self) -> Result<Vec<(String, String)>, InvalidInput> {
         let folded = |(key, value): (&String, &String)| match ConditionKey::parse(&fold(key)) {
             Some(_) => Ok((fold(key), value.clone())),
@@ -84,6 +93,9 @@ pub struct Explanation {
     /// The reason, as a sentence.
     pub why: String,
     pub who: String,
+    /// The distinguished name of a directory user's entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
     /// The policies that were evaluated.
     pub policies: Vec<String>,
     /// The deciding statement.
@@ -103,6 +115,7 @@ impl Explanation {
             decision,
             why: why.to_owned(),
             who,
+            ldap: None,
             policies: Vec::new(),
             statement: None,
             in_bucket_policy: false,
@@ -199,8 +212,25 @@ impl Explainer<'_> {
     /// The caller, or the explanation if it is denied before any policy is evaluated.
     fn caller(&self, request: &ExplainRequest) -> Result<Result<CallerIdentity, Explanation>, AdminError> {
         let (now, mut compiler) = (self.identities, PolicyCompiler::new(self.identities));
-        let refused = |why, who: &str| Explanation::without_statement(false, why, who.to_owned());
+        let refused = |why: &str, who: &str| Explanation::without_statement(false, why, who.to_owned());
+        let blocked = |name: &str| {
+            let block = ldap::block(now, name, self.now_ms)?;
+            Some(refused(&block.to_string(), name))
+        };
         const UNREADABLE: &str = "one of its policies cannot be read";
+        if let Some(name) = request.user.as_deref() {
+            if request.key.is_some() || request.role.is_some() {
+                return Err(InvalidInput::Body("specify only one of `key`, `user` and `role`".to_owned()).into());
+            }
+            let missing = || AdminError::NoSuch { kind: EntityKind::User, name: name.to_owned() };
+            return Ok(if !now.users.get(name).ok_or_else(missing)?.enabled {
+                Err(refused("the user is disabled", name))
+            } else if let Some(blocked) = blocked(name) {
+                Err(blocked)
+            } else {
+                compiler.named(name, "", request.limits()?, None).ok_or_else(|| refused(UNREADABLE, name))
+            });
+        }
         if let Some(id) = request.key.as_deref() {
             if self.root == Some(id) {
                 return Ok(Ok(CallerIdentity::Root { access_key: id.into() }));
@@ -211,6 +241,8 @@ impl Explainer<'_> {
                 Err(refused("the key has expired", &key.user))
             } else if !key.enabled || !now.users.get(&key.user).is_some_and(|user| user.enabled) {
                 Err(refused("the key or its user is disabled", &key.user))
+            } else if let Some(blocked) = blocked(&key.user) {
+                Err(blocked)
             } else {
                 compiler.user(id).ok_or_else(|| refused(UNREADABLE, &key.user))
             });
@@ -221,15 +253,13 @@ impl Explainer<'_> {
             return Err(AdminError::NoSuch { kind: EntityKind::Role, name: name.to_owned() });
         }
         let Some(role) = compiler.role(name) else { return Ok(Err(refused(UNREADABLE, named))) };
-        let limit = request.session_policy.as_deref().map(Policy::identity).transpose();
-        let limit = limit.map_err(|error| AdminError::Policy { name: "session".to_owned(), error })?;
         Ok(Ok(CallerIdentity::Session {
             role: name.into(),
             id: role.id,
             session: session.into(),
             access_key: "".into(),
             policies: role.policies,
-            limits: Arc::new(Vec::from_iter(limit.map(|policy| ("session".to_owned(), Arc::new(policy))))),
+            limits: request.limits()?,
             provenance: Arc::new(Provenance { issued_ms: self.now_ms, ..Provenance::default() }),
         }))
     }
@@ -294,7 +324,9 @@ pub async fn explain(admin: &Admin, request: &ExplainRequest) -> Result<Explanat
         region: &admin.region,
         now_ms: admin.seams.clock.unix_millis(),
     };
-    explainer.explain(request).await
+    let of_key = || Some(identities.keys.get(request.key.as_deref()?)?.user.as_str());
+    let entry = request.user.as_deref().or_else(of_key).and_then(|name| ldap::user(&identities, name));
+    Ok(Explanation { ldap: entry.map(|user| user.dn.to_string()), ..explainer.explain(request).await? })
 }
 
 #[cfg(test)]

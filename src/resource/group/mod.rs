@@ -5,25 +5,29 @@ pub mod routes;
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway_iam::records;
+use holdfast_gateway_iam::{ldap, records};
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, NameSet, UserGroup};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::AdminError;
-use crate::resource::identity::{self, attached, named_policies, unless_same};
+use crate::resource::identity::{self, attached, named_policies};
 use crate::resource::inline;
+use crate::resource::ldap::parse_dn;
 
 /// The settings of a group. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GroupSpec {
-    /// The complete list of members.
+    /// The complete list of members. In a mapped group, the directory decides about its own users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeSet<String>>,
     /// The complete list of attached policies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<BTreeSet<String>>,
+    /// The distinguished name of the LDAP group whose members join this group. An empty text removes the mapping.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -34,6 +38,9 @@ pub struct GroupView {
     /// The names of the inline policies, which the IAM API manages.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub inline_policies: Vec<String>,
+    /// The distinguished name of the LDAP group that is mapped to this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
 }
 
 pub fn list(now: &Identities) -> Vec<GroupView> {
@@ -44,6 +51,7 @@ pub fn list(now: &Identities) -> Vec<GroupView> {
             members: group.members.iter().cloned().collect(),
             policies: named_policies(&group.policies),
             inline_policies: inline::names(&group.policies),
+            ldap: ldap::group_dn(now, name).map(|dn| dn.to_string()),
         })
         .collect()
 }
@@ -54,7 +62,25 @@ pub fn changes(now: &Identities, which: &str, spec: &GroupSpec) -> Result<Vec<Id
     let mut next: UserGroup = known.cloned().unwrap_or_default();
     next.members = spec.members.clone().map_or(next.members, NameSet::from);
     next.policies = attached(spec.policies.as_ref(), next.policies)?;
-    Ok(unless_same(known, next, |group| IdentityChange::Group(which.to_owned(), Some(group))))
+    let dn = match spec.ldap.as_deref() {
+        None => ldap::group_dn(now, which),
+        Some("") => None,
+        Some(text) => Some(parse_dn(text)?),
+    };
+    let is_added = |name: &&String| !known.is_some_and(|group| group.members.contains(name.as_str()));
+    if dn.is_some()
+        && let Some(name) = spec.members.iter().flatten().filter(is_added).find(|name| ldap::user(now, name).is_some())
+    {
+        return Err(decided_by_directory(which, name));
+    }
+    Ok(ldap::set_group(now, which, next, dn.as_ref()))
+}
+
+/// The directory would undo such a change at the next synchronization.
+fn decided_by_directory(group: &str, user: &str) -> AdminError {
+    AdminError::conflict(format!(
+        "group {group:?} is mapped to an LDAP group, so add or remove user {user:?} in the directory"
+    ))
 }
 
 /// The changes that add one member to a group, or remove it.
@@ -66,6 +92,9 @@ pub fn set_member(
 ) -> Result<Vec<IdentityChange>, AdminError> {
     let mut next = find(now, which)?.clone();
     let is_changed = if is_member { next.members.insert(user.to_owned()) } else { next.members.remove(user) };
+    if is_changed && ldap::group_dn(now, which).is_some() && ldap::user(now, user).is_some() {
+        return Err(decided_by_directory(which, user));
+    }
     Ok(Vec::from_iter(is_changed.then(|| IdentityChange::Group(which.to_owned(), Some(next)))))
 }
 
@@ -74,6 +103,10 @@ pub fn rename(now: &Identities, which: &str, new_name: &str) -> Result<Vec<Ident
     let (known, kind) = (find(now, which)?, EntityKind::Group);
     if now.groups.contains_key(identity::name(new_name)?) {
         return Err(AdminError::Exists { kind, name: new_name.to_owned() });
+    }
+    // Without its mapping, the new group would keep its directory users for ever.
+    if ldap::group_dn(now, which).is_some() {
+        return Err(AdminError::conflict(format!("group {which:?} is mapped to an LDAP group, and cannot be renamed")));
     }
     let (mut changes, mut policies) = (Vec::new(), named_policies(&known.policies));
     for name in inline::names(&known.policies) {

@@ -263,10 +263,14 @@ fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result
         changes.extend(change.map_err(|error| named(error, document_file.as_ref()))?);
     }
     for UserEntry { name, enabled, policies } in &spec.users {
-        changes.extend(user::changes(now, name, &UserSpec { enabled: *enabled, policies: policies.clone() })?);
+        changes.extend(user::changes(
+            now,
+            name,
+            &UserSpec { enabled: *enabled, policies: policies.clone(), ldap: None },
+        )?);
     }
     for GroupEntry { name, members, policies } in &spec.groups {
-        let group = GroupSpec { members: members.clone(), policies: policies.clone() };
+        let group = GroupSpec { members: members.clone(), policies: policies.clone(), ldap: None };
         changes.extend(group::changes(now, name, &group)?);
     }
     for RoleEntry { name, trust, trust_file, policies, session_max_s } in &spec.roles {

@@ -30,6 +30,9 @@ enum UserAction {
         /// Replace the attached policies with these
         #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
         policies: Option<Vec<String>>,
+        /// Declare the user as the person with this LDAP entry, before their first sign-in
+        #[arg(long, value_name = "DN")]
+        ldap: Option<String>,
         #[command(flatten)]
         enabled: EnabledArgs,
     },
@@ -45,8 +48,8 @@ impl Run for UserCommand {
         let path = |name: &str| format!("/v1/users/{}", encode(name));
         self.api.run(async |api| match self.action {
             UserAction::List => api.show(Method::GET, "/v1/users").await,
-            UserAction::Set { name, policies, enabled } => {
-                let request = UserSpec { enabled: enabled.value(), policies: input::names(policies) };
+            UserAction::Set { name, policies, ldap, enabled } => {
+                let request = UserSpec { enabled: enabled.value(), policies: input::names(policies), ldap };
                 api.submit(Method::PUT, &path(&name), &request).await
             }
             UserAction::Remove { name } => {

@@ -5,6 +5,7 @@ pub mod routes;
 
 use std::collections::BTreeSet;
 
+use holdfast_gateway_iam::ldap;
 use holdfast_wire::identity::{Identities, IdentityChange, User};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::AdminError;
 use crate::resource::identity::{attached, named_policies, principal_name, unless_same};
 use crate::resource::inline;
+use crate::resource::ldap::parse_dn;
 
 /// The settings of a user. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +25,9 @@ pub struct UserSpec {
     /// The complete list of attached policies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<BTreeSet<String>>,
+    /// The distinguished name of the LDAP entry whose person this user is. A local user cannot be given one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -37,9 +42,16 @@ pub struct UserView {
     pub groups: Vec<String>,
     /// The user's access key IDs.
     pub keys: Vec<String>,
+    /// The distinguished name of a directory user's entry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
+    /// Why a directory user's keys and sessions do not work: `disabled`, `pending`, `disabled-in-directory`,
+    /// `excluded`, `gone`, `stale` or `no-policy`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked: Option<String>,
 }
 
-pub fn list(now: &Identities) -> Vec<UserView> {
+pub fn list(now: &Identities, now_ms: u64) -> Vec<UserView> {
     let view = |(name, user): (&String, &User)| UserView {
         name: name.clone(),
         enabled: user.enabled,
@@ -47,6 +59,8 @@ pub fn list(now: &Identities) -> Vec<UserView> {
         inline_policies: inline::names(&user.policies),
         groups: now.groups_of(name).map(|(name, _)| name.clone()).collect(),
         keys: now.keys_of(name).map(|(id, _)| id.clone()).collect(),
+        ldap: ldap::user(now, name).map(|user| user.dn.to_string()),
+        blocked: ldap::block(now, name, now_ms).map(|block| block.as_str().to_owned()),
     };
     now.users.iter().map(view).collect()
 }
@@ -57,7 +71,11 @@ pub fn changes(now: &Identities, who: &str, spec: &UserSpec) -> Result<Vec<Ident
     let mut next = known.cloned().unwrap_or(User { enabled: true, policies: BTreeSet::new() });
     next.enabled = spec.enabled.unwrap_or(next.enabled);
     next.policies = attached(spec.policies.as_ref(), next.policies)?;
-    Ok(unless_same(known, next, |user| IdentityChange::User(who.to_owned(), Some(user))))
+    let mut changes = unless_same(known, next, |user| IdentityChange::User(who.to_owned(), Some(user)));
+    if let Some(dn) = &spec.ldap {
+        changes.extend(ldap::declare_user(now, who, &parse_dn(dn)?).map_err(AdminError::conflict)?);
+    }
+    Ok(changes)
 }
 
 #[cfg(test)]

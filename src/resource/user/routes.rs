@@ -8,8 +8,9 @@ use crate::resource::principal::{self, Principal};
 
 pub fn routes() -> Vec<Route> {
     vec![
-        RouteSpec::new(Method::GET, "/v1/users", "user list", "List users")
-            .json(|admin, _| async move { Ok(super::list(&admin.identities().await?)) }),
+        RouteSpec::new(Method::GET, "/v1/users", "user list", "List users").json(|admin, _| async move {
+            Ok(super::list(&admin.identities().await?, admin.seams.clock.unix_millis()))
+        }),
         RouteSpec::new(Method::PUT, "/v1/users/{name}", "user set", "Create or update a user")
             .body::<UserSpec>()
             .empty(|admin, request| async move {
