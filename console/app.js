@@ -3,21 +3,36 @@
 import { onLost } from "./lib/api.js";
 import { el } from "./lib/dom.js";
 import { show, trouble } from "./parts/dialog.js";
-import { build } from "./parts/frame.js";
+import { build, page, waiting } from "./parts/frame.js";
 import { comeBack, enter } from "./parts/signin.js";
 import { activity, live } from "./pages/activity.js";
 import { browse } from "./pages/browse.js";
 import { buckets } from "./pages/buckets.js";
-import { cluster } from "./pages/cluster.js";
 import { connect } from "./pages/connect.js";
 import { deleted } from "./pages/deleted.js";
 import { object } from "./pages/object.js";
-import { people } from "./pages/people.js";
 import { settings } from "./pages/settings.js";
 import { why } from "./pages/why.js";
 
-/** @type {Record<string, (bucket: string, path: string, left: AbortSignal) => unknown>} */
-const PAGES = { buckets, browse, object, deleted, settings, connect, people, activity, why, live, cluster: (_, __, left) => cluster(left) };
+/** @typedef {(bucket: string, path: string, left: AbortSignal) => unknown} Page */
+
+/** A page that only some users have. Its files are fetched when it is first opened.
+ * @param {string} name @param {() => Promise<Page>} load @returns {Page} */
+const onDemand = (name, load) => async (bucket, path, left) => {
+  page(name, "Loading", waiting());
+  const loaded = await load().catch(() => null);
+  if (left.aborted) return;
+  if (loaded) return loaded(bucket, path, left);
+  // Reloading stops uploads, so the user decides when.
+  page(name, "Reload", el("h1", {}, "This page could not be loaded"), el("p", {}, "The connection was lost, or Holdfast has been upgraded."),
+    el("div", {}, el("button", { type: "button", onclick: () => location.reload() }, "Reload")));
+};
+
+/** @type {Record<string, Page>} */
+const PAGES = { buckets, browse, object, deleted, settings, connect, activity, why, live,
+  keys: onDemand("keys", async () => (await import("./pages/keys.js")).keys),
+  people: onDemand("people", async () => (await import("./pages/people.js")).people),
+  cluster: onDemand("cluster", async () => (await import("./pages/cluster.js")).cluster) };
 
 let leaving = new AbortController();
 
@@ -26,8 +41,8 @@ function route() {
   leaving = new AbortController();
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   const [name, bucket = "", ...path] = location.hash.slice(2).split("/").map(decodeURIComponent);
-  const page = PAGES[name] ?? buckets;
-  Promise.resolve(page(bucket, path.join("/"), leaving.signal)).catch((error) => {
+  const open = PAGES[name] ?? buckets;
+  Promise.resolve(open(bucket, path.join("/"), leaving.signal)).catch((error) => {
     if (error?.name !== "AbortError") show("Something went wrong", trouble(error));
   });
   scrollTo(0, 0);

@@ -30,8 +30,8 @@ const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", st
  * @type {Map<string, number[]>} */
 const seen = new Map();
 
-/** @param {AbortSignal} left */
-export async function cluster(left) {
+/** @param {string} _ @param {string} __ @param {AbortSignal} left */
+export async function cluster(_, __, left) {
   const [wrong, body, scrubbed] = [el("div", {}), el("div", { class: "stack" }, waiting()), el("section", { class: "card" })];
   const replicated = el("section", { class: "card", hidden: true });
   const site = el("section", { class: "card", hidden: true, "aria-label": "Second site" });

@@ -1,19 +1,21 @@
 /** @file Identity and access management: users, access keys, groups, roles and policies. */
 
-import { call, me } from "../lib/api.js";
+import { call, me, missing } from "../lib/api.js";
 import { column, el, replace } from "../lib/dom.js";
 import { exact, moment } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
-import { attempt, confirm, copier, note, show, trouble } from "../parts/dialog.js";
+import { attempt, confirm, note, show, trouble } from "../parts/dialog.js";
 import { empty, page, to, waiting } from "../parts/frame.js";
+import { showSecret } from "../parts/keys.js";
+import { ldapBadges, ldapNotice } from "../parts/ldap.js";
 import { siteNotice } from "../parts/site.js";
 
-/** @typedef {{name: string, enabled: boolean, policies: string[], groups: string[], keys: string[]}} User */
-/** @typedef {{name: string, members: string[], policies: string[]}} Group */
+/** @typedef {{name: string, enabled: boolean, policies: string[], groups: string[], keys: string[], ldap?: string, blocked?: string}} User */
+/** @typedef {{name: string, members: string[], policies: string[], ldap?: string}} Group */
 /** @typedef {{name: string, policies: string[], session_max_s: number, trust: unknown}} Role */
 /** @typedef {{name: string, document: unknown}} Policy */
-/** @typedef {{access_key: string, user: string, enabled: boolean, created: string, expires: string | null, policy?: unknown}} Key */
-/** @typedef {{users: User[], groups: Group[], roles: Role[], policies: Policy[], keys: Key[]}} All */
+/** @typedef {import("../parts/keys.js").Key} Key */
+/** @typedef {{users: User[], groups: Group[], roles: Role[], policies: Policy[], keys: Key[], ldap: import("../parts/ldap.js").LdapStatus | null}} All */
 
 const KINDS = /** @type {const} */ ({ users: "Users", groups: "Groups", roles: "Roles", policies: "Policies" });
 const PAGES = Object.keys(KINDS);
@@ -39,13 +41,15 @@ export async function people(kind, _, left) {
   const tabs = el("nav", { class: "tabs", "aria-label": "Sections" }, Object.entries(KINDS).map(([id, label]) => el("a", { href: to("people", id), "aria-current": id === shown && "page" }, label)));
   page("people", KINDS[shown], el("div", { class: "head" }, el("h1", {}, "People"), head), tabs, body);
   const load = async () => {
-    const [users, groups, roles, policies, keys] = await Promise.all(["users", "groups", "roles", "policies", "keys"].map((what) => call("GET", `v1/${what}`)));
+    // During a rolling upgrade, an older gateway may respond, which knows no directory.
+    const [ldap, users, groups, roles, policies, keys] = await Promise.all([call("GET", "v1/ldap").catch(missing),
+      ...["users", "groups", "roles", "policies", "keys"].map((what) => call("GET", `v1/${what}`))]);
     if (left.aborted) return;
-    const all = { users, groups, roles, policies, keys };
+    const all = { users, groups, roles, policies, keys, ldap };
     const views = { users: () => usersOf(all, load), groups: () => groupsOf(all, load), roles: () => rolesOf(all, load), policies: () => policiesOf(all, load) };
     const [table, add] = views[shown]();
     replace(head, me().may_change_cluster && el("button", { type: "button", class: "primary", onclick: add }, icon("plus"), `New ${shown === "policies" ? "policy" : shown.slice(0, -1)}`));
-    replace(body, table);
+    replace(body, ["users", "groups"].includes(shown) && ldap && ldapNotice(ldap), table);
   };
   // The lists report their own errors, and the server refuses a change with the same advice.
   siteNotice().then((notice) => notice && tabs.before(notice), () => {});
@@ -113,13 +117,13 @@ function usersOf({ users, policies, keys }, done) {
       dialog.close();
       done();
     }));
-    const dialog = edit("User", user?.name ?? null, [el("label", { class: "check" }, enabled, el("span", {}, "Enabled", el("small", {}, "Disabling a user disables all of their access keys."))), chosen.field, own],
+    const dialog = edit("User", user?.name ?? null, [user?.ldap && el("p", {}, "LDAP entry: ", el("code", {}, user.ldap)), el("label", { class: "check" }, enabled, el("span", {}, "Enabled", el("small", {}, "Disabling a user disables all of their access keys."))), chosen.field, own],
       async (name) => {
         await call("PUT", way("users", name), { enabled: enabled.checked, policies: chosen.value() });
         if (!user) await newKey(name);
       }, user && (() => removePrincipal("users", user.name)), done);
   };
-  const rows = users.map((user) => [[opener(user.name, () => open(user)), !user.enabled && el("span", { class: "badge care" }, "disabled")], list(user.policies), list(user.groups), String(user.keys.length)]);
+  const rows = users.map((user) => [[opener(user.name, () => open(user)), !user.enabled && el("span", { class: "badge care" }, "disabled"), ldapBadges(user)], list(user.policies), list(user.groups), String(user.keys.length)]);
   return [table(["Name", "Policies", "Groups", "Keys"], rows, "No users yet: only the root key works"), () => open(null)];
 }
 
@@ -138,7 +142,7 @@ function keysOf(user, keys, done) {
       may && el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove ${access_key}`, onclick: () => act(() => call("DELETE", way("keys", access_key))) }, icon("trash"))));
   return [el("h3", {}, "Access keys"), keys.length ? el("ul", { class: "keys" }, keys.map(line)) : el("small", {}, "None."), wrong,
     may && el("div", { class: "acts" }, el("button", { type: "button", onclick: () => act(() => newKey(user.name)) }, icon("plus"), "New key"),
-      keys.length > 0 && el("button", { type: "button", onclick: () => act(async () => {
+      (keys.length > 0 || !!user.ldap) && el("button", { type: "button", onclick: () => act(async () => {
         await call("POST", "sign-out", { user: user.name });
         note(`${user.name} is signed out everywhere`);
       }) }, "Sign out everywhere"))];
@@ -156,20 +160,22 @@ function keyPolicy(key, policy, done) {
 /** Makes a key, and shows its secret this once.
  * @param {string} user */
 async function newKey(user) {
-  const { access_key, secret_key } = await call("POST", "v1/keys", { user });
-  const field = (/** @type {string} */ label, /** @type {string} */ value) => el("label", {}, label, el("div", { class: "joined" }, el("input", { readonly: true, value }), copier(() => value)));
-  show(`New access key for ${user}`, el("p", {}, "The secret key is shown only once. If you lose it, create a new key."), field("Access key", access_key), field("Secret key", secret_key));
+  showSecret(user, await call("POST", "v1/keys", { user }));
 }
 
 /** @param {All} all @param {() => void} done @returns {[Node, () => void]} */
-function groupsOf({ groups, users, policies }, done) {
+function groupsOf({ groups, users, policies, ldap }, done) {
   const open = (/** @type {Group | null} */ group) => {
-    const members = choice("Members", users.map(({ name }) => name), group?.members ?? []);
+    // The directory decides which of its users are in a mapped group.
+    const members = choice(group?.ldap ? "Local members" : "Members", users.filter((user) => !(group?.ldap && user.ldap)).map(({ name }) => name), group?.members ?? []);
+    const dn = el("input", { value: group?.ldap ?? "", spellcheck: "false", autocapitalize: "off" });
+    const mapping = !!(ldap?.servers.length || group?.ldap) && el("label", {}, "LDAP group", dn, el("small", {}, "Optional. The members of the group with this distinguished name get the policies."));
     const chosen = choice("Policies", policies.map(({ name }) => name), group?.policies ?? []);
-    edit("Group", group?.name ?? null, [members.field, chosen.field], (name) => call("PUT", way("groups", name), { members: members.value(), policies: chosen.value() }),
+    edit("Group", group?.name ?? null, [mapping, members.field, chosen.field],
+      (name) => call("PUT", way("groups", name), { members: members.value(), policies: chosen.value(), ldap: mapping ? dn.value.trim() : undefined }),
       group && (() => call("DELETE", way("groups", group.name))), done);
   };
-  const rows = groups.map((group) => [opener(group.name, () => open(group)), list(group.members), list(group.policies)]);
+  const rows = groups.map((group) => [[opener(group.name, () => open(group)), ldapBadges(group)], list(group.members), list(group.policies)]);
   return [table(["Name", "Members", "Policies"], rows, "No groups yet"), () => open(null)];
 }
 

@@ -36,11 +36,15 @@ async function lookUp(request, left) {
 /** @param {import("./activity.js").Line} line */
 async function explained({ time_ms, who, what, resource, result, code, why, needed, source, access_key, gateway }) {
   const facts = { Principal: caller(who), Time: exact(time_ms), "Source IP": source, Gateway: gateway, Result: code ?? result };
-  const asker = who.includes(":assumed-role/") ? { role: caller(who) } : { key: access_key };
+  const asker = who.includes(":assumed-role/") ? { role: caller(who) } : holder(access_key, who.split(":user/")[1]);
   return el("section", { class: "card" }, el("h2", {}, `${what} ${resource}`),
     el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => value && el("div", {}, el("dt", {}, label), el("dd", {}, value)))),
     needed ? await decided({ ...asker, ...needed, facts: source && { "aws:SourceIp": source } }, why).catch((error) => [el("p", {}, why), trouble(error)]) : why && el("p", {}, why));
 }
+
+/** The key of a directory user's session is not stored, so the user stands for it.
+ * @param {string | null | undefined} key @param {string | undefined} user */
+const holder = (key, user) => user && /^ASIA.{16}$/.test(key ?? "") ? { user } : { key };
 
 /** Evaluates the request against the current policies.
  * @param {{action: string, resource: string, [more: string]: unknown}} asked @param {string} [then] what the audit log says */
@@ -58,15 +62,15 @@ async function decided(asked, then) {
 /** The policy simulator form. */
 function ask() {
   const user = me();
-  const who = el("input", { value: user.kind === "role" ? `role/${user.name}` : user.access_key, placeholder: "anonymous", readonly: !user.may_read_cluster, spellcheck: "false" });
+  const who = el("input", { value: user.kind === "role" ? `role/${user.name}` : holder(user.access_key, user.name).key ?? `user/${user.name}`, placeholder: "anonymous", readonly: !user.may_read_cluster, spellcheck: "false" });
   const action = el("input", { value: "s3:GetObject", required: true, spellcheck: "false" });
   const resource = el("input", { placeholder: "bucket/key", required: true, spellcheck: "false" });
   const answer = el("div", { class: "stack" });
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
-    const asker = who.value.startsWith("role/") ? { role: who.value.slice(5) } : { key: who.value || undefined };
+    const asker = /^(role|user)\//.test(who.value) ? { [who.value.slice(0, 4)]: who.value.slice(5) } : { key: who.value || undefined };
     attempt(answer, async () => replace(answer, await decided({ ...asker, action: action.value, resource: resource.value })));
   };
   return el("section", { class: "card" }, el("h2", {}, "Policy simulator"), el("form", { onsubmit: submit }, el("div", { class: "three" },
-    el("label", {}, "Access key or role/NAME", who), el("label", {}, "Action", action), el("label", {}, "Bucket or object", resource), el("button", {}, "Explain")), answer));
+    el("label", {}, "Access key, user/NAME or role/NAME", who), el("label", {}, "Action", action), el("label", {}, "Bucket or object", resource), el("button", {}, "Explain")), answer));
 }

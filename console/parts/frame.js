@@ -23,6 +23,7 @@ const links = el("nav", { "aria-label": "Pages" });
 const PAGES = [
   ["buckets", "Buckets", () => true],
   ["connect", "Connect", () => true],
+  ["keys", "Access keys", () => me().via === "ldap"],
   ["people", "People", () => me().may_read_cluster],
   ["cluster", "Cluster", () => me().may_read_cluster],
   ["activity", "Activity", () => true],
@@ -45,13 +46,14 @@ export function build() {
 
 /** Shows the current session. */
 function self() {
-  const { name, kind, access_key, until_ms, person } = me();
+  const { name, kind, via, access_key, until_ms, person } = me();
   const wrong = el("div", {});
   const everywhere = () => attempt(wrong, async () => {
     await call("POST", "sign-out", { user: name });
     await signOut();
   });
-  show(`Signed in as ${person ?? name}`, el("p", {}, person ? "Using the role " : "Using the access key ", el("code", {}, person ? name.split("/")[0] : access_key), `, until ${exact(until_ms)}.`), wrong,
+  const using = via === "ldap" ? "your directory password" : [person ? "the role " : "the access key ", el("code", {}, person ? name.split("/")[0] : access_key)];
+  show(`Signed in as ${person ?? name}`, el("p", {}, "Using ", using, `, until ${exact(until_ms)}.`), wrong,
     kind === "user" && el("footer", {}, el("button", { type: "button", onclick: everywhere }, "Sign out everywhere")));
 }
 

@@ -7,26 +7,33 @@ import { attempt, copier, note, show, trouble } from "./dialog.js";
 
 const signedIn = () => new Promise((resolve) => addEventListener("signedin", resolve, { once: true }));
 
-/** @param {string} access_key */
-function form(access_key) {
-  const key = el("input", { name: "access_key", value: access_key, required: true, autocomplete: "username", spellcheck: "false", autocapitalize: "off" });
-  const secret = el("input", { name: "secret_key", type: "password", required: true, autocomplete: "current-password" });
-  const token = el("input", { name: "session_token", autocomplete: "off", spellcheck: "false" });
+/** @param {string} known the name to fill in @param {[string, string]} labels
+ * @param {(name: string, secret: string) => object} proof @param {Node} [more] */
+function form(known, labels, proof, more) {
+  const [nameId, secretId] = labels.map((label) => label.toLowerCase().replace(" ", "_"));
+  const name = el("input", { name: nameId, value: known, required: true, autocomplete: "username", spellcheck: "false", autocapitalize: "off" });
+  const secret = el("input", { name: secretId, type: "password", required: true, autocomplete: "current-password" });
   const wrong = el("div", { "aria-live": "assertive" });
   const go = el("button", { class: "primary wide" }, "Sign in");
   const submit = async (/** @type {Event} */ event) => {
     event.preventDefault();
+    // Each repeated attempt would count towards a lockout in the directory.
+    if (go.hasAttribute("aria-busy")) return;
     go.focus();
-    const given = { access_key: key.value.trim(), secret_key: secret.value.trim(), session_token: token.value.trim() || undefined };
-    if (!(await attempt(wrong, () => signIn(given)))) secret.select();
+    if (!(await attempt(wrong, () => signIn(proof(name.value.trim(), secret.value))))) secret.select();
   };
-  (access_key ? secret : key).autofocus = true;
-  return el("form", { onsubmit: submit },
-    el("label", {}, "Access key", key),
-    el("label", {}, "Secret key", secret),
-    el("details", {}, el("summary", {}, "Use temporary credentials"), el("label", {}, "Session token", token)),
-    wrong, go);
+  (known ? secret : name).autofocus = true;
+  return el("form", { onsubmit: submit }, el("label", {}, labels[0], name), el("label", {}, labels[1], secret), more, wrong, go);
 }
+
+function keyForm(known = "") {
+  const token = el("input", { name: "session_token", autocomplete: "off", spellcheck: "false" });
+  return form(known, ["Access key", "Secret key"], (access_key, secret) => ({ access_key, secret_key: secret.trim(), session_token: token.value.trim() || undefined }),
+    el("details", {}, el("summary", {}, "Use temporary credentials"), el("label", {}, "Session token", token)));
+}
+
+/** A password may begin or end with a space, so it is sent as it was typed. */
+const passwordForm = (known = "") => form(known, ["User name", "Password"], (username, password) => ({ username, password }));
 
 /** Signs in through an identity provider or proxy. A user who matches several roles chooses one.
  * @param {HTMLElement} place @param {object} proof @param {string} [role] */
@@ -56,14 +63,16 @@ export async function enter() {
   let role = query.get("again") ?? "";
   if (!role && !query.has("state") && (await resume())) return;
   const done = signedIn();
-  const { provider, proxy } = await open("GET", "sign-in");
+  const { provider, proxy, ldap } = await open("GET", "sign-in");
   const wrong = el("div", {});
   const ways = { proxy: () => vouched(wrong, { proxy }, role), provider: () => attempt(wrong, () => leave(role)) };
   const way = (/** @type {string} */ label, /** @type {() => void} */ onclick) => el("button", { type: "button", class: "primary wide", onclick }, label);
   document.title = "Sign in · Holdfast";
   replace(document.body, el("main", { class: "welcome" }, el("h1", { class: "brand" }, "Holdfast"), wrong,
     proxy && way(`Continue as ${proxy}`, ways.proxy), provider && way(`Sign in with ${provider.split("/")[0]}`, ways.provider),
-    proxy || provider ? el("details", {}, el("summary", {}, "Use an access key"), form("")) : [el("p", {}, "Sign in with the same keys as your S3 client."), form("")]));
+    ldap === "available" && [el("p", {}, "Sign in with your directory account."), passwordForm()],
+    ldap === "needs_tls" && el("p", { class: "trouble", role: "note" }, "Signing in with a directory password needs HTTPS. If a proxy ends TLS, an administrator must list it in trusted-proxies."),
+    proxy || provider || ldap === "available" ? el("details", {}, el("summary", {}, "Use an access key"), keyForm()) : [el("p", {}, "Sign in with the same keys as your S3 client."), keyForm()]));
   /** @type {HTMLElement} */ (document.querySelector("button, input")).focus();
   if (query.has("state")) {
     await attempt(wrong, () => {
@@ -83,7 +92,7 @@ export async function comeBack({ via, name, access_key }) {
   const ask = () => {
     const href = `?via=${via}&again=${encodeURIComponent(name.split("/")[0])}`;
     const dialog = show("Sign in again", el("p", {}, "Your session has expired. Uploads and other requests resume when you sign in."),
-      via === "key" ? form(access_key) : el("a", { class: "button primary", href, target: "_blank", autofocus: true }, "Open sign-in in a new tab"));
+      via === "key" ? keyForm(access_key) : via === "ldap" ? passwordForm(name) : el("a", { class: "button primary", href, target: "_blank", autofocus: true }, "Open sign-in in a new tab"));
     // Without a session nothing else works.
     dialog.addEventListener("close", ask, { signal: back.signal });
     back.signal.addEventListener("abort", () => dialog.close());

@@ -1,6 +1,6 @@
 //! The console's static files, embedded in the binary. They are served from a folder named after their hash, so
 //! browsers can cache them forever. During a rolling upgrade two versions share one address, and a page whose folder is
-//! missing reloads itself.
+//! missing reloads itself. Pages that only some users have are fetched when they are opened, and offer to reload.
 
 use std::fmt::Write;
 
@@ -37,6 +37,8 @@ files! {
     "parts/events.js"
     "parts/files.js"
     "parts/frame.js"
+    "parts/keys.js"
+    "parts/ldap.js"
     "parts/policy.js"
     "parts/replication.js"
     "parts/signin.js"
@@ -50,11 +52,15 @@ files! {
     "pages/cluster.js"
     "pages/connect.js"
     "pages/deleted.js"
+    "pages/keys.js"
     "pages/object.js"
     "pages/people.js"
     "pages/settings.js"
     "pages/why.js"
 }
+
+/// The files that are not loaded at the start: the pages that `app.js` imports on demand, and what only they import.
+const ON_DEMAND: [&str; 5] = ["pages/cluster.js", "pages/keys.js", "pages/people.js", "parts/keys.js", "parts/ldap.js"];
 
 const INDEX: &str = include_str!("../../console/index.html");
 
@@ -85,7 +91,8 @@ impl Assets {
         let folder = hex::encode(&hash.chain_update(INDEX).finalize()[..8]);
         // Preload all modules in parallel instead of following imports one by one.
         let mut modules = String::new();
-        for (name, _) in FILES.iter().filter(|(name, _)| name.ends_with(".js") && *name != "boot.js") {
+        let is_preloaded = |name: &str| name.ends_with(".js") && name != "boot.js" && !ON_DEMAND.contains(&name);
+        for (name, _) in FILES.iter().filter(|(name, _)| is_preloaded(name)) {
             writeln!(modules, "<link rel=\"modulepreload\" href=\"{folder}/{name}\">").expect("writing to a string");
         }
         let index = INDEX.replace("<!-- modules -->\n", &modules).replace("FOLDER", &folder);
@@ -151,8 +158,10 @@ mod tests {
 
     use super::*;
 
-    /// Size limit for all files served to a browser, in bytes.
+    /// Size limit for the files that a browser loads before it shows anything, in bytes.
     const MOST: usize = 150 << 10;
+    /// Size limit for each file that a click waits for, in bytes.
+    const MOST_ON_DEMAND: usize = 16 << 10;
 
     #[test]
     fn every_file_is_built_in_and_all_of_them_are_small() {
@@ -167,8 +176,25 @@ mod tests {
             FILES.iter().map(|(name, _)| (*name).to_owned()).chain(["index.html".to_owned()]).collect();
         assert_eq!(built, there);
         let Assets { files, index, .. } = Assets::new();
-        let size = files.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() + index.len();
+        let (later, first): (Vec<_>, Vec<_>) = files.iter().partition(|(name, _)| ON_DEMAND.contains(name));
+        let size = first.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() + index.len();
         assert!(size < MOST, "{size} bytes: what is loaded at the start is to be there at once");
+        for (name, bytes) in later {
+            assert!(bytes.len() < MOST_ON_DEMAND, "{name} has {} bytes", bytes.len());
+        }
+    }
+
+    #[test]
+    fn nothing_that_is_loaded_at_the_start_needs_a_file_that_is_loaded_on_demand() {
+        let Assets { files, index, .. } = Assets::new();
+        for later in ON_DEMAND {
+            assert!(!String::from_utf8_lossy(&index).contains(later), "{later} is preloaded");
+            let (folder, file) = later.split_once('/').unwrap();
+            for (name, bytes) in files.iter().filter(|(name, _)| !ON_DEMAND.contains(name)) {
+                let path = if name.starts_with(folder) { format!("./{file}") } else { format!("/{later}") };
+                assert!(!String::from_utf8_lossy(bytes).contains(&format!("{path}\";")), "{name} imports {later}");
+            }
+        }
     }
 
     #[test]

@@ -75,7 +75,7 @@ async fn may_read_policy(rights: &Rights, asker: Requester<'_>, resource: &str) 
     rights.may(asker, "s3:GetBucketPolicy", place, None).await.unwrap_or(false)
 }
 
-/// Evaluates whether a key or role may perform an action, and which statement decides. `limit` is the caller's session
+/// Evaluates whether a key, user or role may perform an action, and which statement decides. `limit` is the caller's session
 /// policy.
 pub async fn explain(
     api: &Api,
@@ -88,6 +88,10 @@ pub async fn explain(
     let own = match asker.who {
         CallerIdentity::Session { role, session, .. } => {
             wanted.key.is_none() && wanted.role == Some(format!("{role}/{session}"))
+        }
+        // The policy of a session is added below. A key with its own policy is checked only as that key.
+        CallerIdentity::User { name, .. } if wanted.user.is_some() => {
+            wanted.user.as_deref() == Some(&**name) && (limited_key(asker.who).is_none() || limit.is_some())
         }
         who if limited_key(who).is_some() => wanted.key.as_deref() == limited_key(who),
         CallerIdentity::User { name, .. } => {

@@ -11,6 +11,7 @@ mod assets;
 mod buckets;
 mod denials;
 mod object;
+mod own_keys;
 mod reply;
 mod rights;
 mod session;
@@ -212,6 +213,9 @@ impl ConsoleInner {
             (&Method::GET, "session") => own(self.describe_session(&call, &session).await?),
             (&Method::DELETE, "session") => own(self.sign_out(&call)),
             (&Method::POST, "sign-out") => own(self.sign_out_everywhere(&call, &session, parse(&body)?).await?),
+            (&Method::GET, "keys") => own(self.own_keys(&session).await?),
+            (&Method::POST, "keys") => own(self.create_own_key(&call, &session, parse(&body)?).await?),
+            (&Method::DELETE, "keys") => own(self.revoke_own_key(&call, &session, parse(&body)?).await?),
             (&Method::GET, "buckets") => {
                 own(buckets::list(&self.api, &self.rights, call.to_requester(&session.who)).await?)
             }
@@ -305,8 +309,12 @@ impl ConsoleInner {
             why: refused.map(|refused| refused.1.clone()),
             needed: None,
             source: Some(call.origin.address),
-            request_id: &format!("{:016X}", self.api.admin().seams.random.next_u64()),
+            request_id: &self.request_id(),
         });
+    }
+
+    fn request_id(&self) -> String {
+        format!("{:016X}", self.api.admin().seams.random.next_u64())
     }
 
     /// The S3 endpoint for this browser: the configured `s3-url`, or the local listener if the browser is on loopback.
@@ -332,6 +340,7 @@ impl ConsoleInner {
             SignInMethod::Key => ("key", None),
             SignInMethod::Provider(name) => ("provider", Some(name)),
             SignInMethod::Proxy(name) => ("proxy", Some(name)),
+            SignInMethod::Ldap => ("ldap", None),
         };
         let asker = call.to_requester(&session.who);
         let may = |action| self.rights.may_administer(asker, action);
@@ -403,7 +412,7 @@ impl ConsoleInner {
             who_id: session.who.distinct_id(),
             access_key: session.who.access_key().map(str::to_owned),
             source: Some(call.origin.address),
-            id: format!("{:016X}", self.api.admin().seams.random.next_u64()),
+            id: self.request_id(),
         };
         let mut response = self.api.call(route, ask, asker).await;
         // A trace covers one gateway only, and the load balancer chose which.

@@ -4,6 +4,7 @@ use holdfast_gateway::front::{BodyError, FrontendBody};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use tokio_util::sync::CancellationToken;
 
+use crate::admin::AdminError;
 use crate::http::{self as small, HttpBody};
 
 /// Sandboxes all other responses, in case a browser renders one as a page.
@@ -41,6 +42,12 @@ impl ConsoleError {
 impl From<BodyError> for ConsoleError {
     fn from(error: BodyError) -> Self {
         Self(small::body_status(&error), error.to_string())
+    }
+}
+
+impl From<AdminError> for ConsoleError {
+    fn from(error: AdminError) -> Self {
+        Self(error.status(), error.to_string())
     }
 }
 

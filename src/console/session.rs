@@ -26,7 +26,7 @@ use crate::config::Secret;
 pub const HEADER: &str = "x-holdfast-console";
 const COOKIE: &[u8] = b"cookie";
 /// Session lifetime for users.
-const USER: Duration = Duration::from_secs(12 * 3600);
+pub const USER: Duration = Duration::from_secs(12 * 3600);
 /// Session lifetime for the root key and for roles, whose sessions cannot be revoked.
 const OTHERS: Duration = Duration::from_secs(3600);
 /// Maximum length of a name in the cookie, in characters.
@@ -41,6 +41,8 @@ pub enum SignInMethod {
     Provider(String),
     /// As this user of the proxy. Every request must name the same user, because the proxy's session may have changed.
     Proxy(String),
+    /// With a directory password.
+    Ldap,
 }
 
 /// The content of the cookie.
@@ -158,18 +160,23 @@ impl ConsoleSessions {
             expires_ms,
             provenance,
         };
-        let key = self.keyring.sessions().issue(&*self.random, &claims);
         let via = match person.identity.audience {
             Some(_) => SignInMethod::Provider(person.name.chars().take(NAME_MAX).collect()),
             None => SignInMethod::Proxy(person.identity.subject.clone()),
         };
+        self.issue(&claims, via).await
+    }
+
+    /// Starts a session with a temporary key for `claims`.
+    pub async fn issue(&self, claims: &sts::SessionClaims, via: SignInMethod) -> Result<NewSession, ConsoleError> {
+        let key = self.keyring.sessions().issue(&*self.random, claims);
         self.open(key.access_key, Some(key.token), via).await.ok_or_else(ConsoleError::busy)
     }
 
     async fn open(&self, access_key: String, token: Option<String>, via: SignInMethod) -> Option<NewSession> {
         let who = self.keyring.identify(&access_key, token.as_deref()).await.ok()?;
         let mark = self.keyring.mark(&access_key);
-        let lasts = if mark.is_some() { USER } else { OTHERS };
+        let lasts = if mark.is_some() || via == SignInMethod::Ldap { USER } else { OTHERS };
         let with = SigningIdentity { access_key: &access_key, token: token.as_deref() };
         let until_ms = self.key_ends_ms(with).min(self.now_ms() + lasts.as_millis() as u64);
         let mut header = [0; 32];
@@ -185,7 +192,7 @@ impl ConsoleSessions {
         self.of_role(with).map(|claims| claims.expires_ms).or(of_user).unwrap_or(u64::MAX)
     }
 
-    /// The claims in the session token of a role's key.
+    /// The claims in the session token of a temporary key.
     pub fn of_role(&self, with: SigningIdentity<'_>) -> Option<sts::SessionClaims> {
         self.keyring.sessions().claims(with.access_key, with.token?)
     }

@@ -1,7 +1,7 @@
-//! Sign-in with an access key, an OIDC authorization code or a proxy's user name, and sign-out.
+//! Sign-in with an access key, a directory password, an OIDC authorization code or a proxy's user name, and sign-out.
 //!
 //! ```text
-//! key ─────────────────────────────────────────────────────────────▶ session
+//! key, password ───────────────────────────────────────────────────▶ session
 //! code, proxy ─▶ person ─▶ roles that trust them ─┬─ one ──────────▶ session of that role
 //!                                                 ├─ several ──────▶ an encrypted choice, sent back with a role
 //!                                                 └─ none ─────────▶ 403, with a trust policy for an administrator
@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use holdfast_gateway::auth::rights::ADMIN_WRITE;
 use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::ldap::{LdapLogin, LdapService};
 use holdfast_gateway::sts;
 use holdfast_gateway::sts::code::{AuthorizationCode, RelyingParty};
 use holdfast_gateway::sts::federated_user::FederatedUser;
@@ -21,7 +22,7 @@ use serde_json::json as object;
 use tokio::time::sleep;
 
 use super::reply::ConsoleError;
-use super::session::{Credentials, NewSession, Session, cookie_name};
+use super::session::{self, Credentials, NewSession, Session, SignInMethod, cookie_name};
 use super::{ConsoleCall, ConsoleInner};
 use crate::http::{HttpBody, json};
 use crate::resource::key;
@@ -36,9 +37,13 @@ const CHOICE_GROUP_BYTES: usize = SIGN_IN_BYTES / 2;
 
 /// The body of a sign-in request.
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "expected access_key and secret_key, oidc, proxy, or choice and role")]
+#[serde(
+    untagged,
+    expecting = "expected access_key and secret_key, username and password, oidc, proxy, or choice and role"
+)]
 pub enum SignInProof {
     Key(Credentials),
+    Password { username: String, password: String },
     Code { oidc: AuthorizationCode },
     Proxy { proxy: String },
     Choice { choice: String, role: String },
@@ -65,7 +70,11 @@ impl ConsoleInner {
     /// Lists the sign-in methods other than access keys.
     pub(super) fn sign_in_methods(&self, call: &ConsoleCall<'_>) -> Response<HttpBody> {
         let provider = self.oidc.as_ref().map(RelyingParty::provider);
-        json(StatusCode::OK, &object!({ "provider": provider, "proxy": self.sessions.proxy_user(&call.parts.headers) }))
+        // The page must not send a password that would travel in clear text only to be refused.
+        let is_usable = self.ldap().ok().map(|ldap| ldap.accepts_passwords_from(call.origin));
+        let ldap = is_usable.map(|is_usable| if is_usable { "available" } else { "needs_tls" });
+        let proxy = self.sessions.proxy_user(&call.parts.headers);
+        json(StatusCode::OK, &object!({ "provider": provider, "proxy": proxy, "ldap": ldap }))
     }
 
     /// Returns the identity provider's authorization endpoint.
@@ -78,10 +87,12 @@ impl ConsoleInner {
         call: &ConsoleCall<'_>,
         proof: SignInProof,
     ) -> Result<Response<HttpBody>, ConsoleError> {
+        // The LDAP service delays its own refusals.
+        let delay = if matches!(proof, SignInProof::Password { .. }) { Duration::ZERO } else { FAILED };
         let answer = self.check(call, proof).await;
         if let Err(refused) = &answer {
             self.audit(call, None, "SignIn", "", Some(refused));
-            sleep(FAILED).await;
+            sleep(delay).await;
         }
         answer
     }
@@ -96,6 +107,13 @@ impl ConsoleInner {
                     )
                 };
                 Ok(self.complete_sign_in(call, self.sessions.begin(given).await?.ok_or_else(wrong)?, ""))
+            }
+            SignInProof::Password { username, password } => {
+                let request_id = &self.request_id();
+                let login = LdapLogin { name: &username, password: &password, origin: call.origin, request_id };
+                let claims = self.ldap()?.sign_in(login, session::USER).await;
+                let claims = claims.map_err(|refused| ConsoleError(refused.status(), refused.to_string()))?;
+                Ok(self.complete_sign_in(call, self.sessions.issue(&claims, SignInMethod::Ldap).await?, ""))
             }
             SignInProof::Code { oidc } => {
                 let person = self.relying_party()?.redeem(&oidc, now_ms).await.map_err(of_provider)?;
@@ -178,6 +196,10 @@ impl ConsoleInner {
 
     fn relying_party(&self) -> Result<&RelyingParty, ConsoleError> {
         self.oidc.as_ref().ok_or_else(|| ConsoleError::bad("Single sign-on is not configured (oidc-client)"))
+    }
+
+    pub(super) fn ldap(&self) -> Result<&LdapService, ConsoleError> {
+        self.api.admin().ldap.as_deref().ok_or_else(|| ConsoleError::bad("LDAP is not configured (ldap-url)"))
     }
 
     pub(super) fn sign_out(&self, call: &ConsoleCall<'_>) -> Response<HttpBody> {

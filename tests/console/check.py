@@ -17,7 +17,7 @@ import urllib.parse
 import urllib.request
 import zipfile
 
-from axe_playwright_python.sync_playwright import Axe
+from accessibility import obstacles
 from playwright.sync_api import expect
 from stand_ins import Proxy, serve
 from world import KEYS, arguments, call, named, opened, pick, policy, run, settle, until
@@ -361,19 +361,12 @@ def pages_can_be_used_by_everybody(world):
               ("people", "users"), ("people", "policies"), ("activity",), ("why",), ("live",), ("cluster",)]
     world.s3.put_object(Bucket="versioned", Key="one.txt", Body=b"a second version")
     wrong, page = [], world.page(viewport={"width": 360, "height": 740})
-    page.evaluate(Axe().axe_script)
     for place in places:
         world.open(page, *place)
         settle(page)
         if place[0] == "object":
             expect(named(page, "heading", "Versions")).to_be_visible()
-        for scheme, rules in [("light", {}), ("dark", {"runOnly": ["color-contrast", "link-in-text-block"]})]:
-            page.emulate_media(color_scheme=scheme)
-            for rule in page.evaluate("async (rules) => (await axe.run({ ...rules, resultTypes: ['violations'], preload: false })).violations", rules):
-                wrong += [f"{scheme} {place}: {rule['help']}: {node['html'][:200]}" for node in rule["nodes"]]
-        wide = page.evaluate("document.documentElement.scrollWidth - innerWidth")
-        wrong += [f"{place} is {wide} pixels too wide"] if wide > 0 else []
-        wrong += [f"{place}: Tab does not reach {control}" for control in unreached(page)]
+        wrong += obstacles(page, place)
     assert not wrong + page.troubles, "\n".join(wrong + page.troubles)
     world.open(page, "buckets")
     named(page, "link", "plain").press("Enter")
@@ -383,18 +376,13 @@ def pages_can_be_used_by_everybody(world):
     expect(named(page, "button", "Share one.txt")).to_be_focused()
 
 
-def unreached(page):
-    """Controls of the page that the Tab key does not come to."""
-    count = page.evaluate("""() => {
-      const main = document.querySelector("main");
-      window.left = new Set([...main.querySelectorAll("a, button, input, select, textarea, summary, pre")].filter((one) => one.checkVisibility()));
-      main.addEventListener("focusin", ({ target }) => left.delete(target));
-      main.focus();
-      return left.size;
-    }""")
-    for _ in range(count + 4):
-        page.keyboard.press("Tab")
-    return page.evaluate("[...left].filter((one) => one.isConnected).map((one) => one.outerHTML)")
+def a_page_that_cannot_be_fetched_offers_a_reload(world):
+    """As after an upgrade, which removes the folder of the files that are loaded on demand."""
+    page = world.page()
+    page.route("**/pages/people.js", lambda route: route.fulfill(status=404), times=1)
+    named(page, "link", "People").click()
+    named(page, "button", "Reload").click()
+    expect(named(page, "heading", "People")).to_be_visible()
 
 
 def a_silent_node_is_named(world):
@@ -429,6 +417,7 @@ CHECKS = [
     live_requests_end_with_their_page,
     everything_works_below_a_path,
     pages_can_be_used_by_everybody,
+    a_page_that_cannot_be_fetched_offers_a_reload,
 ]
 
 

@@ -42,7 +42,7 @@ class World:
         until("dev is ready", lambda: address("console") or process.poll() is not None, limit=60)
         assert process.poll() is None, said.read_text()
         self.given.console, self.given.s3 = address("console")[1], address("S3")[1]
-        self.s3 = self.client(**KEYS)
+        self.admin, self.s3 = address("admin")[1], self.client(**KEYS)
 
     def client(self, **keys):
         config = Config(signature_version="s3v4", retries={"max_attempts": 5})
@@ -122,7 +122,7 @@ def sign_in(page, keys):
         page.get_by_text("Use an access key").click()
     page.get_by_label("Access key").fill(keys["aws_access_key_id"])
     page.get_by_label("Secret key").fill(keys["aws_secret_access_key"])
-    named(page, "button", "Sign in").click()
+    named(page.locator("form", has_text="Secret key"), "button", "Sign in").click()
 
 
 def pick(page, button, files, meanwhile=lambda: None):

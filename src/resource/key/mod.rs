@@ -2,6 +2,7 @@
 
 pub mod command;
 mod model;
+pub mod own;
 pub mod routes;
 
 use holdfast_cluster::router::RouteError;

@@ -1,7 +1,7 @@
 //! Requests and responses about access keys.
 
 use holdfast_gateway_iam::records;
-use holdfast_wire::identity::Identities;
+use holdfast_wire::identity::{AccessKey, Identities};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -72,14 +72,16 @@ pub struct CreatedKey {
 }
 
 pub fn list(now: &Identities) -> Vec<KeyView> {
-    let keys = now.keys.iter();
-    keys.map(|(id, key)| KeyView {
-        access_key: id.clone(),
+    now.keys.iter().map(|(id, key)| view(now, id, key)).collect()
+}
+
+pub fn view(now: &Identities, id: &str, key: &AccessKey) -> KeyView {
+    KeyView {
+        access_key: id.to_owned(),
         user: key.user.clone(),
         enabled: key.enabled,
         created: timestamp::format(key.created_ms),
         expires: key.expires_ms.map(timestamp::format),
         policy: records::key_policy(now, id).map(document::from_text),
-    })
-    .collect()
+    }
 }

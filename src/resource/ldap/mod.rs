@@ -13,7 +13,7 @@ use crate::admin::{Admin, AdminError};
 
 /// Parses a distinguished name that an operator has given.
 pub fn parse_dn(text: &str) -> Result<Dn, AdminError> {
-    text.parse().map_err(|error| AdminError::invalid(format!("{text:?} is not a valid distinguished name: {error}")))
+    text.parse::<Dn>().map_err(AdminError::invalid)
 }
 
 fn service(admin: &Admin) -> Result<Arc<LdapService>, AdminError> {

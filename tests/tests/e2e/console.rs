@@ -377,6 +377,17 @@ async fn people_sign_in_by_key_provider_and_proxy() {
 }
 
 #[tokio::test]
+async fn people_of_a_directory_sign_in_and_manage_their_keys() {
+    let python = python();
+    let tools = python.ancestors().nth(3).expect("it lies in clients/bin");
+    if !tools.join("slapd/usr/sbin/slapd").exists() {
+        skip(Need::Package("slapd"), "directory.py", &"OpenLDAP is not installed");
+        return;
+    }
+    on_dev("directory.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test]
 async fn people_publish_and_visit_a_website() {
     on_dev("website.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
 }
