@@ -23,24 +23,21 @@ use std::sync::Arc;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_protocol::document_limits::{SESSION_POLICY_BYTES, STS_FORM_BYTES};
 use holdfast_gateway_protocol::operation::Operation;
-use holdfast_gateway_protocol::query;
 use holdfast_wire::seam::Random;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Limited};
 use s3s::route::S3Route;
 use s3s::{Body, S3Request, S3Response, S3Result, s3_error};
 
 use self::federated_user::FederatedUser;
 use self::oidc::OidcProvider;
 use self::response::StsResponse;
-pub use self::response::error_document;
 use self::trust::RoleAssumption;
 use crate::auth::facts::CallerContext;
 use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
 use crate::auth::{Keyring, access};
 use crate::call::{Call, CallerIdentity, Provenance};
-use crate::guard::selection;
 use crate::ldap::{LdapService, SignInError};
+use crate::query_api::{QueryApi, QueryForm};
 
 /// The minimum session duration in seconds.
 const SESSION_MIN_S: u32 = 900;
@@ -117,17 +114,6 @@ impl StsError {
 struct StsParams(BTreeMap<String, String>);
 
 impl StsParams {
-    fn parse(text: &str) -> Result<Self, StsError> {
-        let mut fields = BTreeMap::new();
-        // Parameters that begin with `X-Amz-` belong to the signature.
-        for pair in query::pairs(text).filter(|pair| !pair.name.to_ascii_lowercase().starts_with("x-amz-")) {
-            if fields.insert(pair.name.to_string(), pair.value.to_string()).is_some() {
-                return Err(StsError::Validation(format!("The parameter {} is specified more than once", pair.name)));
-            }
-        }
-        Ok(Self(fields))
-    }
-
     fn get(&self, name: &'static str) -> Result<&str, StsError> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty()).ok_or(StsError::Missing(name))
     }
@@ -154,18 +140,8 @@ impl Sts {
     }
 
     async fn answer(&self, call: &Call, who: &CallerIdentity, body: Body) -> Result<StsResponse, StsError> {
-        let bytes = Limited::new(body, STS_FORM_BYTES).collect().await;
-        let bytes = bytes
-            .map_err(|_| {
-                StsError::Validation(format!("The request body is incomplete, or has more than {STS_FORM_BYTES} bytes"))
-            })?
-            .to_bytes();
-        let body = std::str::from_utf8(&bytes)
-            .map_err(|_| StsError::Validation("The request body is not valid UTF-8".to_owned()))?;
-        if !body.is_empty() && !selection::is_urlencoded(&call.head.headers) {
-            return Err(StsError::Validation("The Content-Type must be application/x-www-form-urlencoded".to_owned()));
-        }
-        let form = StsParams::parse(&format!("{}&{body}", call.head.uri.query().unwrap_or_default()))?;
+        let form = QueryForm::read(&call.head, body, STS_FORM_BYTES).await;
+        let form = StsParams(form.map_err(|error| StsError::Validation(error.to_string()))?.0);
         let context = CallerContext::of(call, who, self.keyring.now_ms(), &self.region);
         match (form.get("Action")?, who) {
             ("AssumeRoleWithWebIdentity", _) => {
@@ -323,7 +299,7 @@ impl S3Route for Sts {
             Ok(answer) => (StatusCode::OK, answer.xml(&id)),
             Err(refused) => {
                 let (code, status) = refused.code();
-                (status, error_document(code, &refused.to_string(), &id))
+                (status, QueryApi::Sts.error_document(code, &refused.to_string(), &id))
             }
         };
         let mut response = S3Response::with_status(Body::from(text), status);

@@ -8,8 +8,7 @@ use time::format_description::well_known::Rfc3339;
 
 use crate::auth::session::{SessionClaims, SessionKey};
 use crate::call::CallerIdentity;
-
-const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
+use crate::query_api::QueryApi;
 
 /// The result of an STS action.
 pub enum StsResponse {
@@ -28,14 +27,6 @@ pub enum StsResponse {
     Caller(CallerIdentity),
 }
 
-fn document(action: &str, request_id: &str, fill: impl FnOnce(&mut String)) -> String {
-    let mut xml = format!("<{action}Response xmlns=\"{NAMESPACE}\"><{action}Result>");
-    fill(&mut xml);
-    xml += &format!("</{action}Result><ResponseMetadata>");
-    element(&mut xml, "RequestId", request_id);
-    xml + &format!("</ResponseMetadata></{action}Response>")
-}
-
 fn credentials(xml: &mut String, key: &SessionKey, expires_ms: u64) {
     xml.push_str("<Credentials>");
     element(xml, "AccessKeyId", &key.access_key);
@@ -51,7 +42,7 @@ impl StsResponse {
     /// Serializes the response as XML.
     pub fn xml(&self, request_id: &str) -> String {
         match self {
-            Self::Role { action, claims, key, subject } => document(action, request_id, |xml| {
+            Self::Role { action, claims, key, subject } => QueryApi::Sts.document(action, request_id, |xml| {
                 let SessionClaims { role, session, expires_ms, .. } = &**claims;
                 xml.push_str("<AssumedRoleUser>");
                 element(xml, "AssumedRoleId", &format!("{role}:{session}"));
@@ -65,28 +56,14 @@ impl StsResponse {
                 }
             }),
             Self::DirectoryUser { key, expires_ms } => {
-                document("AssumeRoleWithLDAPIdentity", request_id, |xml| credentials(xml, key, *expires_ms))
+                QueryApi::Sts
+                    .document("AssumeRoleWithLDAPIdentity", request_id, |xml| credentials(xml, key, *expires_ms))
             }
-            Self::Caller(who) => document("GetCallerIdentity", request_id, |xml| {
+            Self::Caller(who) => QueryApi::Sts.document("GetCallerIdentity", request_id, |xml| {
                 element(xml, "Arn", &who.arn());
                 element(xml, "UserId", &who.owner().unwrap_or_default());
                 element(xml, "Account", ACCOUNT);
             }),
         }
     }
-}
-
-/// The error document of STS. Codes from the signature check, which is shared with S3, get their names in STS.
-pub fn error_document(code: &str, message: &str, request_id: &str) -> String {
-    let code = match code {
-        "InvalidAccessKeyId" | "InvalidToken" => "InvalidClientTokenId",
-        "SlowDown" => "Throttling",
-        other => other,
-    };
-    let mut xml = format!("<ErrorResponse xmlns=\"{NAMESPACE}\"><Error><Type>Sender</Type>");
-    element(&mut xml, "Code", code);
-    element(&mut xml, "Message", message);
-    xml.push_str("</Error>");
-    element(&mut xml, "RequestId", request_id);
-    xml + "</ErrorResponse>"
 }

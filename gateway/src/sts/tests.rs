@@ -178,11 +178,12 @@ fn a_groups_claim_that_was_left_out_is_unknown_and_not_empty() {
 
 #[test]
 fn forms_are_read_strictly() {
-    let form = StsParams::parse("Action=AssumeRole&RoleArn=a%3Ab&RoleSessionName=x+y").unwrap();
+    let parse = |text| QueryForm::parse(text).map(|form| StsParams(form.0));
+    let form = parse("Action=AssumeRole&RoleArn=a%3Ab&RoleSessionName=x+y").unwrap();
     assert_eq!((form.get("RoleArn").unwrap(), form.get("RoleSessionName").unwrap()), ("a:b", "x y"));
     assert_eq!(form.get("Policy"), Err(StsError::Missing("Policy")));
-    assert!(StsParams::parse("Action=a&Action=b").is_err());
-    let limited = StsParams::parse("Action=AssumeRole&PolicyArns.member.1.arn=x").unwrap();
+    assert!(parse("Action=a&Action=b").is_err());
+    let limited = parse("Action=AssumeRole&PolicyArns.member.1.arn=x").unwrap();
     assert!(limited.refuse_others(&[]).is_err(), "a limit that is not understood is not passed over");
     let arn = |text| role_name(text);
     assert_eq!(arn("arn:aws:iam::000000000000:role/team/app"), Some("app"));
