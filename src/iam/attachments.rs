@@ -19,6 +19,10 @@ pub fn attach(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
     let holder = Entity::to_change(request, now, request.kind)?;
     let policy = Entity::find(request, now, EntityKind::Policy)?;
     let mut policies = attached(now, &holder)?;
+    // A claim's policy cannot be removed with the claim while somebody else has it.
+    if !policy.is_builtin() {
+        policy.check_changeable()?;
+    }
     let stored = builtin::before_attaching(now, &policy.name)?;
     policies.insert(policy.name);
     Ok(Changed::new(stored.into_iter().chain(replace(now, &holder, policies)?)))

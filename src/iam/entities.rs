@@ -106,6 +106,10 @@ pub fn principal<'a>(request: &Request<'a>) -> Result<Principal<'a>, ActionError
 /// As at AWS, an entity can be deleted only after everything that depends on it.
 pub fn check_unused(request: &Request<'_>, now: &Identities) -> Result<(), ActionError> {
     let entity = Entity::to_change(request, now, request.kind)?;
+    // The next sign-in would create such a user again, even if an operator had disabled it.
+    if entity.is_of_directory(now) {
+        return Err(entity.unmodifiable("it comes from the LDAP directory; remove it with the holdfast command"));
+    }
     let (kind, name) = (entity.kind, entity.name.as_str());
     let what = match kind {
         EntityKind::Policy if now.holders_of(name).next().is_some() => "attachments",

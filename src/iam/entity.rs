@@ -1,5 +1,6 @@
 //! A user, group, role or managed policy as IAM shows it.
 
+use holdfast_gateway_iam::ldap;
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::{Details, PolicyVersions};
@@ -65,9 +66,29 @@ impl Entity {
     pub fn check_changeable(&self) -> Result<(), ActionError> {
         let why = match self.kind {
             EntityKind::Policy if self.is_builtin() => "it is built in",
+            EntityKind::User | EntityKind::Policy if self.is_of_claim() => "it belongs to an ObjectBucketClaim",
             _ => return Ok(()),
         };
-        Err(ActionError::Unmodifiable { kind: self.kind, name: self.name.clone(), why })
+        Err(self.unmodifiable(why))
+    }
+
+    /// Whether it is a user from the LDAP directory, or a group that is mapped to one of the directory's groups.
+    pub fn is_of_directory(&self, now: &Identities) -> bool {
+        match self.kind {
+            EntityKind::User => ldap::user(now, &self.name).is_some(),
+            EntityKind::Group => ldap::group_dn(now, &self.name).is_some(),
+            _ => false,
+        }
+    }
+
+    pub fn unmodifiable(&self, why: &'static str) -> ActionError {
+        ActionError::Unmodifiable { kind: self.kind, name: self.name.clone(), why }
+    }
+
+    /// Whether it has the name of a claim's user and policy: `obc-` and the claim's UID.
+    fn is_of_claim(&self) -> bool {
+        let is_uid = |uid: &str| uid.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
+        self.name.strip_prefix("obc-").is_some_and(is_uid)
     }
 
     pub fn is_builtin(&self) -> bool {

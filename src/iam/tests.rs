@@ -1,7 +1,8 @@
 use holdfast_gateway::iam::only_reads;
 use holdfast_gateway::query_api::QueryForm;
+use holdfast_gateway_iam::ldap;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
-use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, RecordSubject};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, RecordSubject, UserGroup};
 use holdfast_wire::site::SiteScope;
 use percent_encoding::percent_decode_str;
 
@@ -196,6 +197,40 @@ fn nothing_is_deleted_while_something_depends_on_it() {
         account.fails(deletion, "NoSuchEntity");
     }
     assert_eq!(Vec::from_iter(account.0.policies.keys()), ["holdfast,removed,ann"]);
+}
+
+#[test]
+fn what_a_claim_or_the_directory_manages_is_protected() {
+    let (mut account, claim) = (Account::default(), "obc-0a1b2c3d-0000-4000-8000-000000000000");
+    account.fails(&format!("CreateUser&UserName={claim}"), "UnmodifiableEntity");
+    account.apply(user::changes(&account.0, claim, &UserSpec::default()).unwrap());
+    account.apply(policy::changes(&account.0, claim, &policy::PolicySpec { document: ALLOW.into() }).unwrap());
+    let mut declared = ldap::declare_user(&account.0, "ann", &"uid=ann,dc=example".parse().unwrap()).unwrap();
+    declared.extend(user::changes(&account.0, "ann", &UserSpec::default()).unwrap());
+    account.apply(declared);
+    account.apply(ldap::set_group(
+        &account.0,
+        "staff",
+        UserGroup::default(),
+        Some(&"cn=staff,dc=example".parse().unwrap()),
+    ));
+    account.ok("CreateUser&UserName=obc-local");
+    for request in [
+        format!("PutUserPolicy&UserName={claim}&PolicyName=p&PolicyDocument={ALLOW}"),
+        format!("AddUserToGroup&GroupName=staff&UserName={claim}"),
+        format!("CreatePolicyVersion&PolicyArn={ARN}/{claim}&PolicyDocument={ALLOW}"),
+        format!("AttachUserPolicy&UserName=obc-local&PolicyArn={ARN}/{claim}"),
+        format!("DeleteUser&UserName={claim}"),
+        "AddUserToGroup&GroupName=staff&UserName=ann".to_owned(),
+        "UpdateGroup&GroupName=staff&NewGroupName=other".to_owned(),
+        "DeleteGroup&GroupName=staff".to_owned(),
+        "DeleteUser&UserName=ann".to_owned(),
+    ] {
+        account.fails(&request, "UnmodifiableEntity");
+    }
+    account.ok("AddUserToGroup&GroupName=staff&UserName=obc-local");
+    account.ok("AttachGroupPolicy&GroupName=staff&PolicyArn=arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess");
+    assert!(ldap::group_dn(&account.0, "staff").is_some());
 }
 
 /// A user, a group and a role named `own`, each with an inline policy.
