@@ -217,7 +217,7 @@ def restricted(form, where, document):
         speaks = "HOLDFAST_PEERS" in names
         must(not speaks or "HOLDFAST_OTHER_CLUSTER_SECRET" in names, "must let the cluster secret be changed")
         for entry in container.get("env", []):
-            secret = entry["name"].endswith(("_SECRET", "_SECRET_ID", "_TOKEN", "_KEY")) and entry["name"] not in NAMES_OF_KEYS
+            secret = entry["name"].endswith(("_SECRET", "_SECRET_ID", "_PASSWORD", "_TOKEN", "_KEY")) and entry["name"] not in NAMES_OF_KEYS
             if entry["name"] in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
                 # The keys of another S3, which are read from these variables alone.
                 must("secretKeyRef" in entry.get("valueFrom", {}), f"{entry['name']} must come from a Secret")

@@ -1,4 +1,4 @@
-"""The chart's values for static websites and for a KMS, in both deployment modes."""
+"""The chart's values for static websites, a KMS and an LDAP directory, in both deployment modes."""
 
 import shutil
 
@@ -70,7 +70,31 @@ def kms():
     must("is a secret" in render({"settings": {"kms_secret_id": "x"}}), "refuse a secret ID in settings")
 
 
+def ldap():
+    anonymous = {"urls": ["ldaps://a.example", "ldap://b.example", "ldaps://c.example:3269"], "userBases": ["ou=a,dc=x", "ou=b,dc=x"]}
+    full = anonymous | {"bindDn": "cn=s,dc=x", "secretName": "ours", "ca": {"secretName": "roots"}, "userFilter": '(&(o="a")(cn=%s))', "groupBases": ["ou=g,dc=x"]}
+    least = {"LDAP_URL": ",".join(anonymous["urls"]), "LDAP_USER_BASE": "ou=a,dc=x;ou=b,dc=x"}
+    files = {"LDAP_BIND_PASSWORD_FILE": "/etc/holdfast/ldap/bind-password", "LDAP_CA": "/etc/holdfast/ldap/ca.crt"}
+    most = least | files | {"LDAP_BIND_DN": "cn=s,dc=x", "LDAP_USER_FILTER": full["userFilter"], "LDAP_GROUP_BASE": "ou=g,dc=x"}
+    sources = [{"secret": {"name": name, "items": [{"key": key, "path": key}]}} for name, key in (("ours", "bind-password"), ("roots", "ca.crt"))]
+    for form, values, wanted in ("servers", anonymous, least), ("apart", full, most):
+        made = render({"form": form, "ldap": values})
+        spec, container, env = serving(made, form)
+        must({name: value for name, value in env.items() if name.startswith("LDAP_")} == wanted, f"configure the directory: {form}")
+        volumes = [volume["projected"]["sources"] for volume in spec["volumes"] if volume["name"] == "ldap"]
+        is_mounted = {"name": "ldap", "mountPath": "/etc/holdfast/ldap", "readOnly": True} in container["volumeMounts"]
+        must((volumes, is_mounted) == (([sources], True) if values is full else ([], False)), f"mount the directory's files, if any: {form}")
+        for port in 636, 389, 3269:
+            must({"ports": [{"port": port, "protocol": "TCP"}]} in made["NetworkPolicy", "shop"]["spec"]["egress"], f"allow egress to port {port}")
+    must("ldap" not in str(made["StatefulSet", "shop"]).lower(), "give separate replicas no directory password")
+    must("Set both ldap.bindDn" in render({"ldap": anonymous | {"bindDn": "cn=s"}}), "refuse a service account without a password")
+    must("ldap.userBases is required" in render({"ldap": {"urls": anonymous["urls"]}}), "refuse a directory without users")
+    must("ldap.urls is required" in render({"ldap": {"userBases": ["dc=x"]}}), "refuse a directory without servers")
+    must("is a secret" in render({"settings": {"ldap_bind_password": "x"}}), "refuse the bind password in settings")
+
+
 def check():
     if shutil.which("helm"):
         websites()
         kms()
+        ldap()

@@ -168,6 +168,31 @@ kms:
     # The port of the KMS's pods, if it differs from the port in `url`.
     port: null
 
+# Sign-in with LDAP or Active Directory (docs/ldap.md). Example: ../forms/ldap.yaml. Other settings, such as
+# `ldap_key_max`, belong in `settings`.
+ldap:
+  # Such as [ldaps://dc1.example.com], tried in order. ldap:// uses StartTLS. If empty, there is no directory.
+  urls: []
+  # An existing Secret or ConfigMap with the CA bundle that verifies the servers. Default: the image's CA certificates.
+  ca:
+    secretName: ""
+    configMapName: ""
+    key: ca.crt
+  # The service account that searches, and an existing Secret with its password under the key `bind-password`.
+  # Restart the pods after changing the password.
+  bindDn: ""
+  secretName: ""
+  # The DNs below which users are searched, and the filter. Default: (uid=%s).
+  userBases: []
+  userFilter: ""
+  # The same for groups. Default: (member=%d).
+  groupBases: []
+  groupFilter: ""
+  # The NetworkPolicy's rule for the servers, as under `kms`.
+  egress:
+    to: []
+    port: null
+
 # CIDRs of the router, ingress controller or load balancer. Unless they are listed, policies and the audit log see the
 # proxy's address, and TLS that ends at the proxy does not count for aws:SecureTransport or SSE-C. Any pod in these
 # ranges can claim any client address. Never list a proxy that passes TLS through.
@@ -183,9 +208,9 @@ extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# The NetworkPolicy allows egress to peers, DNS, the KMS and the other sites in `provision`. These egress rules are added
-# to it, for notification targets, other remotes, a Redis index or a trace collector. Ports are those of the destination
-# pods, not of their Service. Example:
+# The NetworkPolicy allows egress to peers, DNS, the KMS, the LDAP servers and the other sites in `provision`. These
+# egress rules are added to it, for notification targets, other remotes, a Redis index or a trace collector. Ports are
+# those of the destination pods, not of their Service. Example:
 #   - to: [{podSelector: {matchLabels: {app: thumbs}}}]
 #     ports: [{port: 8080, protocol: TCP}]
 extraEgress: []

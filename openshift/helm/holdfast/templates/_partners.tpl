@@ -71,7 +71,7 @@ its values as `of`, the directory of its files beside the provision file, and th
 {{- define "holdfast.egressTo" -}}
 {{- $egress := .egress | default dict }}
 {{- $port := regexFind ":[0-9]+$" (urlParse .url).host | trimPrefix ":" -}}
-- ports: [{port: {{ coalesce $egress.port $port (ternary 80 443 (hasPrefix "http:" .url)) }}, protocol: TCP}]
+- ports: [{port: {{ coalesce $egress.port $port (get (dict "http" 80 "ldap" 389 "ldaps" 636) (urlParse .url).scheme) 443 }}, protocol: TCP}]
   {{- with $egress.to }}
   to:
     {{- toYaml . | nindent 4 }}

@@ -106,6 +106,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- else if or (.Values.kms).defaultKey (.Values.kms).sseS3Key }}
 {{- fail "kms.url is required: kms.defaultKey and kms.sseS3Key name keys in a KMS" }}
 {{- end }}
+{{- if (.Values.ldap).urls }}
+{{- include "holdfast.ldapEnv" . }}
+{{- else if or (.Values.ldap).userBases (.Values.ldap).bindDn }}
+{{- fail "ldap.urls is required: the other values in ldap describe a directory" }}
+{{- end }}
 {{- if (.Values.website).enabled }}
 - {name: HOLDFAST_WEBSITE_LISTEN, value: "[::]:9005"}
 {{- with .Values.website.domains }}
@@ -147,6 +152,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if and .s3 (.root.Values.kms).url }}
 - {name: kms, mountPath: /etc/holdfast/kms, readOnly: true}
 {{- end }}
+{{- if and .s3 (include "holdfast.ldapHasFiles" .root) }}
+- {name: ldap, mountPath: /etc/holdfast/ldap, readOnly: true}
+{{- end }}
 {{- with .root.Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}
@@ -182,6 +190,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 {{- if and .s3 (.root.Values.kms).url }}
 {{ include "holdfast.kmsVolume" .root }}
+{{- end }}
+{{- if and .s3 (include "holdfast.ldapHasFiles" .root) }}
+{{ include "holdfast.ldapVolume" .root }}
 {{- end }}
 {{- with .root.Values.extraVolumes }}
 {{ toYaml . }}
@@ -276,8 +287,8 @@ The environment of a process: the chart's variables (`own`, as YAML), overridden
 {{- if not (has .component (list "replica" "gateway")) }}{{ $settings = omit $settings "memory" "cache" }}{{ end }}
 {{- $added := dict }}
 {{- range $key, $value := $settings }}
-{{- if regexMatch "_(secret|secret_id|token|access_key|secret_key|keys)$" $key }}
-{{- fail (printf "settings.%s is a secret and would be visible in the pod's spec: use secretName, encryption.secretName, kms.auth.secretName or extraEnv with a secretKeyRef" $key) }}
+{{- if regexMatch "_(secret|secret_id|password|token|access_key|secret_key|keys)$" $key }}
+{{- fail (printf "settings.%s is a secret and would be visible in the pod's spec: use secretName, encryption.secretName, kms.auth.secretName, ldap.secretName or extraEnv with a secretKeyRef" $key) }}
 {{- end }}
 {{- $name := printf "HOLDFAST_%s" (upper $key) }}
 {{- $_ := set $added $name (dict "name" $name "value" (include "holdfast.setting" $value)) }}

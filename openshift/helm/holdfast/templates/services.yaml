@@ -144,6 +144,9 @@ spec:
     {{- if (.Values.kms).url }}
     {{- include "holdfast.egressTo" .Values.kms | nindent 4 }}
     {{- end }}
+    {{- range (.Values.ldap).urls }}
+    {{- include "holdfast.egressTo" (dict "url" . "egress" $.Values.ldap.egress) | nindent 4 }}
+    {{- end }}
     {{- range .Values.resolved.partners }}
     {{- include "holdfast.egressTo" (dict "url" .of.endpoint "egress" .of.egress) | nindent 4 }}
     {{- end }}
