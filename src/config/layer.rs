@@ -16,6 +16,8 @@ pub enum SettingSource {
     File,
     Environment,
     Flag,
+    /// This variable or flag of MinIO.
+    Minio(&'static str),
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -50,6 +52,7 @@ impl Setting {
             SettingSource::File => key.field() + if file { "_file" } else { "" },
             SettingSource::Environment => key.variable() + if file { "_FILE" } else { "" },
             SettingSource::Flag => format!("--{}{}", key.name, if file { "-file" } else { "" }),
+            SettingSource::Minio(name) => name.to_owned(),
         }
     }
 }

@@ -31,6 +31,7 @@ Environment:
   MINIO_NOTIFY_WEBHOOK_ENABLE[_ID]      `on` adds the notification target arn:minio:sqs::ID:webhook [default ID: _]
   MINIO_NOTIFY_WEBHOOK_ENDPOINT[_ID]    URL of that webhook
   MINIO_NOTIFY_WEBHOOK_AUTH_TOKEN[_ID]  Token for that webhook
+  MINIO_IDENTITY_LDAP_*                 Sign-in with LDAP or Active Directory (docs/ldap.md)
 
 Holdfast is not affiliated with MinIO.
 ";

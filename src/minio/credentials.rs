@@ -51,8 +51,8 @@ fn pair(
 ) -> Result<Option<RootCredentials>, MinioError> {
     match (access, secret) {
         (Some(access), Some(secret)) => checked(access, secret).map(Some),
-        (Some(Half { source, .. }), None) => Err(MinioError::HalfCredentials { set: source, missing: names[1] }),
-        (None, Some(Half { source, .. })) => Err(MinioError::HalfCredentials { set: source, missing: names[0] }),
+        (Some(Half { source, .. }), None) => Err(MinioError::HalfPair { set: source, missing: names[1] }),
+        (None, Some(Half { source, .. })) => Err(MinioError::HalfPair { set: source, missing: names[0] }),
         (None, None) => Ok(None),
     }
 }

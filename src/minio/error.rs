@@ -39,7 +39,7 @@ pub enum MinioError {
     #[error("{variable}: {error}")]
     Webhook { variable: String, error: TargetSpecError },
     #[error("{set} is set, but {missing} is not; set both")]
-    HalfCredentials { set: String, missing: &'static str },
+    HalfPair { set: String, missing: &'static str },
     #[error("{name}: {rule}")]
     Credential { name: String, rule: &'static str },
     #[error("{name}: cannot read {}: {error}", path.display())]

@@ -16,7 +16,7 @@ struct Feature {
 
 const ENABLE: &str = "ENABLE";
 
-const FEATURES: [Feature; 13] = [
+const FEATURES: [Feature; 12] = [
     Feature {
         prefixes: &["MINIO_NOTIFY_KAFKA_", "MINIO_NOTIFY_NATS_", "MINIO_NOTIFY_REDIS_"],
         switches: &[ENABLE],
@@ -33,11 +33,6 @@ const FEATURES: [Feature; 13] = [
         ],
         switches: &[ENABLE],
         advice: "use MINIO_NOTIFY_WEBHOOK_*, or add a Redis, NATS or Kafka target with `holdfast remote add`",
-    },
-    Feature {
-        prefixes: &["MINIO_IDENTITY_LDAP_"],
-        switches: &[ENABLE, "SERVER_ADDR"],
-        advice: "it has no LDAP client; use OIDC with HOLDFAST_OIDC_ISSUER",
     },
     Feature {
         prefixes: &["MINIO_IDENTITY_OPENID_"],

@@ -12,6 +12,7 @@ pub mod credentials;
 pub mod directory;
 mod error;
 mod features;
+mod ldap;
 #[cfg(test)]
 mod tests;
 mod translation;
@@ -21,7 +22,7 @@ pub mod webhooks;
 use std::ffi::OsString;
 use std::path::Path;
 
-use holdfast_replica::file::RealFiles;
+use holdfast_replica::file::{Files, RealFiles};
 
 use self::arguments::Invocation;
 use self::translation::Machine;
@@ -56,7 +57,10 @@ pub fn configure(release: Release, arguments: &[OsString]) -> Result<Option<(Con
             return Ok(None);
         }
     };
-    let machine = Machine { read: &host::read, exists: &Path::exists };
+    let list = |folder: &Path| {
+        RealFiles.read_dir(folder).unwrap_or_default().iter().map(|entry| folder.join(&entry.name)).collect::<Vec<_>>()
+    };
+    let machine = Machine { read: &host::read, exists: &Path::exists, list: &list };
     let (config, log) = translation::translate(arguments, &Variables::of(std::env::vars_os())?, &machine)?;
     if let Some(minio) = &config.minio {
         directory::check(&RealFiles, minio)?;

@@ -1,6 +1,7 @@
 //! Tests of the translation, with files in memory.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use holdfast_gateway_iam::policy::Policy;
 
@@ -22,6 +23,9 @@ fn with_files(line: &str, variables: Pairs<'_>, files: Pairs<'_>) -> Result<(Con
     let machine = Machine {
         read: &|path| Ok(content(path).map(|text| text.as_bytes().to_vec())),
         exists: &|path| content(path).is_some(),
+        list: &|folder| {
+            files.iter().map(|(name, _)| PathBuf::from(name)).filter(|path| path.parent() == Some(folder)).collect()
+        },
     };
     translate(arguments, &variables, &machine).map_err(|error| error.to_string())
 }
@@ -192,6 +196,60 @@ fn enabled_webhooks_become_targets_named_by_their_ids() {
     assert_eq!(found.warnings, ["ignoring flags and variables that have no effect: MINIO_NOTIFY_WEBHOOK_ENDPOINT_old"]);
     assert!(!format!("{found:?}").contains("hunter2"));
     assert_eq!(webhooks::provision(&minio(&[]).webhooks), None);
+}
+
+/// The variables of a directory, with `changes`. An empty value removes one.
+fn with_ldap(changes: Pairs<'_>) -> Result<Config, String> {
+    let usual = [
+        ("SERVER_ADDR", "ldap.example"),
+        ("LOOKUP_BIND_DN", "cn=service,dc=io"),
+        ("LOOKUP_BIND_PASSWORD", "hunter2 and more"),
+        ("USER_DN_SEARCH_BASE_DN", "ou=a,dc=io;ou=b,dc=io"),
+        ("USER_DN_SEARCH_FILTER", "(uid=%s)"),
+        ("GROUP_SEARCH_BASE_DN", "ou=groups,dc=io"),
+        ("GROUP_SEARCH_FILTER", "(|(member=%d)(memberUid=%s))"),
+    ];
+    let named = usual.iter().chain(changes).map(|(name, value)| (format!("MINIO_IDENTITY_LDAP_{name}"), *value));
+    let named: BTreeMap<_, _> = named.collect();
+    let variables: Vec<_> = named.iter().map(|(name, value)| (name.as_str(), *value)).collect();
+    let files = [("/c/CAs/ca.crt", "-----BEGIN CERTIFICATE-----"), ("/c/CAs/README", "text")];
+    with_files("server /d -S /c", &variables, &files).map(|(config, _)| config)
+}
+
+#[test]
+fn ldap_variables_map_to_settings() {
+    let server = |changes: Pairs<'_>| {
+        let config = with_ldap(changes).unwrap();
+        assert!(!config.minio.unwrap().warnings.concat().contains("LDAP"), "{changes:?}");
+        (config.ldap.unwrap().servers[0].to_string(), config.ldap_ca)
+    };
+    let secure = |url: &str| (url.to_owned(), vec![PathBuf::from("/c/CAs/ca.crt")]);
+    assert_eq!(server(&[("ENABLE", "on")]), secure("ldaps://ldap.example:636"));
+    assert_eq!(server(&[("LOOKUP_BIND_PASSWORD", "")]), secure("ldaps://ldap.example:636"));
+    let start_tls = [("SERVER_ADDR", "ldap.example:389"), ("SERVER_STARTTLS", "on"), ("SERVER_INSECURE", "on")];
+    assert_eq!(server(&start_tls), secure("ldap://ldap.example:389"));
+    let plain = [("SERVER_ADDR", "127.0.0.1:1389"), ("SERVER_INSECURE", "on"), ("TLS_SKIP_VERIFY", "on")];
+    assert_eq!(server(&plain), ("ldap://127.0.0.1:1389".to_owned(), Vec::new()));
+    assert!(with_ldap(&[]).unwrap().ldap.unwrap().passwords_over_http);
+    assert!(with_ldap(&[("ENABLE", "off")]).unwrap().ldap.is_none());
+}
+
+#[test]
+fn a_refusal_of_ldap_names_the_variable() {
+    for (variable, value) in [
+        ("SERVER_ADDR", "ldaps://ldap.example:636"),
+        ("SERVER_INSECURE", "on"),
+        ("SERVER_STARTTLS", "perhaps"),
+        ("TLS_SKIP_VERIFY", "on"),
+        ("SRV_RECORD_NAME", "ldaps"),
+        ("USER_DN_SEARCH_BASE_DN", "people"),
+        ("USER_DN_SEARCH_FILTER", "(uid=ann)"),
+        ("USER_DN_SEARCH_FILTER", ""),
+        ("GROUP_SEARCH_FILTER", ""),
+    ] {
+        let error = with_ldap(&[(variable, value)]).unwrap_err();
+        assert!(error.contains(&format!("MINIO_IDENTITY_LDAP_{variable}")) && !error.contains("hunter2"), "{error}");
+    }
 }
 
 #[test]

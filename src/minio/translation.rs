@@ -10,7 +10,7 @@ use holdfast_gateway::http::{REGION_RULE, is_valid_region};
 use super::arguments::{self, Arguments, Invocation};
 use super::error::MinioError;
 use super::variables::Variables;
-use super::{ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, buckets, credentials, directory, features, webhooks};
+use super::{ADMIN_LISTEN, FREE_PORT, OPS_LISTEN, buckets, credentials, directory, features, ldap, webhooks};
 use crate::config::console::is_local;
 use crate::config::key::CommandRole;
 use crate::config::layer::{self, is_default};
@@ -39,6 +39,8 @@ const BITNAMI_DATA: &str = "/bitnami/minio/data";
 pub struct Machine<'a> {
     pub read: ReadFile<'a>,
     pub exists: &'a dyn Fn(&Path) -> bool,
+    /// The entries of a folder; none if it cannot be read.
+    pub list: &'a dyn Fn(&Path) -> Vec<PathBuf>,
 }
 
 /// The inputs, and the warnings so far.
@@ -66,6 +68,12 @@ pub fn translate(
     let defaults = DEFAULTS.into_iter().filter(|(key, _)| is_default(&settings, key));
     let defaults = layer::flags(defaults.map(|(key, value)| (key.to_owned(), value.to_owned())))?;
     settings.extend(defaults);
+    let ldap = ldap::settings(variables, &settings, certs.as_deref(), machine)?;
+    settings.extend(ldap);
+    // MinIO accepts passwords over HTTP, and a container sees none of its clients on loopback.
+    if !is_default(&settings, "ldap-url") && is_default(&settings, "ldap-passwords-over") {
+        settings.extend(layer::flags([("ldap-passwords-over".to_owned(), "any".to_owned())])?);
+    }
 
     let root = credentials::read(variables, machine.read)?;
     let credentials_unset =
