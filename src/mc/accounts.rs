@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::call::{self, Call, Reply};
-use super::document::{self, MinioPolicy};
+use super::document::{self, Audience, MinioPolicy};
 use super::error::McError;
-use super::{managed, users};
+use super::{ldap, managed, users};
 use crate::admin::{Admin, AdminError};
 use crate::resource::key::{self, KeyUpdate};
 use crate::text::timestamp;
@@ -38,7 +38,25 @@ struct UpdateAccount {
 }
 
 pub async fn add(call: &mut Call<'_>) -> Reply {
-    let (request, admin) = (call.decrypted::<AddAccount>().await?, call.admin());
+    let (mut request, admin) = (call.decrypted::<AddAccount>().await?, call.admin());
+    let name = request.target_user.clone().unwrap_or_default();
+    if admin.ldap.is_some() && !is_root(admin, &name) && !admin.identities().await?.users.contains_key(&name) {
+        request.target_user = Some(ldap::enroll(call, &name).await?);
+    }
+    create(call, request).await
+}
+
+/// `mc idp ldap accesskey create`, whose user need not have signed in before.
+pub async fn add_for_ldap(call: &mut Call<'_>) -> Reply {
+    let request: AddAccount = call.decrypted().await?;
+    let name = request.target_user.as_deref().filter(|name| !is_root(call.admin(), name));
+    let name = name.ok_or(McError::Argument("Specify the name of a user of the directory"))?;
+    let target_user = Some(ldap::enroll(call, name).await?);
+    create(call, AddAccount { target_user, ..request }).await
+}
+
+async fn create(call: &mut Call<'_>, request: AddAccount) -> Reply {
+    let admin = call.admin();
     let generated = key::generate(admin);
     let id = given(request.access_key).unwrap_or(generated.access_key);
     let secret = given(request.secret_key).unwrap_or(generated.secret_key);
@@ -46,7 +64,8 @@ pub async fn add(call: &mut Call<'_>) -> Reply {
     let (user, is_root) = (user_for(admin, &parent), is_root(admin, &parent));
     call.subject = format!("{id} of user {user}");
     key::check_credentials(&id, &secret)?;
-    let (policy, expires) = (own_policy(request.policy)?, expiry(request.expiration));
+    let audience = Audience::of(&admin.identities().await?, EntityKind::User, user);
+    let (policy, expires) = (own_policy(request.policy, audience)?, expiry(request.expiration));
     call.change(|now| {
         if now.keys.contains_key(&id) || now.users.contains_key(&id) || admin.root() == Some(&id) {
             return Err(AdminError::Exists { kind: EntityKind::Key, name: id.clone() });
@@ -73,7 +92,9 @@ pub async fn update(call: &Call<'_>) -> Reply {
         key::check_credentials(&id, secret)?;
     }
     let enabled = given(request.new_status).map(|status| users::is_enabled(&status)).transpose()?;
-    let policy = request.new_policy.map(|policy| own_policy(Some(policy))).transpose()?;
+    let now = call.admin().identities().await?;
+    let audience = Audience::of(&now, EntityKind::User, &find(&now, &id)?.user);
+    let policy = request.new_policy.map(|policy| own_policy(Some(policy), audience)).transpose()?;
     let update = KeyUpdate { secret: secret.as_deref(), enabled, expires: expires.as_deref(), ..KeyUpdate::default() };
     let (admin, policy) = (call.admin(), policy.as_ref().map(Option::as_ref));
     call.change(|now| find(now, &id).and_then(|_| store(admin, now, &id, update, policy))).await?;
@@ -128,7 +149,7 @@ fn find<'a>(now: &'a Identities, id: &str) -> Result<&'a AccessKey, AdminError> 
     key.ok_or_else(|| AdminError::NoSuch { kind: EntityKind::Key, name: id.to_owned() })
 }
 
-fn describe(admin: &Admin, now: &Identities, id: &str, key: &AccessKey) -> Value {
+pub fn describe(admin: &Admin, now: &Identities, id: &str, key: &AccessKey) -> Value {
     json!({
         "accessKey": id,
         "parentUser": admin.root().filter(|_| key.user == managed::ROOT).unwrap_or(&key.user),
@@ -149,10 +170,13 @@ fn user_for<'a>(admin: &Admin, parent: &'a str) -> &'a str {
 }
 
 /// As in MinIO, a document without a version and statements means that the key has no policy of its own.
-fn own_policy(document: Option<Value>) -> Result<Option<MinioPolicy>, McError> {
+fn own_policy(document: Option<Value>, audience: Audience) -> Result<Option<MinioPolicy>, McError> {
     let is_empty = |value: &Value| value.is_null() || *value == "" || *value == json!([]);
     let is_blank = |document: &Value| document.as_object().is_some_and(|fields| fields.values().all(is_empty));
-    document.filter(|it| !is_blank(it)).map(|document| MinioPolicy::new(&document).map_err(McError::Policy)).transpose()
+    document
+        .filter(|it| !is_blank(it))
+        .map(|document| MinioPolicy::new(&document, audience).map_err(McError::Policy))
+        .transpose()
 }
 
 /// Converts an expiry for [`KeyUpdate`]. Go's zero time also means that there is none.

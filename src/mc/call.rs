@@ -18,14 +18,15 @@ pub type Reply = Result<Response<Bytes>, McError>;
 pub struct Call<'a> {
     pub server: &'a McAdmin,
     pub parts: &'a Parts,
+    pub request_id: &'a str,
     pub body: Bytes,
     /// The user, policy or key that the audit record names.
     pub subject: String,
 }
 
 impl<'a> Call<'a> {
-    pub fn new(server: &'a McAdmin, parts: &'a Parts) -> Self {
-        let mut call = Self { server, parts, body: Bytes::new(), subject: String::new() };
+    pub fn new(server: &'a McAdmin, parts: &'a Parts, request_id: &'a str) -> Self {
+        let mut call = Self { server, parts, request_id, body: Bytes::new(), subject: String::new() };
         call.subject = call.query("accessKey") + &call.query("name");
         call
     }
@@ -36,8 +37,13 @@ impl<'a> Call<'a> {
 
     /// A query parameter; empty if it is missing.
     pub fn query(&self, name: &str) -> String {
-        let pair = query::pairs(self.parts.uri.query().unwrap_or_default()).find(|pair| pair.name == name);
-        pair.map(|pair| pair.value.into_owned()).unwrap_or_default()
+        self.queries(name).into_iter().next().unwrap_or_default()
+    }
+
+    /// All values of a query parameter.
+    pub fn queries(&self, name: &str) -> Vec<String> {
+        let pairs = query::pairs(self.parts.uri.query().unwrap_or_default()).filter(|pair| pair.name == name);
+        pairs.map(|pair| pair.value.into_owned()).collect()
     }
 
     /// Decrypts and parses the body.

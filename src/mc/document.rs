@@ -6,11 +6,12 @@
 use holdfast_gateway_iam::policy::action;
 use holdfast_gateway_iam::policy::pattern::Pattern;
 use holdfast_gateway_iam::records;
-use holdfast_wire::identity::{Identities, IdentityChange};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use serde_json::{Map, Value, json};
 
-use super::managed;
+use super::{ldap, managed};
 use crate::resource::policy::document::{from_text, list};
+use crate::resource::provision::minio::directory_policy::translate_for_directory;
 use crate::resource::provision::minio::{ELEMENTS, translate};
 
 pub const PREDEFINED: [&str; 5] = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"];
@@ -27,6 +28,19 @@ const MINIO_ACTIONS: [&str; 8] = [
     "ResetBucketReplicationState",
 ];
 
+/// The users for whom a policy is translated. In MinIO, some keys have other values for the users of a directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Audience {
+    Local,
+    Directory,
+}
+
+impl Audience {
+    pub fn of(now: &Identities, kind: EntityKind, name: &str) -> Self {
+        if ldap::dn_of(now, kind, name).is_some() { Self::Directory } else { Self::Local }
+    }
+}
+
 /// A valid policy of MinIO with its translation.
 pub struct MinioPolicy {
     original: Value,
@@ -36,7 +50,7 @@ pub struct MinioPolicy {
 
 impl MinioPolicy {
     /// Fails with the reason if the document is invalid, or would not have the same effect as in MinIO.
-    pub fn new(document: &Value) -> Result<Self, String> {
+    pub fn new(document: &Value, audience: Audience) -> Result<Self, String> {
         let mut original = known_fields(document, &["ID", "Statement", "Version"])?;
         let read = |(index, statement)| read_statement(statement).map_err(|why| format!("statement {index}: {why}"));
         let statements: Vec<_> = list(&original["Statement"]).iter().enumerate().map(read).collect::<Result<_, _>>()?;
@@ -44,6 +58,7 @@ impl MinioPolicy {
             return Err("it has no statement".to_owned());
         }
         original["Statement"] = statements.into();
+        let translate = if audience == Audience::Directory { translate_for_directory } else { translate };
         let translated = translate(&original)?.text.unwrap_or_else(managed::no_owner_access).into();
         Ok(Self { original, translated })
     }
@@ -71,12 +86,26 @@ pub fn predefined(name: &str) -> Option<Value> {
 /// The original of a stored policy. If it has none, or was changed by other means since, the policy itself.
 pub fn shown(now: &Identities, name: &str) -> Option<Value> {
     let stored = now.policies.get(name)?;
-    let is_current = |original: &Value| {
-        let is_stored = |text: &str| text == stored || without_listening(text) == from_text(stored);
-        MinioPolicy::new(original).is_ok_and(|policy| policy.translated.as_str().is_some_and(is_stored))
-    };
-    let original = records::original(now, name).map(|text| from_text(&text)).filter(is_current);
+    let original =
+        [Audience::Local, Audience::Directory].into_iter().find_map(|audience| original(now, name, audience));
     Some(original.unwrap_or_else(|| merged([from_text(stored)].into_iter())))
+}
+
+/// Fails with the reason if a policy was translated for local users, and means something else for directory users.
+pub fn check_for_directory(now: &Identities, name: &str) -> Result<(), String> {
+    match (original(now, name, Audience::Local), original(now, name, Audience::Directory)) {
+        (Some(local), None) => MinioPolicy::new(&local, Audience::Directory)
+            .and_then(|_| Err("it was created before LDAP was configured, so create it again".to_owned())),
+        _ => Ok(()),
+    }
+}
+
+/// The original of a policy that is stored as its translation for `audience`.
+fn original(now: &Identities, name: &str, audience: Audience) -> Option<Value> {
+    let (stored, original) = (now.policies.get(name)?, from_text(&records::original(now, name)?));
+    let translated = MinioPolicy::new(&original, audience).ok()?.translated;
+    translated.as_str().filter(|text| *text == stored || without_listening(text) == from_text(stored))?;
+    Some(original)
 }
 
 /// A translation as releases without `s3:ListenBucketNotification` stored it. They also dropped the action from a
@@ -150,7 +179,7 @@ mod tests {
     use super::*;
 
     fn read(statement: Value) -> Result<Value, String> {
-        MinioPolicy::new(&json!({ "statement": [statement] })).map(|policy| policy.translated)
+        MinioPolicy::new(&json!({ "statement": [statement] }), Audience::Local).map(|policy| policy.translated)
     }
 
     #[test]
@@ -196,9 +225,24 @@ mod tests {
     }
 
     #[test]
+    fn a_denial_that_was_dropped_for_local_users_keeps_the_policy_from_directory_users() {
+        let check = |variable: &str, audience| {
+            let denial =
+                json!({ "Effect": "Deny", "Action": "s3:*", "Resource": format!("arn:aws:s3:::b/{variable}/*") });
+            let (none, policy) =
+                (Identities::default(), MinioPolicy::new(&json!({ "Statement": [denial] }), audience).unwrap());
+            let set = IdentityChange::Policy("p".to_owned(), policy.translated.as_str().map(str::to_owned));
+            check_for_directory(&none.change(vec![set, policy.keep_original(&none, "p").unwrap()]).unwrap(), "p")
+        };
+        assert!(check("${ldap:user}", Audience::Local).unwrap_err().contains("distinguished names"));
+        assert!(check("${ldap:username}", Audience::Local).unwrap_err().contains("create it again"));
+        assert_eq!((check("${ldap:username}", Audience::Directory), check("a", Audience::Local)), (Ok(()), Ok(())));
+    }
+
+    #[test]
     fn the_original_is_shown_only_while_it_is_in_effect() {
         let (none, original) = (Identities::default(), predefined("readonly").unwrap());
-        let policy = MinioPolicy::new(&original).unwrap();
+        let policy = MinioPolicy::new(&original, Audience::Local).unwrap();
         let set = |text: Option<&str>| IdentityChange::Policy("p".to_owned(), text.map(str::to_owned));
         let made =
             none.change(vec![set(policy.translated.as_str()), policy.keep_original(&none, "p").unwrap()]).unwrap();

@@ -37,6 +37,8 @@ pub enum McError {
     Argument(&'static str),
     #[error("The policy is refused: {0}")]
     Policy(String),
+    #[error("The LDAP directory is unavailable: {0}")]
+    Directory(String),
     /// `mc` treats this as success.
     #[error("The policy change is already in effect")]
     AlreadyApplied,
@@ -69,6 +71,7 @@ impl McError {
             Self::Signature(error) => (StatusCode::FORBIDDEN, error.code()),
             Self::TooLarge(_) => (StatusCode::PAYLOAD_TOO_LARGE, "EntityTooLarge"),
             Self::Busy => (StatusCode::SERVICE_UNAVAILABLE, "SlowDown"),
+            Self::Directory(_) => (StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable"),
             Self::Incomplete => (bad, "IncompleteBody"),
             Self::BodyHash => (bad, "XAmzContentSHA256Mismatch"),
             Self::Cipher(CipherError::Internal) => (StatusCode::INTERNAL_SERVER_ERROR, "InternalError"),

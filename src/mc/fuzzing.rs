@@ -2,7 +2,7 @@
 
 use http::Method;
 
-use super::document::MinioPolicy;
+use super::document::{Audience, MinioPolicy};
 pub use super::encryption::{decrypt, encrypt};
 use super::route::Operation;
 use crate::resource::provision::Provision;
@@ -15,7 +15,7 @@ pub fn command(method: &Method, path: &str) -> Option<&'static str> {
 /// Translates the body of `mc admin policy create`.
 pub fn translate_policy(body: &[u8]) -> Result<String, String> {
     let document = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    Ok(MinioPolicy::new(&document)?.translated.as_str().unwrap_or_default().to_owned())
+    Ok(MinioPolicy::new(&document, Audience::Local)?.translated.as_str().unwrap_or_default().to_owned())
 }
 
 /// Parses the largest document of Holdfast's own admin API, and returns the number of its users.

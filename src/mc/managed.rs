@@ -1,17 +1,13 @@
 //! The user and the policies that reproduce MinIO's rules in Holdfast. `mc` can neither see nor change them.
 
-use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, User};
-use serde_json::json;
 
 use crate::admin::AdminError;
 /// The user who has the service accounts of the root key, and that user's policy, as in `provision --from-minio`.
 pub use crate::resource::provision::minio::ROOT;
 use crate::resource::provision::minio::whole_policy;
-
-/// The policy of every user that `mc` creates. In MinIO, the creator of a bucket keeps no access to it once its
-/// policies are detached.
-pub const NO_OWNER_ACCESS: &str = "minio-no-owner-access";
+/// The policy of every user and mapped group that `mc` creates.
+pub use crate::resource::provision::minio::{NO_OWNER_ACCESS, no_owner_access};
 
 #[derive(Debug, thiserror::Error)]
 enum ManagedError {
@@ -28,12 +24,6 @@ pub fn is_managed(name: &str) -> bool {
 /// Rejects the name of a managed user or policy.
 pub fn check_name(name: &str) -> Result<(), AdminError> {
     if is_managed(name) { Err(AdminError::conflict(ManagedError::Reserved(name.to_owned()))) } else { Ok(()) }
-}
-
-/// A policy that grants nothing.
-pub fn no_owner_access() -> String {
-    json!({ "Version": "2012-10-17", "Statement": [{ "Effect": "Deny", "Action": OWNER_ACCESS, "Resource": "*" }] })
-        .to_string()
 }
 
 /// The change that creates [`NO_OWNER_ACCESS`], unless it exists.

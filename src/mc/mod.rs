@@ -1,5 +1,5 @@
-//! The part of MinIO's admin API that init scripts use through `mc admin`: users, policies, service accounts,
-//! usage and the targets of `mc replicate`.
+//! The part of MinIO's admin API that init scripts use through `mc admin`: users, policies, service accounts, their
+//! LDAP forms, usage and the targets of `mc replicate`.
 //!
 //! ```text
 //! S3 port ─▶ route: offered? ─▶ root signature ─▶ body: size, hash ─▶ users, policies, accounts ─▶ crate::resource
@@ -15,6 +15,7 @@ mod encryption;
 mod error;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
+mod ldap;
 mod managed;
 mod policies;
 mod replication;
@@ -70,7 +71,7 @@ impl McAdmin {
         let (parts, body) = request.into_parts();
         let (operation, command) = Operation::of(&parts.method, parts.uri.path())?;
         let hash = root_signature::verify(&parts, self.keyring.root(), self.keyring.now_ms())?;
-        let mut call = Call::new(self, &parts);
+        let mut call = Call::new(self, &parts, request_id);
         let outcome = async {
             call.body = read(client, body, hash).await?;
             operation.run(&mut call).await
@@ -85,7 +86,7 @@ impl McAdmin {
                 who: &root.arn(),
                 who_id: None,
                 access_key: root.access_key(),
-                what: &format!("mc admin {command}"),
+                what: &format!("mc {}{command}", if command.starts_with("idp ") { "" } else { "admin " }),
                 resource: &call.subject,
                 result: audit::result(status),
                 status: status.as_u16(),

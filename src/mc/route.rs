@@ -5,7 +5,7 @@ use http::Method;
 use super::call::{Call, Reply};
 use super::error::McError;
 use super::policies::{self, Attachment};
-use super::{accounts, advice, replication, usage, users};
+use super::{accounts, advice, ldap, replication, usage, users};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
@@ -30,6 +30,10 @@ pub enum Operation {
     ListAccounts,
     UpdateAccount,
     RemoveAccount,
+    ChangeLdapPolicies(Attachment),
+    LdapEntities,
+    AddLdapKey,
+    ListLdapKeys,
 }
 
 impl Operation {
@@ -61,6 +65,15 @@ impl Operation {
             ("GET", "list-service-accounts") => (Self::ListAccounts, "user svcacct list"),
             ("POST", "update-service-account") => (Self::UpdateAccount, "user svcacct edit"),
             ("DELETE", "delete-service-account") => (Self::RemoveAccount, "user svcacct remove"),
+            ("POST", "idp/ldap/policy/attach") => {
+                (Self::ChangeLdapPolicies(Attachment::Attach), "idp ldap policy attach")
+            }
+            ("POST", "idp/ldap/policy/detach") => {
+                (Self::ChangeLdapPolicies(Attachment::Detach), "idp ldap policy detach")
+            }
+            ("GET", "idp/ldap/policy-entities") => (Self::LdapEntities, "idp ldap policy entities"),
+            ("PUT", "idp/ldap/add-service-account") => (Self::AddLdapKey, "idp ldap accesskey create"),
+            ("GET", "idp/ldap/list-access-keys-bulk") => (Self::ListLdapKeys, "idp ldap accesskey list"),
             _ => return Err(McError::NotOffered(advice::of(path))),
         })
     }
@@ -88,6 +101,10 @@ impl Operation {
             Self::ListAccounts => accounts::list(call).await,
             Self::UpdateAccount => accounts::update(call).await,
             Self::RemoveAccount => accounts::remove(call).await,
+            Self::ChangeLdapPolicies(attachment) => ldap::change_policies(call, attachment).await,
+            Self::LdapEntities => ldap::entities(call).await,
+            Self::AddLdapKey => accounts::add_for_ldap(call).await,
+            Self::ListLdapKeys => ldap::list_keys(call).await,
         }
     }
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::call::{self, Call, Reply};
 use super::error::McError;
-use super::managed;
+use super::{ldap, managed};
 use crate::admin::AdminError;
 use crate::resource::identity;
 use crate::resource::key::{self, KeyUpdate};
@@ -31,6 +31,9 @@ pub async fn add(call: &Call<'_>) -> Reply {
     call.change(|now| {
         if admin.root() == Some(&name) || now.keys.get(&name).is_some_and(|key| key.user != name) {
             return Err(AdminError::Exists { kind: EntityKind::Key, name: name.clone() });
+        }
+        if ldap::dn_of(now, EntityKind::User, &name).is_some() {
+            return Err(AdminError::Exists { kind: EntityKind::User, name: name.clone() });
         }
         let (mut changes, policies) = match now.users.contains_key(&name) {
             true => (Vec::new(), None),

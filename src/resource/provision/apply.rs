@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_gateway_iam::records;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::identity::{Identities, IdentityChange};
+use holdfast_wire::identity::{Identities, IdentityChange, LDAP_GROUP_RECORD, LDAP_USER_RECORD};
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -166,7 +166,7 @@ impl Provisioning<'_> {
         let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
         let decide = |now: &Identities| {
             let changes = identity_changes(admin, now, spec)?;
-            *described.lock() = changes.iter().map(describe).collect();
+            *described.lock() = changes.iter().filter_map(describe).collect();
             Ok(if mode == ApplyMode::Apply { changes } else { Vec::new() })
         };
         admin.change_identities(decide).await?;
@@ -262,15 +262,23 @@ fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result
         let change = policy::changes(now, name, &PolicySpec { document });
         changes.extend(change.map_err(|error| named(error, document_file.as_ref()))?);
     }
-    for UserEntry { name, enabled, policies } in &spec.users {
-        changes.extend(user::changes(
-            now,
-            name,
-            &UserSpec { enabled: *enabled, policies: policies.clone(), ldap: None },
-        )?);
+    // Later entries must know the directory users of earlier ones, whose keys are encrypted differently.
+    let (mut declared, mut applied) = (now.clone(), 0);
+    for UserEntry { name, ldap, enabled, policies } in &spec.users {
+        // The keys of a local user in the file must not go to a person who happens to have the same name.
+        if ldap.is_none() && holdfast_gateway_iam::ldap::user(&declared, name).is_some() {
+            return Err(ProvisionError::DirectoryUser(name.clone()).into());
+        }
+        let user = UserSpec { enabled: *enabled, policies: policies.clone(), ldap: ldap.clone() };
+        changes.extend(user::changes(&declared, name, &user)?);
+        if ldap.is_some() && applied < changes.len() {
+            declared = declared.change(changes[applied..].to_vec()).map_err(AdminError::Refused)?;
+            applied = changes.len();
+        }
     }
-    for GroupEntry { name, members, policies } in &spec.groups {
-        let group = GroupSpec { members: members.clone(), policies: policies.clone(), ldap: None };
+    let now = &declared;
+    for GroupEntry { name, ldap, members, policies } in &spec.groups {
+        let group = GroupSpec { members: members.clone(), policies: policies.clone(), ldap: ldap.clone() };
         changes.extend(group::changes(now, name, &group)?);
     }
     for RoleEntry { name, trust, trust_file, policies, session_max_s } in &spec.roles {
@@ -302,17 +310,24 @@ fn key_change(admin: &Admin, now: &Identities, spec: &KeyEntry) -> Result<Vec<Id
     key::changes(admin, now, id, update).map_err(|error| named(error, spec.policy_file.as_ref()))
 }
 
-/// Describes a change, without secrets.
-fn describe(change: &IdentityChange) -> String {
+/// Describes a change, without secrets. The records that only index others are left out.
+fn describe(change: &IdentityChange) -> Option<String> {
+    let mapping = |kind: &str, name: &str| (!name.contains(',')).then(|| format!("LDAP entry of {kind} {name}"));
     let (kind, name, removed) = match change {
         IdentityChange::User(name, value) => ("user", name, value.is_none()),
         IdentityChange::Group(name, value) => ("group", name, value.is_none()),
         IdentityChange::Role(name, value) => ("role", name, value.is_none()),
         IdentityChange::Policy(name, _) if let Some(id) = records::key_of(name) => {
-            return format!("policy of key {id}");
+            return Some(format!("policy of key {id}"));
+        }
+        IdentityChange::Policy(name, _) if let Some(name) = name.strip_prefix(LDAP_USER_RECORD) => {
+            return mapping("user", name);
+        }
+        IdentityChange::Policy(name, _) if let Some(name) = name.strip_prefix(LDAP_GROUP_RECORD) => {
+            return mapping("group", name);
         }
         IdentityChange::Policy(name, value) => ("policy", name, value.is_none()),
         IdentityChange::Key(name, value) => ("key", name, value.is_none()),
     };
-    format!("{kind} {name}{}", if removed { " removed" } else { "" })
+    Some(format!("{kind} {name}{}", if removed { " removed" } else { "" }))
 }

@@ -26,6 +26,8 @@ pub enum ProvisionError {
     NoDestination { bucket: String, remote: String },
     #[error("the standby {0:?} needs both standby_of and standby_key, and cannot have `on` or replicate_to")]
     Standby(String),
+    #[error("user {0:?} comes from the LDAP directory: give its DN as `ldap`, or choose another name for a local user")]
+    DirectoryUser(String),
     #[error("[site] adds the remote {0:?} itself, so give the partner or the entry of [[remotes]] another name")]
     PartnerIsRemote(String),
 }

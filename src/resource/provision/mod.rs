@@ -113,6 +113,9 @@ pub struct PolicyEntry {
 #[serde(deny_unknown_fields)]
 pub struct UserEntry {
     pub name: String,
+    /// The distinguished name of the directory entry that the user is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
     /// Whether the user's keys are accepted.
     pub enabled: Option<bool>,
     /// The complete list of attached policies.
@@ -123,6 +126,9 @@ pub struct UserEntry {
 #[serde(deny_unknown_fields)]
 pub struct GroupEntry {
     pub name: String,
+    /// The distinguished name of the directory group whose members it has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ldap: Option<String>,
     /// The complete list of members.
     pub members: Option<BTreeSet<String>>,
     /// The complete list of attached policies.

@@ -5,6 +5,9 @@
 mod actions;
 mod condition;
 pub mod convert;
+mod directory;
+pub mod directory_policy;
+pub mod naming;
 mod policy;
 mod resource;
 mod services;
@@ -14,11 +17,14 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use holdfast_gateway_iam::ldap::Dn;
+use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
+use self::directory_policy::translate_for_directory;
 pub use self::policy::{ELEMENTS, Translation, translate, translate_bucket_policy};
 use super::{GroupEntry, KeyEntry, PolicyEntry, Provision, UserEntry};
 use crate::resource::{identity, key};
@@ -26,6 +32,8 @@ use crate::text::secret;
 
 /// The user that receives the access keys of MinIO's root user.
 pub const ROOT: &str = "minio-root";
+/// The name of [`no_owner_access`].
+pub const NO_OWNER_ACCESS: &str = "minio-no-owner-access";
 /// The claims of an access key that does not come from an identity provider or a directory.
 const USUAL_CLAIMS: [&str; 6] = ["accessKey", "exp", "parent", "sa-policy", "sessionPolicy", "sessionPolicy-extracted"];
 /// The characters that are percent-encoded in the name of a secret's file.
@@ -40,6 +48,8 @@ pub struct Export {
     accounts: BTreeMap<String, Account>,
     of_users: BTreeMap<String, Mapping>,
     of_groups: BTreeMap<String, Mapping>,
+    /// The policies of users from a directory or an identity provider.
+    of_sts_users: BTreeMap<String, Mapping>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -119,6 +129,7 @@ impl Export {
             accounts: file("svcaccts.json", read("svcaccts.json")?)?,
             of_users: file("user_mappings.json", read("user_mappings.json")?)?,
             of_groups: file("group_mappings.json", read("group_mappings.json")?)?,
+            of_sts_users: file("stsuser_mappings.json", read("stsuser_mappings.json")?)?,
         })
     }
 
@@ -144,6 +155,7 @@ impl Export {
             let enabled = Some(user.status == MinioStatus::Enabled && differences.is_empty() && closed.is_none());
             moved.provision.users.push(UserEntry {
                 name: name.clone(),
+                ldap: None,
                 enabled,
                 policies: attached(self.of_users.get(name)),
             });
@@ -159,12 +171,14 @@ impl Export {
             let members = Some(group.members.iter().flatten().filter(is_moved).cloned().collect());
             moved.provision.groups.push(GroupEntry {
                 name: name.clone(),
+                ldap: None,
                 members,
                 policies: attached(self.of_group(name)),
             });
         }
+        let from_directory = directory::convert(self, &mut moved);
         for (id, account) in &self.accounts {
-            self.account(&mut moved, secrets, id, account);
+            self.account(&mut moved, secrets, id, account, &from_directory);
         }
         moved
     }
@@ -184,11 +198,14 @@ impl Export {
             .filter(|_| self.groups.get(name).is_some_and(|group| group.status == MinioStatus::Enabled))
     }
 
-    /// Adds the policies that are attached. Returns those that cannot be translated, each with the reason.
+    /// Adds the policies of MinIO's own users and groups. Returns those that cannot be translated, each with the reason.
     fn translate_policies(&self, moved: &mut ConvertedExport) -> BTreeMap<&str, String> {
-        let mappings = self.of_users.values().chain(self.of_groups.values());
+        let is_local = |name: &String| {
+            self.users.contains_key(name) || self.groups.contains_key(name) || !directory::is_entry(name)
+        };
+        let mappings = self.of_users.iter().chain(&self.of_groups).filter(|(name, _)| is_local(name));
         let mut failed = BTreeMap::new();
-        for name in mappings.flat_map(|mapping| names(Some(mapping))).collect::<BTreeSet<_>>() {
+        for name in mappings.flat_map(|(_, mapping)| names(Some(mapping))).collect::<BTreeSet<_>>() {
             let document = self.policies.get(name).ok_or_else(|| "it is not in the export".to_owned());
             let translated = identity::name(name).map_err(|error| error.to_string()).and(document).and_then(translate);
             match translated {
@@ -219,18 +236,28 @@ impl Export {
         untranslated.chain(lost.map(|group| format!("its group {group:?} is left out"))).collect()
     }
 
-    fn account(&self, moved: &mut ConvertedExport, secrets: &str, id: &str, account: &Account) {
+    fn account(
+        &self,
+        moved: &mut ConvertedExport,
+        secrets: &str,
+        id: &str,
+        account: &Account,
+        from_directory: &BTreeMap<Dn, String>,
+    ) {
         let (parent, mut enabled) = (&account.parent, account.status == MinioStatus::Enabled);
         let about = format!("access key {id:?} of {parent:?}");
+        let in_directory = directory::owner(account).and_then(|dn| from_directory.get(&dn));
         let user = match self.users.contains_key(parent) {
             true if identity::principal_name(parent).is_ok() => parent.clone(),
             true => return moved.problems.push(format!("{about} is left out: its user is left out")),
+            false if let Some(user) = in_directory => user.clone(),
             false if self.root_user() == Some(parent) => moved.add_root(self),
             false => {
-                let why = "its user is not in the export, and is probably from an identity provider or a directory";
+                let why = "its user is not in the export, and is probably from an identity provider";
                 return moved.problems.push(format!("{about} is left out: {why}"));
             }
         };
+        let translate = if in_directory.is_some() { translate_for_directory } else { translate };
         let policy = match account.own_policy().map(translate) {
             None => None,
             Some(Ok(Translation { text, notes })) => {
@@ -256,13 +283,18 @@ impl Export {
             |account: &&Account| account.claims.iter().flatten().all(|(name, _)| USUAL_CLAIMS.contains(&name.as_str()));
         let external: BTreeSet<_> = self.accounts.values().filter(|it| !is_local(it)).map(|it| &it.parent).collect();
         let parents = self.accounts.values().map(|account| &account.parent);
-        let unknown: BTreeSet<_> =
-            parents.filter(|it| !self.users.contains_key(*it) && !external.contains(it)).collect();
+        let unknown: BTreeSet<_> = parents
+            .filter(|it| !self.users.contains_key(*it) && !external.contains(it) && !directory::is_entry(it))
+            .collect();
         unknown.first().copied().filter(|_| unknown.len() == 1)
     }
 }
 
 impl Account {
+    fn claim(&self, name: &str) -> Option<&str> {
+        self.claims.as_ref()?.get(name)?.as_str()
+    }
+
     /// MinIO treats a policy without a version and statements as no policy.
     fn own_policy(&self) -> Option<&Value> {
         let is_blank =
@@ -274,13 +306,17 @@ impl Account {
 impl ConvertedExport {
     /// Adds the user for the keys of MinIO's root user, unless it has been added. Returns its name, which is unique.
     fn add_root(&mut self, export: &Export) -> String {
-        let is_free = |name: &String| !export.users.contains_key(name) && !export.policies.contains_key(name);
+        let is_from_directory =
+            |name: &String| self.provision.users.iter().any(|it| it.name == *name && it.ldap.is_some());
+        let is_free = |name: &String| {
+            !export.users.contains_key(name) && !export.policies.contains_key(name) && !is_from_directory(name)
+        };
         let name = (0..).map(|count| ROOT.to_owned() + &"_".repeat(count)).find(is_free).unwrap_or_default();
         if !self.provision.users.iter().any(|user| user.name == name) {
             let document = Some(Value::String(whole_policy("Allow")));
             self.provision.policies.push(PolicyEntry { name: name.clone(), document, document_file: None });
             let policies = Some([name.clone()].into());
-            self.provision.users.push(UserEntry { name: name.clone(), enabled: Some(true), policies });
+            self.provision.users.push(UserEntry { name: name.clone(), ldap: None, enabled: Some(true), policies });
             self.notes.push(format!("user {name} gets the access keys of MinIO's root user, and all S3 permissions"));
         }
         name
@@ -304,6 +340,12 @@ fn key_entry(user: &str, id: &str) -> KeyEntry {
 /// A policy that allows or denies all of S3.
 pub fn whole_policy(effect: &str) -> String {
     json!({ "Version": "2012-10-17", "Statement": [{ "Effect": effect, "Action": "s3:*", "Resource": "*" }] })
+        .to_string()
+}
+
+/// A policy that grants nothing. In MinIO, the creator of a bucket keeps no access to it once its policies are gone.
+pub fn no_owner_access() -> String {
+    json!({ "Version": "2012-10-17", "Statement": [{ "Effect": "Deny", "Action": OWNER_ACCESS, "Resource": "*" }] })
         .to_string()
 }
 

@@ -78,12 +78,12 @@ fn users_keep_their_keys_groups_and_rights() {
     }
 }
 
-fn moved(files: &Value) -> ConvertedExport {
+pub(super) fn moved(files: &Value) -> ConvertedExport {
     let read = |name: &str| Ok(files.get(name.trim_end_matches(".json")).map(|file| file.to_string().into_bytes()));
     Export::read(read).unwrap().convert("secrets")
 }
 
-fn statement(effect: &str, actions: &[&str], resource: &str) -> Value {
+pub(super) fn statement(effect: &str, actions: &[&str], resource: &str) -> Value {
     json!({ "Effect": effect, "Action": actions, "Resource": [format!("arn:aws:s3:::{resource}")] })
 }
 
