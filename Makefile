@@ -7,9 +7,10 @@
 # make search            run CI's extra checks: a model, Compose, the Dockerfile, and seeds, suites or fuzz targets that vary by commit
 # make verify            check formatting, clippy, licences and sources, and run the quick tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
-# make interop           test remotes, migration, mc and SSE-KMS against real MinIO, SeaweedFS, Garage, Vault and OpenBao (requires micromamba)
+# make interop           test remotes, migration, mc, SSE-KMS and LDAP against real MinIO, SeaweedFS, Garage, Vault, OpenBao and OpenLDAP (requires micromamba)
 #                        ARGS=outage counts the events that MinIO and Holdfast deliver after crashes
 #                        ARGS=failover switches 100 buckets between two sites of each, and times the pause and a revocation
+#                        ARGS=samba tests LDAP sign-in with an Active Directory domain of Samba (requires root)
 # make fix               format the code and apply clippy's fixes
 # make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
 # make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
@@ -189,7 +190,12 @@ interop: toolchain tools build-slow-tests
 	  --override-channels --channel conda-forge minio-server=2025.01.20.14.49.07 minio-client seaweedfs garage vault
 	.ci/openbao "$(TOOLS)/interop/bin"
 	.ci/nats "$(TOOLS)/interop/bin"
+ifeq ($(ARGS),samba)
+	.ci/samba "$(TOOLS)/samba"
+	PATH="$$CARGO_TARGET_DIR/debug:$$PATH" timeout 600 .ci/own-network "$(TOOLS)/clients/bin/python" -B tests/interop/test_samba.py
+else
 	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 600 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
+endif
 
 compose-test: toolchain tools
 	.ci/compose-test $(ARGS)

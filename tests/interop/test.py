@@ -1,4 +1,5 @@
-"""Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, NATS, Redis, `mc`, `aws` and `openssl`, which must all be in PATH.
+"""Tests Holdfast with real MinIO, SeaweedFS, Garage, Vault, OpenBao, NATS, Redis, `mc`, `aws` and `openssl`, which must all be in PATH,
+and with the OpenLDAP that `.ci/slapd` unpacks.
 
 `make interop` runs this file. It takes the arguments of unittest, such as `Import` or `-k region`.
 The arguments `outage` and `failover` run the comparisons in outage.py and failover.py instead of the tests, and
@@ -23,6 +24,8 @@ from test_extensions import Extensions  # noqa: F401
 from test_failover import Failover  # noqa: F401
 from test_import import Import  # noqa: F401
 from test_kms import Kms, KmsOpenBao  # noqa: F401
+from test_ldap import Ldap  # noqa: F401
+from test_ldap_minio import LdapMinio  # noqa: F401
 from test_mc_admin import McAdmin  # noqa: F401
 from test_mc_replicate import McReplicate  # noqa: F401
 from test_migrate import Migration  # noqa: F401
