@@ -11,6 +11,7 @@
 #                        ARGS=outage counts the events that MinIO and Holdfast deliver after crashes
 #                        ARGS=failover switches 100 buckets between two sites of each, and times the pause and a revocation
 #                        ARGS=samba tests LDAP sign-in with an Active Directory domain of Samba (requires root)
+# make terraform-test    apply, change, import and destroy buckets and identities with OpenTofu and the AWS provider (requires micromamba)
 # make fix               format the code and apply clippy's fixes
 # make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
 # make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
@@ -196,6 +197,10 @@ ifeq ($(ARGS),samba)
 else
 	PATH="$$CARGO_TARGET_DIR/debug:$(TOOLS)/interop/bin:$$PATH" timeout 600 "$(TOOLS)/clients/bin/python" -B tests/interop/test.py $(ARGS)
 endif
+
+.PHONY: terraform-test
+terraform-test: toolchain tools build-slow-tests
+	.ci/terraform-test $(ARGS)
 
 compose-test: toolchain tools
 	.ci/compose-test $(ARGS)
