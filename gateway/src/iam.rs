@@ -86,19 +86,19 @@ pub fn only_reads(action: &str) -> bool {
 /// Reads the body, and gives s3s its hash. IAM's clients sign the hash without sending it, and s3s computes it only for
 /// STS. A hash that the client has declared is replaced, so a body is never accepted unsigned.
 pub async fn hash_body(parts: &mut Parts, body: Body) -> Result<Body, GuardRefusal> {
+    // The signature of a presigned URL would not cover the body, where its holder could add parameters.
+    if !parts.headers.contains_key(header::AUTHORIZATION) {
+        let message = "An IAM request must be signed in the Authorization header. Presigned URLs are not supported.";
+        return Err(GuardRefusal::access_denied(message, RefusalCause::Credentials));
+    }
     let broken = || {
         let message = "The request body is incomplete.";
         GuardRefusal::new(StatusCode::BAD_REQUEST, "IncompleteBody", message, RefusalCause::BrokenBody)
     };
     // The front has limited the body.
     let bytes = body.collect().await.map_err(|_| broken())?.to_bytes();
-    if parts.headers.contains_key(header::AUTHORIZATION) {
-        let hash = HeaderValue::try_from(hex::encode(Sha256::digest(&bytes))).map_err(|_| broken())?;
-        parts.headers.insert(BODY_HASH, hash);
-    } else if !bytes.is_empty() {
-        let message = "A presigned IAM request cannot have a body, because the signature does not cover it.";
-        return Err(GuardRefusal::access_denied(message, RefusalCause::Credentials));
-    }
+    let hash = HeaderValue::try_from(hex::encode(Sha256::digest(&bytes))).map_err(|_| broken())?;
+    parts.headers.insert(BODY_HASH, hash);
     Ok(Body::from(bytes))
 }
 
@@ -120,7 +120,7 @@ impl Iam {
     }
 
     pub async fn call(&self, call: &Call, req: S3Request<Body>) -> S3Result<S3Response<Body>> {
-        // A signature of version 2 names no service, and does not cover the parameters.
+        // Only a signature of version 4 names the service and covers the parameters.
         let credentials = req.credentials.as_ref().filter(|_| req.service.as_deref() == Some(IAM_SERVICE));
         let unsigned =
             || custom("AccessDenied", StatusCode::FORBIDDEN, "The request must be signed for the service iam");

@@ -45,6 +45,9 @@ pub fn last_used(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionE
 }
 
 fn owner(request: &Request<'_>, now: &Identities) -> Result<Entity, ActionError> {
+    if request.who.is_root() && request.optional("UserName").is_none() {
+        return Err(ActionError::invalid("UserName", "specified, because the root key belongs to no user"));
+    }
     Entity::named(now, EntityKind::User, request.user_or_caller()?)
 }
 

@@ -137,8 +137,8 @@ class Iam(unittest.TestCase):
         self.assertEqual(server.status("s3", "POST", "/", headers, body), 200)
         self.assertEqual(server.status("s3", "GET", "/site/page", server.signed("GET", "/site/page", service="iam")), 400)
         target = "/?" + urlsplit(self.iam.generate_presigned_url("get_user", HttpMethod="POST")).query
-        self.assertEqual(server.status("s3", "POST", target, FORM), 200)
-        self.assertEqual(server.status("s3", "POST", target, FORM, b"UserName=signed"), 403)
+        with server.request("s3", "POST", target, FORM) as response:
+            self.assertIn(b"Presigned URLs are not supported", response.read())
         self.assertEqual(code(self.iam.get_user, UserName="forged"), "NoSuchEntity")
 
     def test_a_body_ends_at_the_limit(self):
