@@ -16,7 +16,7 @@ use crate::resource::role::{self, RoleSpec};
 use crate::resource::user::{self, UserSpec};
 
 pub fn attach(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let holder = Entity::to_change(request, now, request.kind)?;
+    let holder = Entity::for_change(request, now, request.kind)?;
     let policy = Entity::find(request, now, EntityKind::Policy)?;
     let mut policies = attached(now, &holder)?;
     // A claim's policy cannot be removed with the claim while somebody else has it.
@@ -29,7 +29,7 @@ pub fn attach(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
 }
 
 pub fn detach(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let holder = Entity::to_change(request, now, request.kind)?;
+    let holder = Entity::for_change(request, now, request.kind)?;
     let policy = Entity::find(request, now, EntityKind::Policy)?;
     let mut policies = attached(now, &holder)?;
     if !policies.remove(&policy.name) {

@@ -87,7 +87,7 @@ pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError>
 
 /// Changes the path.
 pub fn update_user(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let mut user = Entity::to_change(request, now, EntityKind::User)?;
+    let mut user = Entity::for_change(request, now, EntityKind::User)?;
     if request.optional("NewUserName").is_some_and(|name| name != user.name) {
         return Err(ActionError::Rename);
     }
@@ -105,7 +105,7 @@ pub fn principal<'a>(request: &Request<'a>) -> Result<Principal<'a>, ActionError
 
 /// As at AWS, an entity can be deleted only after everything that depends on it.
 pub fn check_unused(request: &Request<'_>, now: &Identities) -> Result<(), ActionError> {
-    let entity = Entity::to_change(request, now, request.kind)?;
+    let entity = Entity::for_change(request, now, request.kind)?;
     // The next sign-in would create such a user again, even if an operator had disabled it.
     if entity.is_of_directory(now) {
         return Err(entity.unmodifiable("it comes from the LDAP directory; remove it with the holdfast command"));

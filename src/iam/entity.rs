@@ -5,6 +5,7 @@ use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::{Details, PolicyVersions};
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
+use holdfast_wire::site::SITE_USER;
 
 use super::builtin;
 use super::error::ActionError;
@@ -41,7 +42,7 @@ impl Entity {
     }
 
     /// Like [`find`](Self::find), for an action that changes the entity.
-    pub fn to_change(request: &Request<'_>, now: &Identities, kind: EntityKind) -> Result<Self, ActionError> {
+    pub fn for_change(request: &Request<'_>, now: &Identities, kind: EntityKind) -> Result<Self, ActionError> {
         let entity = Self::find(request, now, kind)?;
         entity.check_changeable()?;
         Ok(entity)
@@ -67,6 +68,7 @@ impl Entity {
         let why = match self.kind {
             EntityKind::Policy if self.is_builtin() => "it is built in",
             EntityKind::User | EntityKind::Policy if self.is_of_claim() => "it belongs to an ObjectBucketClaim",
+            EntityKind::User if self.name == SITE_USER => "a pair of sites uses it",
             _ => return Ok(()),
         };
         Err(self.unmodifiable(why))

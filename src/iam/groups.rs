@@ -25,7 +25,7 @@ pub fn get(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> 
 
 /// Changes the path or the name.
 pub fn update(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let mut entity = Entity::to_change(request, now, EntityKind::Group)?;
+    let mut entity = Entity::for_change(request, now, EntityKind::Group)?;
     let mut changes = Vec::new();
     if request.optional("NewGroupName").is_some_and(|name| name != entity.name) {
         let name = request.new_name("NewGroupName")?;
@@ -53,8 +53,8 @@ pub fn remove_user(request: &Request<'_>, now: &Identities) -> Result<Changed, A
 }
 
 fn set_member(request: &Request<'_>, now: &Identities, is_member: bool) -> Result<Changed, ActionError> {
-    let group = Entity::to_change(request, now, EntityKind::Group)?;
-    let user = Entity::to_change(request, now, EntityKind::User)?;
+    let group = Entity::for_change(request, now, EntityKind::Group)?;
+    let user = Entity::for_change(request, now, EntityKind::User)?;
     Ok(Changed::new(group::set_member(now, &group.name, &user.name, is_member)?))
 }
 

@@ -11,7 +11,7 @@ use crate::resource::{identity, inline};
 
 pub fn put(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
     let (name, text) = (request.new_name("PolicyName")?, request.required("PolicyDocument")?);
-    let owner = Entity::to_change(request, now, request.kind)?;
+    let owner = Entity::for_change(request, now, request.kind)?;
     Ok(Changed::new(inline::set(now, owner.kind, &owner.name, name, text)?))
 }
 
@@ -28,6 +28,6 @@ pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError>
 }
 
 pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let owner = Entity::to_change(request, now, request.kind)?;
+    let owner = Entity::for_change(request, now, request.kind)?;
     Ok(Changed::new(inline::remove(now, owner.kind, &owner.name, request.name(EntityKind::Policy)?)?))
 }

@@ -30,13 +30,13 @@ pub fn update_description(request: &Request<'_>, now: &Identities) -> Result<Cha
 }
 
 pub fn update_trust(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let entity = Entity::to_change(request, now, EntityKind::Role)?;
+    let entity = Entity::for_change(request, now, EntityKind::Role)?;
     let spec = RoleSpec { trust: Some(Value::from(request.required("PolicyDocument")?)), ..RoleSpec::default() };
     Ok(Changed::new(role::changes(now, &entity.name, &spec)?))
 }
 
 fn with_description(request: &Request<'_>, now: &Identities) -> Result<Entity, ActionError> {
-    let mut entity = Entity::to_change(request, now, EntityKind::Role)?;
+    let mut entity = Entity::for_change(request, now, EntityKind::Role)?;
     if let Some(text) = request.description()? {
         entity.details.description = (!text.is_empty()).then(|| text.to_owned());
     }

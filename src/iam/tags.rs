@@ -27,13 +27,13 @@ pub fn requested(request: &Request<'_>) -> Result<BTreeMap<String, String>, Acti
 
 /// Adds tags, or replaces their values.
 pub fn add(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let mut entity = Entity::to_change(request, now, request.kind)?;
+    let mut entity = Entity::for_change(request, now, request.kind)?;
     entity.details.tags.extend(requested(request)?);
     if entity.details.tags.len() > IDENTITY_TAGS { Err(TOO_MANY) } else { Ok(Changed::new(entity.store(now))) }
 }
 
 pub fn remove(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let mut entity = Entity::to_change(request, now, request.kind)?;
+    let mut entity = Entity::for_change(request, now, request.kind)?;
     for [key] in request.members("TagKeys", [""])? {
         entity.details.tags.remove(key);
     }

@@ -225,6 +225,7 @@ fn what_a_claim_or_the_directory_manages_is_protected() {
         "UpdateGroup&GroupName=staff&NewGroupName=other".to_owned(),
         "DeleteGroup&GroupName=staff".to_owned(),
         "DeleteUser&UserName=ann".to_owned(),
+        "CreateUser&UserName=holdfast-site".to_owned(),
     ] {
         account.fails(&request, "UnmodifiableEntity");
     }

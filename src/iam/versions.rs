@@ -13,7 +13,7 @@ use super::response::{Changed, Xml};
 use super::{builtin, policies};
 
 pub fn create(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let (policy, text) = (Entity::to_change(request, now, EntityKind::Policy)?, request.required("PolicyDocument")?);
+    let (policy, text) = (Entity::for_change(request, now, EntityKind::Policy)?, request.required("PolicyDocument")?);
     // A version must be valid even if it does not become the default.
     policies::set_document(now, &policy.name, text)?;
     let mut versions = policy.versions();
@@ -46,7 +46,7 @@ pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError>
 }
 
 pub fn set_default(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let policy = Entity::to_change(request, now, EntityKind::Policy)?;
+    let policy = Entity::for_change(request, now, EntityKind::Policy)?;
     let mut versions = policy.versions();
     let number = requested(request, &versions)?;
     let changes = activate(now, &policy, &mut versions, number)?;
@@ -54,7 +54,7 @@ pub fn set_default(request: &Request<'_>, now: &Identities) -> Result<Changed, A
 }
 
 pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
-    let policy = Entity::to_change(request, now, EntityKind::Policy)?;
+    let policy = Entity::for_change(request, now, EntityKind::Policy)?;
     let mut versions = policy.versions();
     let number = requested(request, &versions)?;
     versions.inactive.remove(&number).ok_or(ActionError::DefaultVersion)?;

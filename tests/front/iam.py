@@ -141,6 +141,16 @@ class Iam(unittest.TestCase):
             self.assertIn(b"Presigned URLs are not supported", response.read())
         self.assertEqual(code(self.iam.get_user, UserName="forged"), "NoSuchEntity")
 
+    def test_a_change_is_audited_even_if_its_client_disconnects(self):
+        for number in range(8):
+            body = f"Action=CreateUser&Path=/hasty/&UserName=hasty{number}".encode()
+            headers = {**self.server.signed("POST", "/", body, service="iam"), **FORM, "Content-Length": len(body)}
+            with self.server.send("s3", self.server.head("s3", "POST", "/", headers) + body):
+                time.sleep(number / 500)
+        self.iam.create_user(UserName="patient", Path="/hasty/")
+        for user in self.iam.list_users(PathPrefix="/hasty/")["Users"]:
+            self.audited(what="CreateUser", resource=f"UserName={user['UserName']}")
+
     def test_a_body_ends_at_the_limit(self):
         for size, expected in ((FORM_BYTES, 200), (FORM_BYTES + 1, 400)):
             body = b"Action=GetUser".ljust(size, b"&")

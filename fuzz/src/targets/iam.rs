@@ -22,7 +22,7 @@ pub fn run(data: &[u8]) {
     let _ = judge(&mut Unstructured::new(data));
 }
 
-/// Returns whether the last request was accepted.
+/// Returns whether the first generated request was accepted.
 pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
     let mut now = Identities::default();
     for text in [
@@ -33,7 +33,7 @@ pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
     ] {
         assert!(send(&mut now, &text), "{text}");
     }
-    let (all, mut accepted) = (Vec::from_iter(actions()), false);
+    let (all, mut accepted) = (Vec::from_iter(actions()), None);
     while !u.is_empty() {
         let &(action, parameters) = one(u, &all)?;
         let mut text = format!("Action={action}");
@@ -44,9 +44,10 @@ pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
         if u.ratio(1, 16)? {
             Edit::of(u, bytes.len())?.apply(&mut bytes);
         }
-        accepted = send(&mut now, &String::from_utf8_lossy(&bytes));
+        let is_accepted = send(&mut now, &String::from_utf8_lossy(&bytes));
+        accepted = accepted.or(Some(is_accepted));
     }
-    Ok(accepted)
+    Ok(accepted == Some(true))
 }
 
 /// One parameter, which usually has a plausible value.
