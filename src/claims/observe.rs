@@ -79,15 +79,17 @@ async fn exists(claims: &Claims, id: &ClaimId, kind: &str, plural: &str) -> Resu
     Ok(!claims.kubernetes.create(&path, &manifest::output(&claims.config, id, kind)).await?)
 }
 
-pub async fn is_standby(admin: &Admin) -> Result<bool, AdminError> {
-    Ok(site::link(admin).await?.is_some_and(|link| !link.takes_changes()))
+/// Whether this site is a standby, or is about to become one.
+pub async fn is_following(admin: &Admin) -> Result<bool, AdminError> {
+    Ok(site::link(admin).await?.is_some_and(|link| !link.takes_changes() || link.is_waiting()))
 }
 
 /// The bucket is read last, so that little time passes between the check of its owner and a change.
 pub async fn store(admin: &Admin, id: &ClaimId, record: Option<&Record>) -> Result<StoreFacts, AdminError> {
-    let (is_standby, identities, user) = (is_standby(admin).await?, admin.identities().await?, access::user(id));
+    let (link, identities, user) = (site::link(admin).await?, admin.identities().await?, access::user(id));
     let mut facts = StoreFacts {
-        is_standby,
+        is_standby: link.as_ref().is_some_and(|link| !link.takes_changes()),
+        awaits_primary: link.is_some_and(|link| link.is_waiting()),
         bucket: None,
         has_user: identities.users.contains_key(&user),
         has_policy: identities.policies.contains_key(&user),

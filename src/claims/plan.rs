@@ -11,6 +11,8 @@ use super::record::Record;
 pub struct StoreFacts {
     /// Whether this site follows another, and so refuses changes.
     pub is_standby: bool,
+    /// Whether this site is about to follow another. A new bucket would prevent that.
+    pub awaits_primary: bool,
     /// The bucket that has the record's name.
     pub bucket: Option<BucketFacts>,
     pub has_user: bool,
@@ -99,7 +101,7 @@ pub fn bind(
     store: &StoreFacts,
     outputs: Outputs,
 ) -> Decision {
-    if store.is_standby {
+    if store.is_standby || store.awaits_primary {
         return Err(Problem::Standby);
     }
     let name = || record.bucket.clone();

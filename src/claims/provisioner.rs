@@ -145,7 +145,7 @@ impl Worker for Provisioner {
         }
         let awaits_promotion = this.claims.backlog.lock().awaits_promotion();
         if awaits_promotion {
-            match observe::is_standby(&this.admin).await {
+            match observe::is_following(&this.admin).await {
                 Ok(true) => {}
                 Ok(false) => this.claims.backlog.lock().promoted(Instant::now()),
                 Err(error) => activity.failed(error),

@@ -120,11 +120,12 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 29] = [
+const PAGES: [&str; 30] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
     include_str!("../../docs/backup.md"),
+    include_str!("../../docs/bucket-claims.md"),
     include_str!("../../docs/cache.md"),
     include_str!("../../docs/configuration.md"),
     include_str!("../../docs/console.md"),
