@@ -33,6 +33,7 @@ struct PolicyParser<'a> {
 struct Arns {
     respelled: Vec<String>,
     unmatched: Vec<String>,
+    by_path: Vec<String>,
 }
 
 impl Arns {
@@ -42,6 +43,15 @@ impl Arns {
         canonical
     }
 
+    /// A value that a condition compares with the ARN of the caller or of its provider.
+    fn caller(&mut self, text: String) -> String {
+        let text = self.canonical(text);
+        if matches!(arn(&text), Some([_, _, "iam", _, _, name]) if has_path(name)) {
+            self.by_path.push(text.clone());
+        }
+        text
+    }
+
     fn resource(&mut self, text: String) -> String {
         let text = self.canonical(text);
         let differs = |part: &str, from: &str| part != from && !part.contains(['*', '?']);
@@ -49,13 +59,18 @@ impl Arns {
             Some([_, partition, "s3", region, account, _]) => {
                 differs(partition, "aws") || differs(region, "") || differs(account, "")
             }
-            Some([_, _, "iam", _, _, name]) => name.starts_with("role/") && name.matches('/').count() > 1,
+            Some([_, _, "iam", _, _, name]) => has_path(name),
             Some([_, _, "kms", ..]) => Pattern::new(&text, true, true).is_ok_and(|it| KeyPattern::of(&it).is_none()),
             _ => false,
         };
         self.unmatched.extend(unmatched.then(|| text.clone()));
         text
     }
+}
+
+/// Whether the last part of an IAM ARN names a user, group or role with a path.
+fn has_path(name: &str) -> bool {
+    matches!(name.split_once('/'), Some(("user" | "group" | "role", rest)) if rest.contains('/'))
 }
 
 impl Policy {
@@ -170,9 +185,9 @@ impl PolicyParser<'_> {
         if let Some((name, _)) = members.first() {
             return Err(wrong(path(name), PolicyProblem::UnknownElement));
         }
-        let Arns { respelled, unmatched } = arns;
+        let Arns { respelled, unmatched, by_path } = arns;
         let keys = resources.iter().flat_map(Scope::items).filter_map(KeyPattern::of).collect();
-        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, respelled, unmatched })
+        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, respelled, unmatched, by_path })
     }
 
     fn principals(
@@ -358,7 +373,7 @@ impl PolicyParser<'_> {
                 }
                 let mut values = scalars(values, &at)?;
                 if matches!(lower.as_str(), "aws:principalarn" | "aws:federatedprovider") {
-                    values = values.into_iter().map(|value| arns.canonical(value)).collect();
+                    values = values.into_iter().map(|value| arns.caller(value)).collect();
                 }
                 let demand = operator.demand(&values, self.variables).map_err(|(value, bad)| match bad {
                     ConditionError::Value => {

@@ -46,6 +46,8 @@ pub enum Issue {
     RespelledArn(String),
     #[error("the resource {0} never matches")]
     UnmatchedResource(String),
+    #[error("{0} matches nobody, because policies see the ARNs of users, groups and roles without their paths")]
+    UnmatchedPath(String),
 }
 
 /// The first few names of a list.
@@ -86,6 +88,9 @@ impl Issue {
             Self::UnmatchedResource(_) => {
                 "Write arn:aws:s3:::BUCKET/KEY or arn:aws:iam::000000000000:role/NAME, without a path.".to_owned()
             }
+            Self::UnmatchedPath(_) => {
+                "Select them by name, as in user/team-*, or attach the policy to a group.".to_owned()
+            }
         }
     }
 }
@@ -110,8 +115,11 @@ pub fn review(policy: &Policy, kind: PolicyKind) -> Vec<Finding> {
         };
         let actions: Vec<&str> =
             enforced.iter().copied().filter(|action| relevant(action) && statement.covers_action(action)).collect();
-        // A statement about other services decides nothing here.
+        // A statement about other services decides nothing here, except for a denial of IAM's actions.
         if actions.is_empty() {
+            let paths =
+                statement.unmatched.iter().filter(|arn| statement.effect == Effect::Deny && arn.contains(":iam:"));
+            findings.extend(paths.map(|arn| Finding { statement: index, issue: Issue::UnmatchedPath(arn.clone()) }));
             continue;
         }
         let mut seen = BTreeSet::new();
@@ -142,6 +150,7 @@ impl Review<'_> {
         issues.extend(resources.flat_map(Pattern::variables).filter_map(|key| self.key(key, key)));
         issues.extend(statement.respelled.iter().cloned().map(Issue::RespelledArn));
         issues.extend(statement.unmatched.iter().cloned().map(Issue::UnmatchedResource));
+        issues.extend(statement.by_path.iter().cloned().map(Issue::UnmatchedPath));
         issues
     }
 
@@ -295,6 +304,21 @@ mod tests {
             assert!(matches!(&messages[..], [only] if only.contains(message)), "{changes}: {messages:?}");
             assert_eq!(was_refused, refused, "{changes}");
         }
+    }
+
+    #[test]
+    fn a_denial_that_selects_callers_by_path_is_reported() {
+        let deny = |name: &str| {
+            let condition = json!({ "ArnLike": { "aws:PrincipalArn": format!("arn:aws:iam::000000000000:{name}") } });
+            found(&json!({ "Effect": "Deny", "Condition": condition })).0
+        };
+        for name in ["user/contractors/*", "role/*/app"] {
+            assert!(matches!(&deny(name)[..], [only] if only.contains(&format!("{name} matches nobody"))), "{name}");
+        }
+        assert!(deny("user/contractor-*").is_empty());
+        let of_iam = r#"{"Statement":{"Effect":"Deny","Action":"iam:*","Resource":"arn:aws:iam::*:user/staff/*"}}"#;
+        assert_eq!(review(&Policy::identity(of_iam).unwrap(), PolicyKind::Identity).len(), 1);
+        assert!(deny("user/contractors/ann").iter().all(|message| !message.contains("matches nobody")));
     }
 
     #[test]
