@@ -10,9 +10,9 @@ import { showSecret } from "../parts/keys.js";
 import { ldapBadges, ldapNotice } from "../parts/ldap.js";
 import { siteNotice } from "../parts/site.js";
 
-/** @typedef {{name: string, enabled: boolean, policies: string[], groups: string[], keys: string[], ldap?: string, blocked?: string}} User */
-/** @typedef {{name: string, members: string[], policies: string[], ldap?: string}} Group */
-/** @typedef {{name: string, policies: string[], session_max_s: number, trust: unknown}} Role */
+/** @typedef {{name: string, enabled: boolean, policies: string[], inline_policies?: string[], groups: string[], keys: string[], ldap?: string, blocked?: string}} User */
+/** @typedef {{name: string, members: string[], policies: string[], inline_policies?: string[], ldap?: string}} Group */
+/** @typedef {{name: string, policies: string[], inline_policies?: string[], session_max_s: number, trust: unknown}} Role */
 /** @typedef {{name: string, document: unknown}} Policy */
 /** @typedef {import("../parts/keys.js").Key} Key */
 /** @typedef {{users: User[], groups: Group[], roles: Role[], policies: Policy[], keys: Key[], ldap: import("../parts/ldap.js").LdapStatus | null}} All */
@@ -75,6 +75,14 @@ function choice(title, all, chosen) {
   return { field, value: () => boxes.filter(({ box }) => box.checked).map(({ name }) => name) };
 }
 
+/** Names all policies of a user, group or role.
+ * @param {User | Group | Role} holder */
+const held = ({ policies, inline_policies = [] }) => list([...policies, ...inline_policies.map((name) => `${name} (inline)`)]);
+
+/** Says that unchecking every policy leaves the inline ones in effect.
+ * @param {User | Group | Role | null} holder */
+const inlineNote = (holder) => holder?.inline_policies && el("small", {}, `These inline policies apply too, and only the IAM API changes them: ${list(holder.inline_policies)}`);
+
 /** A form in a dialog that changes something.
  * @param {string} title @param {string | null} name @param {import("../lib/dom.js").Children} fields
  * @param {(name: string) => Promise<unknown>} save @param {(() => Promise<unknown>) | null} remove @param {() => void} done @param {string} [heading] */
@@ -117,13 +125,13 @@ function usersOf({ users, policies, keys }, done) {
       dialog.close();
       done();
     }));
-    const dialog = edit("User", user?.name ?? null, [user?.ldap && el("p", {}, "LDAP entry: ", el("code", {}, user.ldap)), el("label", { class: "check" }, enabled, el("span", {}, "Enabled", el("small", {}, "Disabling a user disables all of their access keys."))), chosen.field, own],
+    const dialog = edit("User", user?.name ?? null, [user?.ldap && el("p", {}, "LDAP entry: ", el("code", {}, user.ldap)), el("label", { class: "check" }, enabled, el("span", {}, "Enabled", el("small", {}, "Disabling a user disables all of their access keys."))), chosen.field, inlineNote(user), own],
       async (name) => {
         await call("PUT", way("users", name), { enabled: enabled.checked, policies: chosen.value() });
         if (!user) await newKey(name);
       }, user && (() => removePrincipal("users", user.name)), done);
   };
-  const rows = users.map((user) => [[opener(user.name, () => open(user)), !user.enabled && el("span", { class: "badge care" }, "disabled"), ldapBadges(user)], list(user.policies), list(user.groups), String(user.keys.length)]);
+  const rows = users.map((user) => [[opener(user.name, () => open(user)), !user.enabled && el("span", { class: "badge care" }, "disabled"), ldapBadges(user)], held(user), list(user.groups), String(user.keys.length)]);
   return [table(["Name", "Policies", "Groups", "Keys"], rows, "No users yet: only the root key works"), () => open(null)];
 }
 
@@ -171,11 +179,11 @@ function groupsOf({ groups, users, policies, ldap }, done) {
     const dn = el("input", { value: group?.ldap ?? "", spellcheck: "false", autocapitalize: "off" });
     const mapping = !!(ldap?.servers.length || group?.ldap) && el("label", {}, "LDAP group", dn, el("small", {}, "Optional. The members of the group with this distinguished name get the policies."));
     const chosen = choice("Policies", policies.map(({ name }) => name), group?.policies ?? []);
-    edit("Group", group?.name ?? null, [mapping, members.field, chosen.field],
+    edit("Group", group?.name ?? null, [mapping, members.field, chosen.field, inlineNote(group)],
       (name) => call("PUT", way("groups", name), { members: members.value(), policies: chosen.value(), ldap: mapping ? dn.value.trim() : undefined }),
       group && (() => call("DELETE", way("groups", group.name))), done);
   };
-  const rows = groups.map((group) => [[opener(group.name, () => open(group)), ldapBadges(group)], list(group.members), list(group.policies)]);
+  const rows = groups.map((group) => [[opener(group.name, () => open(group)), ldapBadges(group)], list(group.members), held(group)]);
   return [table(["Name", "Members", "Policies"], rows, "No groups yet"), () => open(null)];
 }
 
@@ -192,11 +200,11 @@ function rolesOf({ roles, policies }, done) {
     const chosen = choice("Policies", policies.map(({ name }) => name), role?.policies ?? []);
     const trust = json("Trust policy", role?.trust ?? nobody);
     const longest = el("input", { type: "number", min: 900, max: 43_200, value: String(role?.session_max_s ?? 3600), required: true });
-    edit("Role", role?.name ?? null, [chosen.field, trust.field, el("label", {}, "Maximum session duration (seconds)", longest)],
+    edit("Role", role?.name ?? null, [chosen.field, inlineNote(role), trust.field, el("label", {}, "Maximum session duration (seconds)", longest)],
       (name) => call("PUT", way("roles", name), { policies: chosen.value(), trust: trust.value(), session_max_s: Number(longest.value) }),
       role && (() => removePrincipal("roles", role.name)), done);
   };
-  const rows = roles.map((role) => [opener(role.name, () => open(role)), list(role.policies), `${role.session_max_s / 60} min`]);
+  const rows = roles.map((role) => [opener(role.name, () => open(role)), held(role), `${role.session_max_s / 60} min`]);
   return [table(["Name", "Policies", "Maximum session"], rows, "No roles yet"), () => open(null)];
 }
 

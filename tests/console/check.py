@@ -234,6 +234,18 @@ def who_may_see_one_bucket_sees_that_one(world):
     expect(page.get_by_text("Denied: no policy allows the action")).to_be_visible()
 
 
+def inline_policies_are_shown(world):
+    iam, page = world.client("iam", **KEYS), world.root()
+    allow = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::plain/*"}
+    iam.create_user(UserName="ines")
+    iam.put_user_policy(UserName="ines", PolicyName="reports", PolicyDocument=policy(allow))
+    world.open(page, "people", "users")
+    expect(named(page, "cell", "reports (inline)")).to_be_visible()
+    named(page, "button", "ines").click()
+    expect(page.get_by_role("dialog")).to_contain_text("only the IAM API changes them: reports")
+    named(page, "button", "Close").click()
+
+
 def a_denial_shows_its_statement(world):
     statements = [{"Effect": "Allow", "Action": ["s3:ListBucket", "s3:PutObject"], "Resource": "*"},
                   {"Sid": "NoPrograms", "Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::*.exe"}]
@@ -409,6 +421,7 @@ CHECKS = [
     a_restored_version_keeps_its_kms_key,
     a_link_needs_no_session,
     who_may_see_one_bucket_sees_that_one,
+    inline_policies_are_shown,
     a_denial_shows_its_statement,
     settings_show_what_they_will_do,
     settings_show_a_failing_target,

@@ -44,9 +44,9 @@ class World:
         self.given.console, self.given.s3 = address("console")[1], address("S3")[1]
         self.admin, self.s3 = address("admin")[1], self.client(**KEYS)
 
-    def client(self, **keys):
-        config = Config(signature_version="s3v4", retries={"max_attempts": 5})
-        return boto3.client("s3", endpoint_url=self.given.s3, region_name="us-east-1", config=config, **keys)
+    def client(self, service="s3", **keys):
+        config = Config(signature_version="s3v4" if service == "s3" else "v4", retries={"max_attempts": 5})
+        return boto3.client(service, endpoint_url=self.given.s3, region_name="us-east-1", config=config, **keys)
 
     def root(self):
         """The root key's browser, which checks share: a new one takes seconds."""

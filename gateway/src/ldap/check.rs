@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_gateway_iam::ldap;
+use holdfast_gateway_iam::records::inline;
 
 use super::LdapService;
 use super::admission::AdmissionError;
@@ -62,7 +63,7 @@ impl LdapService {
             entry: Some(CheckedEntry { dn: person.spelled_dn, id: person.id, name: person.name, groups: dns }),
             user,
             groups: groups.into_iter().collect(),
-            policies: policies.into_iter().collect(),
+            policies: policies.into_iter().map(|name| inline::label(&name).unwrap_or(name)).collect(),
             refusal: admitted.err().map(|error| error.to_string()),
         })
     }

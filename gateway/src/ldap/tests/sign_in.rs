@@ -168,4 +168,8 @@ async fn an_operator_enrolls_and_checks_a_person_without_a_password() {
     assert_eq!(world.block("bob").await, Some(LdapBlock::NoPolicy));
     world.change(vec![user("bob", true, &["writers"])]);
     assert_eq!(world.policies("bob").await.as_deref(), Some("writers"));
+
+    let (inline, text) = ("holdfast,inline,user,bob,own", world.now().policies["writers"].clone());
+    world.change(vec![IdentityChange::Policy(inline.to_owned(), Some(text)), user("bob", true, &[inline])]);
+    assert_eq!(world.service.check("bob").await.unwrap().policies, ["inline policy own of user bob"]);
 }
