@@ -268,6 +268,16 @@ fn an_inline_policy_is_attached_survives_other_interfaces_and_goes_with_its_owne
 }
 
 #[test]
+fn a_renamed_group_does_not_inherit_the_mapping_that_an_older_release_left_behind() {
+    let mut account = with_inline_policies();
+    let mapped = group::GroupSpec { ldap: Some("cn=staff,dc=example".to_owned()), ..group::GroupSpec::default() };
+    account.apply(group::changes(&account.0, "staff", &mapped).unwrap());
+    account.apply(vec![IdentityChange::Group("staff".to_owned(), None)]);
+    account.ok("UpdateGroup&GroupName=own&NewGroupName=staff");
+    assert!(ldap::group_dn(&account.0, "staff").is_none());
+}
+
+#[test]
 fn a_pair_of_sites_replicates_records_with_their_owners() {
     let now = with_inline_policies().0;
     assert_eq!(

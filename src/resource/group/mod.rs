@@ -116,6 +116,8 @@ pub fn rename(now: &Identities, which: &str, new_name: &str) -> Result<Vec<Ident
         policies.insert(record);
     }
     changes.push(IdentityChange::Group(new_name.to_owned(), Some(UserGroup { policies, ..known.clone() })));
+    // An older release removes a group without its mapping, which must not pass to this one.
+    changes.extend(ldap::forget_group(now, new_name));
     changes.extend(remove(now, which));
     Ok(changes)
 }
