@@ -449,10 +449,9 @@ fn change_identities(
     changes: Vec<IdentityChange>,
     may_migrate: bool,
 ) -> Result<CommandOutcome, RootRefusal> {
-    let before = draft.identities();
-    if before.version != expect {
+    if draft.identities().version != expect {
         return Err(RootRefusal::Identity(IdentityRefusal::Moved));
     }
-    draft.put_identities(before.change(changes).map_err(RootRefusal::Identity)?, may_migrate);
+    draft.change_identities(changes, may_migrate).map_err(RootRefusal::Identity)?;
     Ok(CommandOutcome::Done)
 }

@@ -185,6 +185,16 @@ fn a_copy_from_another_history_or_from_long_ago_is_replaced() {
 }
 
 #[test]
+fn a_group_that_is_logged_whole_shares_its_members_with_the_previous_version() {
+    let mut root = Root::released(Arc::new(MemoryEngine::new()), 3);
+    let before = root.index.identities();
+    root.change(vec![user("zoe", &[]), add_member(&before, "zoe")]);
+    let after = root.index.identities();
+    let members = before.groups["all"].members.iter().zip(&after.groups["all"].members);
+    assert_eq!(members.filter(|(old, new)| std::ptr::eq(*old, *new)).count(), 3);
+}
+
+#[test]
 fn rows_are_these_bytes() {
     let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
     let stored = Root::released(Arc::new(MemoryEngine::new()), 1).index.identities();

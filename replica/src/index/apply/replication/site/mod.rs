@@ -264,8 +264,7 @@ impl LinkedSite<'_, '_> {
 
     fn change_identities(&mut self, changes: Vec<IdentityChange>) -> Decision {
         if !changes.is_empty() {
-            let after = self.draft.identities().change(changes).map_err(RootRefusal::Identity)?;
-            self.draft.put_identities(after, true);
+            self.draft.change_identities(changes, true).map_err(RootRefusal::Identity)?;
         }
         Ok(())
     }
