@@ -8,8 +8,7 @@ from chart import KUBERNETES, OPENSHIFT, must, render
 ON = {"claims": {"enabled": True}}
 OUTSIDE = {"ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition", "RoleBinding", "StorageClass"}
 CRDS = ["objectbucketclaims.objectbucket.io", "objectbuckets.objectbucket.io"]
-OURS = {"metadata": {"annotations": {"meta.helm.sh/release-name": "shop", "meta.helm.sh/release-namespace": "default"}}}
-THEIRS = {"metadata": {"annotations": {"meta.helm.sh/release-name": "rook"}}}
+OURS, THEIRS = {"provisioner": "default.holdfast.io/shop"}, {"provisioner": "rook-ceph.ceph.rook.io/bucket"}
 
 
 def named(made, kind):
@@ -34,11 +33,12 @@ def workload(check_form):
 def definitions():
     made = render(ON, KUBERNETES, {})
     crds, classes = named(made, "CustomResourceDefinition"), named(made, "StorageClass")
-    must([name for name, crd in crds.items() if crd["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"] == CRDS, "keep the CRDs")
+    must([name for name, crd in crds.items() if crd["metadata"]["annotations"].get("helm.sh/hook")] == CRDS, "keep the CRDs out of the release")
+    kept = [crd["metadata"]["annotations"] for crd in named(render(ON, KUBERNETES), "CustomResourceDefinition").values()]
+    must(len(kept) == 2 and all("helm.sh/hook" not in one and "Prune=false" in str(one) for one in kept), "keep Argo CD from deleting the CRDs")
     must([one["reclaimPolicy"] for one in classes.values()] == ["Retain"] * 3, "retain buckets by default")
-    made = render(ON, KUBERNETES, {f"CustomResourceDefinition/{CRDS[0]}": THEIRS, f"CustomResourceDefinition/{CRDS[1]}": OURS,
-                                   "StorageClass/rook-ceph-bucket": THEIRS, "StorageClass/holdfast": OURS})
-    must(list(named(made, "CustomResourceDefinition")) == CRDS[1:], "leave the CRDs of others alone")
+    made = render(ON, KUBERNETES, {f"CustomResourceDefinition/{CRDS[0]}": {"spec": {}}, "StorageClass/rook-ceph-bucket": THEIRS, "StorageClass/holdfast": OURS})
+    must(list(named(made, "CustomResourceDefinition")) == CRDS[1:], "create only the missing CRDs")
     must(set(named(made, "StorageClass")) == {"holdfast", "openshift-storage.noobaa.io"} and "alone: rook-ceph-bucket" in made.notes, "skip a class that exists")
     known = [*KUBERNETES, "objectbucket.io/v1alpha1/ObjectBucketClaim", "objectbucket.io/v1alpha1/ObjectBucket"]
     must(not named(render(ON, known), "CustomResourceDefinition"), "leave existing CRDs alone under Argo CD")
