@@ -40,9 +40,16 @@ const USE: [&str; 24] = [
 /// What a claim may also do with a bucket that was created for it.
 const CONFIGURE: [&str; 2] = ["s3:PutBucketCORS", "s3:PutLifecycleConfiguration"];
 
+const USER_PREFIX: &str = "obc-";
+
 /// The name of the claim's user, and of that user's policy.
 pub fn user(claim: &ClaimId) -> String {
-    format!("obc-{}", claim.uid)
+    format!("{USER_PREFIX}{}", claim.uid)
+}
+
+/// Whether a name has the form that [`user`] returns.
+pub fn is_claim_user(name: &str) -> bool {
+    name.strip_prefix(USER_PREFIX).is_some_and(|uid| uid.split('-').map(str::len).eq([8, 4, 4, 4, 12]))
 }
 
 /// The ID of the claim's access key. It follows from the UID, so that a repeated step finds the same key.

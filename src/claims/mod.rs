@@ -38,6 +38,7 @@ use holdfast_wire::seam::Seams;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+pub use self::access::is_claim_user;
 use self::backlog::Backlog;
 use self::claim::Claim;
 use self::class::Class;

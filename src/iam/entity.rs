@@ -12,6 +12,7 @@ use super::error::ActionError;
 use super::request::{Request, noun};
 use super::response::Xml;
 use crate::admin::AdminError;
+use crate::claims::is_claim_user;
 
 pub struct Entity {
     pub kind: EntityKind,
@@ -67,7 +68,7 @@ impl Entity {
     pub fn check_changeable(&self) -> Result<(), ActionError> {
         let why = match self.kind {
             EntityKind::Policy if self.is_builtin() => "it is built in",
-            EntityKind::User | EntityKind::Policy if self.is_of_claim() => "it belongs to an ObjectBucketClaim",
+            EntityKind::User | EntityKind::Policy if is_claim_user(&self.name) => "it belongs to an ObjectBucketClaim",
             EntityKind::User if self.name == SITE_USER => "a pair of sites uses it",
             _ => return Ok(()),
         };
@@ -85,12 +86,6 @@ impl Entity {
 
     pub fn unmodifiable(&self, why: &'static str) -> ActionError {
         ActionError::Unmodifiable { kind: self.kind, name: self.name.clone(), why }
-    }
-
-    /// Whether it has the name of a claim's user and policy: `obc-` and the claim's UID.
-    fn is_of_claim(&self) -> bool {
-        let is_uid = |uid: &str| uid.split('-').map(str::len).eq([8, 4, 4, 4, 12]);
-        self.name.strip_prefix("obc-").is_some_and(is_uid)
     }
 
     pub fn is_builtin(&self) -> bool {
