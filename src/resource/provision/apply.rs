@@ -269,6 +269,7 @@ fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result
         if ldap.is_none() && holdfast_gateway_iam::ldap::user(&declared, name).is_some() {
             return Err(ProvisionError::DirectoryUser(name.clone()).into());
         }
+        user::check_not_root(&declared, name, admin.root())?;
         let user = UserSpec { enabled: *enabled, policies: policies.clone(), ldap: ldap.clone() };
         changes.extend(user::changes(&declared, name, &user)?);
         if ldap.is_some() && applied < changes.len() {

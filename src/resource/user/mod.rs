@@ -65,6 +65,14 @@ pub fn list(now: &Identities, now_ms: u64) -> Vec<UserView> {
     now.users.iter().map(view).collect()
 }
 
+/// Refuses to create a user with the name of the root key, because it would own everything that root owns.
+pub fn check_not_root(now: &Identities, who: &str, root: Option<&str>) -> Result<(), AdminError> {
+    if root == Some(who) && !now.users.contains_key(who) {
+        return Err(AdminError::conflict(format!("the name {who:?} belongs to the root key; choose another one")));
+    }
+    Ok(())
+}
+
 /// The changes that create or update a user.
 pub fn changes(now: &Identities, who: &str, spec: &UserSpec) -> Result<Vec<IdentityChange>, AdminError> {
     let known = now.users.get(principal_name(who)?);

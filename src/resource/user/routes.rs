@@ -1,5 +1,6 @@
 //! `/v1/users`.
 
+use holdfast_wire::identity::Identities;
 use http::Method;
 
 use super::UserSpec;
@@ -14,7 +15,11 @@ pub fn routes() -> Vec<Route> {
         RouteSpec::new(Method::PUT, "/v1/users/{name}", "user set", "Create or update a user")
             .body::<UserSpec>()
             .empty(|admin, request| async move {
-                admin.change_identities(|now| super::changes(now, request.parameter(0), &request.body()?)).await
+                let changes = |now: &Identities| {
+                    super::check_not_root(now, request.parameter(0), admin.root())?;
+                    super::changes(now, request.parameter(0), &request.body()?)
+                };
+                admin.change_identities(changes).await
             }),
         RouteSpec::new(
             Method::DELETE,
