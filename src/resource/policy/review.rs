@@ -6,7 +6,7 @@ use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_iam::records;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::identity::{INLINE_RECORD, Identities};
+use holdfast_wire::identity::{INLINE_RECORD, Identities, RecordSubject};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -14,6 +14,7 @@ use sha2::{Digest, Sha256};
 
 use super::document;
 use crate::admin::{Admin, AdminError};
+use crate::resource::identity;
 use crate::resource::provision::minio::translate;
 
 /// One issue in one statement of a stored policy.
@@ -52,7 +53,9 @@ pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
         found.extend(dropped_denial(format!("key {id}"), text, records::original(now, &records::key_policy_name(id))));
     }
     for (record, text) in now.policies.with_prefix(INLINE_RECORD) {
-        found.extend(of_policy(records::inline::label(record).unwrap_or_default(), text, PolicyKind::Identity, ""));
+        let label = records::inline::label(record).unwrap_or_default();
+        found.extend(detached(now, record, &label, text));
+        found.extend(of_policy(label, text, PolicyKind::Identity, ""));
     }
     for (name, role) in &now.roles {
         found.extend(of_policy(format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
@@ -79,6 +82,19 @@ fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<
         PolicyFinding { policy: policy.clone(), index, statement, issue, remedy, accepted: false }
     };
     issues.into_iter().map(finding).collect()
+}
+
+/// Finds an inline policy that its owner has lost. The admin API of an older release detaches it along with the others.
+fn detached(now: &Identities, record: &str, label: &str, text: &str) -> Option<PolicyFinding> {
+    let (kind, owner) = RecordSubject::entity_of(record)?;
+    (!identity::policies_of(now, kind, owner).ok()?.contains(record)).then(|| PolicyFinding {
+        policy: label.to_owned(),
+        index: 0,
+        statement: document::statement(&document::from_text(text), 0).unwrap_or_default(),
+        issue: "an older release has detached the whole policy, so it has no effect".to_owned(),
+        remedy: "Put it again through the IAM API.".to_owned(),
+        accepted: false,
+    })
 }
 
 /// Finds a policy from `mc admin` whose stored translation lacks a denial of its `original`. A policy that was edited
