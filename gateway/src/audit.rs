@@ -12,6 +12,9 @@ use serde::Serialize;
 
 use crate::call::CallNotes;
 
+/// The reason in the record of a change whose client has disconnected.
+pub const INTERRUPTED: &str = "the request was interrupted; the change may have been made";
+
 /// One line of the audit log.
 #[derive(Clone, Debug, Serialize)]
 pub struct AuditRecord<'a> {

@@ -1,15 +1,16 @@
 //! Records admin API requests in the audit log: every change, and every request that fails authentication.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_gateway::audit::{AuditRecord, AuditSink, result};
-use http::{Method, Response};
+use holdfast_gateway::audit::{AuditRecord, AuditSink, INTERRUPTED, result};
+use http::{Method, Response, StatusCode};
 use serde_json::Value;
 
 use super::context::Admin;
 use super::route::{RouteRequest, RouteSpec};
-use crate::http::HttpBody;
+use crate::http::{HttpBody, error};
 
 /// Routes that use POST but change nothing.
 const READ_ONLY_POSTS: [&str; 2] = ["/v1/explain", "/v1/provision/dry-run"];
@@ -48,6 +49,30 @@ pub fn resource(request: &RouteRequest) -> String {
     }
     let subject = body.get("partner").unwrap_or(&body);
     NAMES.iter().find_map(|name| Some(subject.get(name)?.as_str()?.to_owned())).unwrap_or_default()
+}
+
+/// Records a change even if its client disconnects, because it may be committed all the same.
+pub struct PendingRecord {
+    pub admin: Arc<Admin>,
+    pub caller: AdminCaller,
+    pub what: &'static str,
+    pub resource: String,
+    pub is_recorded: bool,
+}
+
+impl PendingRecord {
+    pub fn finish(&mut self, response: &Response<HttpBody>) {
+        self.is_recorded = true;
+        record(&self.admin, &self.caller, self.what, &self.resource, response);
+    }
+}
+
+impl Drop for PendingRecord {
+    fn drop(&mut self) {
+        if !self.is_recorded {
+            self.finish(&error(StatusCode::REQUEST_TIMEOUT, INTERRUPTED));
+        }
+    }
 }
 
 /// Records the outcome of a request.

@@ -62,8 +62,9 @@ impl Api {
             return handled;
         }
         async move {
+            let mut pending = audit::PendingRecord { admin, caller, what: command, resource, is_recorded: false };
             let response = handled.await;
-            audit::record(&admin, &caller, command, &resource, &response);
+            pending.finish(&response);
             response
         }
         .boxed()

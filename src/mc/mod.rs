@@ -9,6 +9,7 @@
 
 mod accounts;
 mod advice;
+mod audit;
 mod call;
 mod document;
 mod encryption;
@@ -26,7 +27,6 @@ mod users;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_gateway::audit::{self, AuditRecord, AuditSink};
 use holdfast_gateway::auth::keyring::CONFIRM_INTERVAL;
 use holdfast_gateway::auth::{Keyring, root_signature};
 use holdfast_gateway::call::CallerIdentity;
@@ -39,6 +39,7 @@ use hyper::body::Incoming;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 
+use self::audit::AuditedCall;
 use self::call::Call;
 use self::encryption::BodyCipher;
 use self::error::McError;
@@ -71,35 +72,18 @@ impl McAdmin {
         let (parts, body) = request.into_parts();
         let (operation, command) = Operation::of(&parts.method, parts.uri.path())?;
         let hash = root_signature::verify(&parts, self.keyring.root(), self.keyring.now_ms())?;
-        let mut call = Call::new(self, &parts, request_id);
+        let mut audited = AuditedCall::new(Call::new(self, &parts, request_id), command, client.origin.address);
         let outcome = async {
-            call.body = read(client, body, hash).await?;
-            operation.run(&mut call).await
+            audited.call.body = read(client, body, hash).await?;
+            operation.run(&mut audited.call).await
         };
         let outcome = outcome.await;
-        let root = CallerIdentity::Root { access_key: self.keyring.root().access_key().into() };
-        if parts.method != Method::GET {
-            let status = outcome.as_ref().map_or_else(McError::status, Response::status);
-            self.admin.audit.record(&AuditRecord {
-                time_ms: self.keyring.now_ms(),
-                interface: "admin",
-                who: &root.arn(),
-                who_id: None,
-                access_key: root.access_key(),
-                what: &format!("mc {}{command}", if command.starts_with("idp ") { "" } else { "admin " }),
-                resource: &call.subject,
-                result: audit::result(status),
-                status: status.as_u16(),
-                code: outcome.as_ref().err().map(McError::code),
-                why: outcome.as_ref().err().map(McError::to_string),
-                needed: None,
-                source: Some(client.origin.address),
-                request_id,
-            });
-            if outcome.is_ok() && !matches!(operation, Operation::SetTarget | Operation::RemoveTarget) {
-                self.take_effect().await;
-            }
+        audited.finish(&outcome);
+        let is_about_target = matches!(operation, Operation::SetTarget | Operation::RemoveTarget);
+        if parts.method != Method::GET && outcome.is_ok() && !is_about_target {
+            self.take_effect().await;
         }
+        let root = CallerIdentity::Root { access_key: self.keyring.root().access_key().into() };
         let mut response = outcome.unwrap_or_else(|error| error.response());
         // The access log takes the caller from here.
         response.extensions_mut().insert(root);
