@@ -7,6 +7,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use holdfast_gateway_iam::policy::principal::{ACCOUNT, canonical_arn};
 use holdfast_gateway_protocol::document_limits::IAM_FORM_BYTES;
 use holdfast_gateway_protocol::error::custom;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
@@ -16,6 +17,7 @@ use http_body_util::BodyExt;
 use s3s::{Body, S3Error, S3Request, S3Response, S3Result};
 use sha2::{Digest, Sha256};
 
+use crate::audit::INTERRUPTED;
 use crate::auth::facts::CallerContext;
 use crate::auth::rights::{ADMIN_READ, ADMIN_WRITE, decide_without_bucket};
 use crate::auth::{Keyring, access};
@@ -83,6 +85,20 @@ pub fn only_reads(action: &str) -> bool {
     action.starts_with("Get") || action.starts_with("List")
 }
 
+/// The ARN that a denial of `iam:ACTION` is matched against. The handler refuses parameters that the action does not
+/// take, so a further name cannot divert the check.
+fn resource(who: &CallerIdentity, action: &str, form: &QueryForm) -> String {
+    let arn = |kind: &str, path: &str, parameter: &str| {
+        Some(format!("arn:aws:iam::{ACCOUNT}:{kind}{path}{}", form.value(parameter)?))
+    };
+    let holders = [("group", "GroupName"), ("role", "RoleName"), ("user", "UserName")];
+    let holder = holders.into_iter().find_map(|(kind, parameter)| arn(kind, "/", parameter));
+    let policy = || form.value("PolicyArn").map(|text| canonical_arn(text).unwrap_or_else(|| text.to_owned()));
+    let new_policy = || arn("policy", form.value("Path").unwrap_or("/"), "PolicyName");
+    let caller = || (action == "GetUser" || action.contains("AccessKey")).then(|| who.arn());
+    holder.or_else(policy).or_else(new_policy).or_else(caller).unwrap_or_else(|| "*".to_owned())
+}
+
 /// Reads the body, and gives s3s its hash. IAM's clients sign the hash without sending it, and s3s computes it only for
 /// STS. A hash that the client has declared is replaced, so a body is never accepted unsigned.
 pub async fn hash_body(parts: &mut Parts, body: Body) -> Result<Body, GuardRefusal> {
@@ -138,8 +154,7 @@ impl Iam {
         let subject = named.collect::<Vec<_>>().join(" ");
         let note = |subject, is_audited, why| Some(IamNote { action: action.to_owned(), subject, is_audited, why });
         // This note remains if the client disconnects.
-        let interrupted = "the request was interrupted; the change may have been made".to_owned();
-        call.notes().iam = note(subject.clone(), is_change, Some(interrupted));
+        call.notes().iam = note(subject.clone(), is_change, Some(INTERRUPTED.to_owned()));
         let IamAnswer { result, created } = match self.answer(call, who, action, &form).await {
             Ok(answer) => answer,
             Err(error) => {
@@ -168,7 +183,7 @@ impl Iam {
         action: &str,
         form: &QueryForm,
     ) -> Result<IamAnswer, IamError> {
-        self.authorize(call, who, action)?;
+        self.authorize(call, who, action, form)?;
         let handler = self.handler.get().ok_or_else(|| IamError {
             status: StatusCode::SERVICE_UNAVAILABLE,
             code: "ServiceUnavailable",
@@ -177,15 +192,29 @@ impl Iam {
         handler.answer(action, form, who).await
     }
 
-    fn authorize(&self, call: &Call, who: &CallerIdentity, action: &str) -> Result<(), IamError> {
+    /// Only the admin permissions grant an action, but a denial under its own name applies too.
+    fn authorize(&self, call: &Call, who: &CallerIdentity, action: &str, form: &QueryForm) -> Result<(), IamError> {
+        if who.is_root() {
+            return Ok(());
+        }
+        let refuse = |denied: DeniedAction, why: &str| {
+            call.notes().refused = Some(denied);
+            let message = format!("User: {} is not authorized to perform: iam:{action}{why}", who.arn());
+            IamError { status: StatusCode::FORBIDDEN, code: "AccessDenied", message }
+        };
         let needed = if only_reads(action) { ADMIN_READ } else { ADMIN_WRITE };
         let context = CallerContext::of(call, who, self.keyring.now_ms(), &self.region);
         let decision = decide_without_bucket(&context, needed, "*");
-        if who.is_root() || decision.is_allowed() {
-            return Ok(());
+        if !decision.is_allowed() {
+            let denied = DeniedAction { action: needed.to_owned(), resource: "*".to_owned(), decision };
+            return Err(refuse(denied, &format!(", which needs {needed}")));
         }
-        call.notes().refused = Some(DeniedAction { action: needed.to_owned(), resource: "*".to_owned(), decision });
-        let message = format!("User: {} is not authorized to perform: iam:{action}, which needs {needed}", who.arn());
-        Err(IamError { status: StatusCode::FORBIDDEN, code: "AccessDenied", message })
+        let (own_name, resource) = (format!("iam:{action}"), resource(who, action, form));
+        let decision = decide_without_bucket(&context, &own_name, &resource);
+        if decision.is_denied() {
+            let why = format!(" on resource: {resource} with an explicit deny");
+            return Err(refuse(DeniedAction { action: own_name, resource, decision }, &why));
+        }
+        Ok(())
     }
 }

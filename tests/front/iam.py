@@ -11,7 +11,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from server import ROOT, Server, policy
+from server import BEARER, ROOT, Server, policy
 
 BINARY = sys.argv.pop(1)
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
@@ -52,12 +52,13 @@ class Iam(unittest.TestCase):
         return key["AccessKeyId"], key["SecretAccessKey"]
 
     def audited(self, **fields):
-        """Waits for an audit record of the IAM API with these fields."""
+        """Waits for an audit record with these fields, by default of the IAM API."""
+        fields = {"interface": "iam", **fields}
         deadline = time.monotonic() + 30
         while True:
             lines = (self.server.path / "audit").read_text().split("\n")[:-1]
             for record in map(json.loads, lines):
-                if record["interface"] == "iam" and fields.items() <= record.items():
+                if fields.items() <= record.items():
                     return record
             self.assertLess(time.monotonic(), deadline, f"no audit record has {fields}")
             time.sleep(0.05)
@@ -105,6 +106,26 @@ class Iam(unittest.TestCase):
         self.assertEqual(record["needed"], {"action": "admin:Write", "resource": "*"})
         self.audited(what="GetUser", who="arn:aws:iam::000000000000:user/writer", result="refused")
 
+    def test_a_denial_of_an_iam_action_applies_to_an_administrator(self):
+        iam = self.client("iam", *self.user("deputy", ["admin:Read", "admin:Write"]))
+        kept = self.iam.create_policy(PolicyName="kept", Path="/a/", PolicyDocument=statement("Allow", "s3:*"))["Policy"]["Arn"]
+        arns = [self.iam.create_user(UserName="kept", Path="/a/")["User"]["Arn"], "arn:aws:iam:::user/deputy", kept]
+        denial = statement("Deny", ["iam:Delete*", "iam:CreateAccessKey"], arns)
+        self.iam.put_user_policy(UserName="deputy", PolicyName="never", PolicyDocument=denial)
+        self.assertEqual(code(iam.delete_user, UserName="kept"), "AccessDenied")
+        self.assertEqual(code(iam.delete_policy, PolicyArn=kept.replace("000000000000", "")), "AccessDenied")
+        self.assertEqual(code(iam.create_access_key), "AccessDenied")
+        self.assertEqual((code(iam.create_user, UserName="spare"), code(iam.delete_user, UserName="spare")), (None, None))
+        needed = self.audited(what="DeleteUser", resource="UserName=kept", result="refused")["needed"]
+        self.assertEqual(needed, {"action": "iam:DeleteUser", "resource": "arn:aws:iam::000000000000:user/kept"})
+
+    def test_no_interface_creates_a_user_with_the_name_of_the_root_key(self):
+        self.assertEqual(code(self.iam.create_user, UserName=ROOT[0]), "EntityAlreadyExists")
+        (self.server.path / "root.toml").write_text(f'[[users]]\nname = "{ROOT[0]}"\n')
+        self.server.run("provision", self.server.path / "root.toml", check=False)
+        self.server.run("user", "set", ROOT[0], check=False)
+        self.assertEqual(code(self.iam.get_user, UserName=ROOT[0]), "NoSuchEntity")
+
     def test_key_and_session_policies_limit_an_administrator(self):
         key, read_only = self.user("admin", ["admin:Read", "admin:Write"]), statement("Allow", "admin:Read")
         trust = policy({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam:::user/team/admin"}})
@@ -150,6 +171,31 @@ class Iam(unittest.TestCase):
         self.iam.create_user(UserName="patient", Path="/hasty/")
         for user in self.iam.list_users(PathPrefix="/hasty/")["Users"]:
             self.audited(what="CreateUser", resource=f"UserName={user['UserName']}")
+
+    def test_a_change_of_mc_admin_is_audited_even_if_its_client_disconnects(self):
+        body = statement("Allow", ["s3:GetObject"], ["arn:aws:s3:::site/*"]).encode()
+
+        def head(name):
+            target = f"/minio/admin/v3/add-canned-policy?name={name}"
+            return "s3", "PUT", target, {**self.server.signed("PUT", target, body, region=""), "Content-Length": len(body)}
+
+        for number in range(12):
+            with self.server.send("s3", self.server.head(*head(f"rushed{number}")) + body):
+                time.sleep(number / 500)
+        self.assertEqual(self.server.status(*head("rushed"), body), 200)
+        for name in (it["PolicyName"] for it in self.iam.list_policies()["Policies"]):
+            if name.startswith("rushed"):
+                self.audited(interface="admin", what="mc admin policy create", resource=name)
+
+    def test_a_change_of_the_admin_api_is_audited_even_if_its_client_disconnects(self):
+        headers = {**BEARER, "Content-Type": "application/json", "Content-Length": 2}
+        for number in range(12):
+            with self.server.send("admin", self.server.head("admin", "PUT", f"/v1/groups/brief{number}", headers) + b"{}"):
+                time.sleep(number / 500)
+        self.assertLess(self.server.status("admin", "PUT", "/v1/groups/brief", headers, b"{}"), 300)
+        for name in (it["GroupName"] for it in self.iam.list_groups()["Groups"]):
+            if name.startswith("brief"):
+                self.audited(interface="admin", what="group set", resource=name)
 
     def test_a_body_ends_at_the_limit(self):
         for size, expected in ((FORM_BYTES, 200), (FORM_BYTES + 1, 400)):
