@@ -9,6 +9,8 @@ use super::claim::ClaimId;
 use super::record::Record;
 
 const VERSION: &str = "2012-10-17";
+/// The start of every [`owner`].
+pub const OWNER_PREFIX: &str = "claim/";
 
 /// What every claim may do with the objects of its bucket, and read about the bucket.
 const USE: [&str; 24] = [
@@ -59,7 +61,7 @@ pub fn key_id(claim: &ClaimId) -> String {
 
 /// The owner of the claim's bucket, which proves that the bucket was created for this claim. No user can have this name.
 pub fn owner(claim: &ClaimId) -> String {
-    format!("claim/{}/{}", claim.namespace, claim.uid)
+    format!("{OWNER_PREFIX}{}/{}", claim.namespace, claim.uid)
 }
 
 fn resources(record: &Record) -> [String; 2] {

@@ -105,6 +105,14 @@ impl Backlog {
         }
     }
 
+    /// Whether a class gives access to the bucket of this name, or has done so for a claim that may still have its key.
+    pub fn shares(&self, bucket: &str) -> bool {
+        let classes = self.classes.values().filter(|class| class.provisioner == self.provisioner);
+        let mut named = classes.filter_map(|class| class.parameters.as_ref().ok()?.bucket.as_deref());
+        let mut granted = self.records.values().filter(|it| it.is_shared && it.phase != Some(Phase::Released));
+        named.any(|name| name == bucket) || granted.any(|record| record.bucket == bucket)
+    }
+
     /// Notes that a kind has been listed and is being watched.
     pub fn watching(&mut self, kind: Kind) {
         self.unlisted.remove(&kind);

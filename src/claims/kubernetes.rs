@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::claim::ClaimId;
+use super::json;
 use crate::config::ClaimsConfig;
 use crate::tls::{self, Dialer, Sources, TlsError, TlsNet};
 
@@ -138,7 +139,7 @@ impl Kubernetes {
     pub async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, KubernetesError> {
         let exchange = async { read(self.send(method, path, body).await?, OBJECT_MAX * PAGE_SIZE).await };
         let bytes = timeout(TIMEOUT, exchange).await.map_err(KubernetesError::unanswered)??;
-        serde_json::from_slice(&bytes).map_err(|_| KubernetesError::Malformed)
+        json::parse(&bytes)
     }
 
     /// Starts a watch. The caller sets the deadline for its body.

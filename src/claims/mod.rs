@@ -17,6 +17,7 @@ mod claim;
 mod class;
 mod execute;
 mod goal;
+mod json;
 mod kubernetes;
 mod manifest;
 pub mod metrics;

@@ -16,7 +16,7 @@ use super::record::Record;
 use super::{Claims, access, manifest};
 use crate::admin::{Admin, AdminError};
 use crate::resource::lifecycle::rules::{self, RuleEntry};
-use crate::resource::{bucket, site};
+use crate::resource::{bucket, remote, site};
 
 /// The length of a day in the rule that empties a bucket, in milliseconds.
 const EMPTYING_DAY_MS: u64 = 1000;
@@ -85,19 +85,27 @@ pub async fn is_following(admin: &Admin) -> Result<bool, AdminError> {
 }
 
 /// The bucket is read last, so that little time passes between the check of its owner and a change.
-pub async fn store(admin: &Admin, id: &ClaimId, record: Option<&Record>) -> Result<StoreFacts, AdminError> {
+pub async fn store(
+    claims: &Claims,
+    admin: &Admin,
+    id: &ClaimId,
+    record: Option<&Record>,
+) -> Result<StoreFacts, AdminError> {
     let (link, identities, user) = (site::link(admin).await?, admin.identities().await?, access::user(id));
     let mut facts = StoreFacts {
         is_standby: link.as_ref().is_some_and(|link| !link.takes_changes()),
         awaits_primary: link.is_some_and(|link| link.is_waiting()),
         bucket: None,
+        is_reserved: false,
         has_user: identities.users.contains_key(&user),
         has_policy: identities.policies.contains_key(&user),
         has_key: identities.keys.contains_key(&access::key_id(id)),
     };
     let Some(record) = record else { return Ok(facts) };
     let found = match admin.bucket(&record.bucket).await {
-        Err(AdminError::NoSuchBucket(_)) => return Ok(facts),
+        Err(AdminError::NoSuchBucket(_)) => {
+            return Ok(StoreFacts { is_reserved: is_reserved(claims, admin, record).await?, ..facts });
+        }
         found => found?,
     };
     let mut known = bucket_facts(&found, id)?;
@@ -109,10 +117,20 @@ pub async fn store(admin: &Admin, id: &ClaimId, record: Option<&Record>) -> Resu
     Ok(facts)
 }
 
+/// Classes and remotes grant access to a name, whoever creates its bucket. Neither can have meant a generated name.
+async fn is_reserved(claims: &Claims, admin: &Admin, record: &Record) -> Result<bool, AdminError> {
+    if record.bucket.ends_with(&record.claim.uid) {
+        return Ok(false);
+    }
+    let is_opened = remote::all(admin).await?.stores.values().any(|remote| remote.singles_out(&record.bucket));
+    Ok(is_opened || claims.backlog.lock().shares(&record.bucket))
+}
+
 fn bucket_facts(bucket: &Bucket, id: &ClaimId) -> Result<BucketFacts, AdminError> {
     let is_replicated = SiteRole::of(bucket).is_some() && SiteMember::of(bucket).is_none();
     Ok(BucketFacts {
         is_own: bucket.owner == access::owner(id),
+        is_claimed: bucket.owner.starts_with(access::OWNER_PREFIX),
         has_grant: access::is_named_in(bucket.document(Document::Policy), id),
         is_versioned: bucket.versioning() != Versioning::Off,
         quota: bucket.configuration.quota.unwrap_or_default(),

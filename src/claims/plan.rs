@@ -15,6 +15,8 @@ pub struct StoreFacts {
     pub awaits_primary: bool,
     /// The bucket that has the record's name.
     pub bucket: Option<BucketFacts>,
+    /// Whether there is no such bucket, and only an administrator may create it.
+    pub is_reserved: bool,
     pub has_user: bool,
     pub has_policy: bool,
     pub has_key: bool,
@@ -24,6 +26,8 @@ pub struct StoreFacts {
 pub struct BucketFacts {
     /// Whether the bucket was created for this claim, and has not been given away.
     pub is_own: bool,
+    /// Whether it belongs to any claim, this one included.
+    pub is_claimed: bool,
     /// Whether its policy names the claim's user.
     pub has_grant: bool,
     pub is_versioned: bool,
@@ -107,10 +111,14 @@ pub fn bind(
     let name = || record.bucket.clone();
     match (&store.bucket, record.is_shared) {
         (None, true) => return Err(Problem::NoSuchBucket(name())),
+        (Some(BucketFacts { is_emptying: true, .. }), true) => return Err(Problem::Emptying(name())),
         (Some(_), true) | (Some(BucketFacts { is_own: true, .. }), false) => {}
         (_, false) if record.is_bound() => return Err(Problem::BucketLost(name())),
         // Somebody else was faster. Without its record, the claim may ask for another name.
         (Some(_), false) => return discard(record).map(Some).ok_or_else(|| Problem::BucketExists(name())),
+        (None, false) if store.is_reserved => {
+            return discard(record).map(Some).ok_or_else(|| Problem::Reserved(name()));
+        }
         (None, false) => {}
     }
     match outputs {
@@ -151,10 +159,10 @@ fn configure(record: &Record, quota: Quota, bucket: Option<&BucketFacts>) -> Opt
 /// The next step for a claim that is being deleted, or that has vanished because its finalizer was removed. The latter
 /// loses its key, but its bucket and its record stay: only a claim's own deletion deletes data.
 pub fn release(claim: Option<&Claim>, record: Option<&Record>, store: &StoreFacts) -> Decision {
-    let in_store = match (claim.and(record), &store.bucket) {
+    let in_store = match (record, &store.bucket) {
         _ if store.has_user => Ok(Some(Step::RemoveUser)),
         _ if store.has_policy => Ok(Some(Step::RemovePolicy)),
-        (Some(record), Some(bucket)) if bucket.is_own && !record.is_shared => reclaim(record, bucket),
+        (Some(record), Some(bucket)) if !record.is_shared => reclaim(record, bucket, claim.is_some()),
         _ => Ok(None),
     };
     match in_store {
@@ -174,11 +182,15 @@ pub fn release(claim: Option<&Claim>, record: Option<&Record>, store: &StoreFact
     })
 }
 
-/// Applies the reclaim policy. Lifecycle expiration does the emptying, so Object Lock holds.
-fn reclaim(record: &Record, bucket: &BucketFacts) -> Decision {
+/// Applies the reclaim policy. Lifecycle expiration does the emptying, so Object Lock holds. A bucket that is to stay
+/// after all must lose that rule, which would delete whatever is written to it later.
+fn reclaim(record: &Record, bucket: &BucketFacts, has_claim: bool) -> Decision {
     let name = || record.bucket.clone();
+    let stays = !(has_claim && record.deletes && bucket.is_own);
     let step = match bucket {
-        _ if !record.deletes => return Ok(bucket.is_emptying.then_some(Step::Bucket(BucketStep::StopEmptying))),
+        BucketFacts { is_own: false, is_claimed: true, .. } => return Ok(None),
+        BucketFacts { is_emptying: true, .. } if stays || bucket.is_linked => BucketStep::StopEmptying,
+        _ if stays => return Ok(None),
         BucketFacts { is_linked: true, .. } => return Err(Problem::Linked(name())),
         BucketFacts { is_empty: true, .. } => BucketStep::Delete,
         BucketFacts { is_emptying: false, .. } => BucketStep::StartEmptying,

@@ -28,6 +28,11 @@ pub enum Problem {
          StorageClass that names this bucket"
     )]
     BucketExists(String),
+    #[error(
+        "the bucket name {0} is reserved, because a StorageClass or a remote names it; use generateBucketName or \
+         another name"
+    )]
+    Reserved(String),
     #[error("bucket {0}, which the StorageClass names, does not exist")]
     NoSuchBucket(String),
     #[error("bucket {0} was deleted or given to another owner; delete this claim and create a new one")]
@@ -75,6 +80,7 @@ impl Problem {
             Self::NoBucketName | Self::InvalidBucketName(_) => "InvalidBucketName",
             Self::InvalidLimit { .. } | Self::UnsupportedConfig(_) => "InvalidAdditionalConfig",
             Self::BucketExists(_) => "BucketAlreadyExists",
+            Self::Reserved(_) => "BucketNameReserved",
             Self::NoSuchBucket(_) | Self::BucketLost(_) => "BucketNotFound",
             Self::NameTaken(_) => "NameConflict",
             Self::KeyRemoved => "AccessKeyRemoved",
@@ -90,7 +96,7 @@ impl Problem {
         match self {
             Self::NoSuchClass(_) | Self::NamespaceNotServed => None,
             // The Secret may be that of an earlier claim, which Kubernetes is about to delete.
-            Self::NameTaken(_) | Self::NoSuchBucket(_) | Self::Standby => Some(Phase::Pending),
+            Self::NameTaken(_) | Self::NoSuchBucket(_) | Self::Emptying(_) | Self::Standby => Some(Phase::Pending),
             _ => Some(Phase::Failed),
         }
     }
@@ -108,6 +114,7 @@ impl Problem {
             | Self::BucketLost(_)
             | Self::KeyRemoved => Remedy::Edit,
             Self::BucketExists(_)
+            | Self::Reserved(_)
             | Self::NoSuchBucket(_)
             | Self::NameTaken(_)
             | Self::Emptying(_)

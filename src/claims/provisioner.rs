@@ -77,11 +77,11 @@ impl Provisioner {
                         Some(known) => known,
                         None => *outputs.insert(observe::outputs(claims, id).await?),
                     };
-                    let store = observe::store(admin, id, Some(&record)).await?;
+                    let store = observe::store(claims, admin, id, Some(&record)).await?;
                     (plan::bind(claim, &claims.config.label(), &record, quota, &store, known), Some(record))
                 }
                 (Goal::Release(record), claim) => {
-                    let store = observe::store(admin, id, record.as_ref()).await?;
+                    let store = observe::store(claims, admin, id, record.as_ref()).await?;
                     (plan::release(claim.as_ref(), record.as_ref(), &store), record)
                 }
             };

@@ -134,6 +134,21 @@ fn data_is_deleted_only_if_every_condition_holds() {
 }
 
 #[test]
+fn a_bucket_that_is_to_stay_is_no_longer_emptied() {
+    let claim = bound(UID);
+    let record = stored(&claim, json!({}));
+    let stops = |claim: Option<&Claim>, bucket: BucketFacts| {
+        plan::release(claim, Some(&record), &with_bucket(bucket)) == Ok(Some(Step::Bucket(BucketStep::StopEmptying)))
+    };
+    let own = BucketFacts { is_own: true, is_claimed: true, is_emptying: true, ..BucketFacts::default() };
+    assert!(stops(None, own.clone()));
+    assert!(stops(Some(&claim), BucketFacts { is_linked: true, ..own.clone() }));
+    assert!(stops(Some(&claim), BucketFacts { is_own: false, is_claimed: false, ..own.clone() }));
+    assert!(!stops(Some(&claim), BucketFacts { is_own: false, ..own.clone() }), "a later claim is emptying its bucket");
+    assert!(!stops(Some(&claim), own));
+}
+
+#[test]
 fn a_standby_changes_nothing_and_keeps_the_finalizer() {
     let (claim, store) = (bound(UID), StoreFacts { is_standby: true, has_user: true, ..StoreFacts::default() });
     let record = stored(&claim, json!({}));

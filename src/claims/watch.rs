@@ -15,6 +15,7 @@ use super::Claims;
 use super::backlog::Backlog;
 use super::claim::{Claim, LABEL};
 use super::class::Class;
+use super::json;
 use super::kubernetes::{Kind, KubernetesError, OBJECT_MAX, PAGE_SIZE};
 use super::record::Record;
 use crate::command::api::encode;
@@ -177,7 +178,7 @@ impl<T: Watched> Watcher<T> {
     }
 
     fn apply(&mut self, line: &[u8]) -> Result<(), KubernetesError> {
-        let event: Value = serde_json::from_slice(line).map_err(|_| KubernetesError::Malformed)?;
+        let event = json::parse(line)?;
         let object = &event["object"];
         match (event["type"].as_str(), T::keyed(object)) {
             (Some("ERROR"), _) => {

@@ -10,7 +10,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "front"))
 
-from api import CLAIMS, RECORDS, Refusal
+from api import CLAIMS, CLASSES, RECORDS, Refusal
 from botocore.exceptions import ClientError
 from server import free_ports, policy
 from stage import Stage, until
@@ -241,6 +241,43 @@ class Running(Case):
         stage.gone(claim)
         self.assertEqual(versions(), locked)
         self.assertEqual(error_of(stage.root.get_bucket_lifecycle_configuration, Bucket=bucket), "NoSuchLifecycleConfiguration")
+
+    def test_a_name_that_a_class_or_a_remote_grants_cannot_be_claimed(self):
+        stage.storage_class("future", "Retain", bucketName="future", namespaces="finance")
+        stage.storage_class("former", "Retain", bucketName="former", namespaces="finance")
+        stage.root.create_bucket(Bucket="former")
+        stage.bound(stage.claim("finance/former", "former"))
+        stage.root.delete_bucket(Bucket="former")
+        api.delete((CLASSES, None, "former"))
+        stage.server.run("remote", "add", "hook", "--webhook", f"http://127.0.0.1:{free_ports(1)[0]}/", "--for", "opened*")
+        self.addCleanup(stage.server.run, "remote", "remove", "hook")
+        for name in "future", "former", "opened":
+            claim = stage.claim(f"squatter/{name}", "delete", bucketName=name)
+            until("the claim is decided", lambda: stage.phase(claim))
+            self.assertEqual(stage.phase(claim), "Failed", name)
+            self.assertIn(name, stage.event(claim, "BucketNameReserved"))
+            api.delete(claim)
+        stage.bound(stage.claim("squatter/generated", "retain", generateBucketName="opened"))
+
+    def test_emptying_takes_no_new_data(self):
+        claim = stage.claim("team/stuck", "delete", bucketName="stuck")
+        bucket, _ = stage.bound(claim)
+        stage.root.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"})
+        stage.root.put_object(Bucket=bucket, Key="held", Body=b"x", ObjectLockLegalHoldStatus="ON")
+        api.delete(claim)
+        stage.event(claim, "ObjectLock")
+        stage.storage_class("stuck", "Retain", bucketName=bucket, namespaces="team")
+        heir = stage.claim("team/heir", "stuck")
+        self.assertEqual(until("the claim is decided", lambda: stage.phase(heir)), "Pending")
+        api.patch(claim, {"metadata": {"finalizers": None}})
+        stage.bound(heir)
+        self.assertEqual(error_of(stage.root.get_bucket_lifecycle_configuration, Bucket=bucket), "NoSuchLifecycleConfiguration")
+
+    def test_a_deeply_nested_claim_stops_no_other(self):
+        deep = stage.claim("deep/nested", "retain", bucketName="nested", extra=json.loads("[" * 150 + "]" * 150))
+        self.addCleanup(api.patch, deep, {"spec": {"extra": None}})
+        stage.bound(stage.claim("team/beside", "retain", bucketName="beside"))
+        stage.bound(deep)
 
     def test_edits_are_noticed_across_a_new_token_and_an_expired_watch(self):
         claim = stage.claim("team/edited", "late", bucketName="edited")

@@ -134,7 +134,8 @@ def two_namespaces(release, options):
         other.sh("kubectl delete obc locked --wait=false")
         has_event(other, "locked", "ObjectLock")
         until("only the held version is left", lambda: len(root.list_object_versions(Bucket="locked")["Versions"]) == 1, TIMEOUT)
-        as_administrator(release, pages.adapt(pages.code("patch objectbucket", PAGE), {"NAMESPACE": other.name, "CLAIM": "locked"}))
+        record = other.get("obc locked")["spec"]["objectBucketName"]
+        as_administrator(release, pages.adapt(pages.code("patch objectbucket", PAGE), {"NAME": record}))
         other.sh(f"kubectl wait --for=delete obc/locked secret/locked configmap/locked --timeout={TIMEOUT}s")
     # Both namespaces are gone, with the claims that they still had.
     assert root.get_object(Bucket="locked", Key="held", VersionId=held)["Body"].read() == b"held"
