@@ -82,7 +82,7 @@ pub enum LdapError {
          schema lacks one"
     )]
     Undefined { setting: &'static str, dn: Dn },
-    #[error("more than one entry matches")]
+    #[error("more than one entry has the person's name or ID")]
     Ambiguous,
     #[error(
         "{0} was not found, but neither was any other entry in its container, so the service account may have lost \

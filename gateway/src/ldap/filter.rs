@@ -47,6 +47,11 @@ impl GroupFilter {
         ((text.contains("%d") || text.contains("%s")) && is_valid(&filter.of("x", "cn=x"))).then_some(filter)
     }
 
+    /// Whether groups list their members by name.
+    pub fn uses_name(&self) -> bool {
+        self.0.contains("%s")
+    }
+
     pub fn of(&self, name: &str, dn: &str) -> String {
         fill(&self.0, &ldap_escape(name), &ldap_escape(dn))
     }

@@ -47,7 +47,19 @@ impl<'a> Lookup<'a> {
 
     /// The person who signs in with this name.
     pub async fn named(&self, name: &str) -> Result<Option<Person>, LdapError> {
-        self.only_person(self.config.user_filter.named(name)).await
+        let person = self.only_person(self.config.user_filter.named(name)).await?;
+        if let Some(person) = person.as_ref().filter(|person| person.name != name) {
+            self.confirm_own_name(person).await?;
+        }
+        Ok(person)
+    }
+
+    /// Succeeds unless another person has this one's name, on which policies and POSIX groups rely.
+    async fn confirm_own_name(&self, person: &Person) -> Result<(), LdapError> {
+        match self.only_person(self.config.user_filter.named(&person.name)).await? {
+            Some(other) if other.id != person.id => Err(LdapError::Ambiguous),
+            _ => Ok(()),
+        }
     }
 
     /// The person with this ID, if the user filter matches them.
@@ -66,6 +78,9 @@ impl<'a> Lookup<'a> {
     }
 
     pub async fn groups(&self, person: &Person) -> Result<BTreeSet<Dn>, LdapError> {
+        if self.config.group_filter.uses_name() {
+            self.confirm_own_name(person).await?;
+        }
         let (filter, mut groups) = (self.config.group_filter.of(&person.name, &person.spelled_dn), BTreeSet::new());
         for base in &self.config.group_bases {
             let search = search(base, SearchScope::Subtree, &filter, vec![NO_ATTRIBUTE.to_owned()], GROUPS_MAX);

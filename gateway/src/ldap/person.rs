@@ -9,6 +9,8 @@ const GUID: &str = "objectguid";
 const IDS: [&str; 3] = [GUID, "nsuniqueid", "entryuuid"];
 const ACCOUNT_CONTROL: &str = "useraccountcontrol";
 const ACCOUNT_DISABLED: i64 = 2;
+/// With a GUID, it marks an account of Active Directory, which always has [`ACCOUNT_CONTROL`].
+const ACCOUNT_NAME: &str = "samaccountname";
 /// In steps of 100 nanoseconds since 1601; 0 means never.
 const ACCOUNT_EXPIRES: &str = "accountexpires";
 const FROM_1601_TO_1970_MS: u64 = 11_644_473_600_000;
@@ -32,7 +34,7 @@ pub struct Person {
 impl Person {
     /// The attributes to request, where `name` has the user's name.
     pub fn attributes(name: &str) -> Vec<String> {
-        let others = [name, ACCOUNT_CONTROL, ACCOUNT_EXPIRES, ACCOUNT_LOCK, LOCKED_TIME];
+        let others = [name, ACCOUNT_NAME, ACCOUNT_CONTROL, ACCOUNT_EXPIRES, ACCOUNT_LOCK, LOCKED_TIME];
         IDS.iter().chain(&others).map(|attribute| (*attribute).to_owned()).collect()
     }
 
@@ -40,11 +42,23 @@ impl Person {
         let unreadable = |attribute: &str| LdapError::Unreadable { dn: entry.dn.clone(), attribute: attribute.into() };
         let has = |attribute: &str, test: &dyn Fn(&str) -> bool| entry.texts(attribute).any(test);
         let has_passed = |steps: u64| steps != 0 && steps / 10_000 <= now_ms + FROM_1601_TO_1970_MS;
+        // Active Directory omits an attribute that may not be read, and a disabled account would pass for an active one.
+        let shows = |attribute: &str| entry.attributes.get(attribute).is_some_and(|values| !values.is_empty());
+        if shows(GUID) && shows(ACCOUNT_NAME) && !shows(ACCOUNT_CONTROL) {
+            return Err(unreadable("userAccountControl"));
+        }
+        let dn: Dn = entry.dn.parse()?;
+        // Of several names, the one in the DN counts, so that an alias changes neither the user nor its groups.
+        let is_in_dn = |text: &str| {
+            let own = format!("{name}={text}").parse::<Dn>();
+            own.is_ok_and(|own| dn.as_str().split(',').next() == Some(own.as_str()))
+        };
+        let own_name = entry.texts(name).min_by_key(|text| (!is_in_dn(text), *text));
         Ok(Self {
-            dn: entry.dn.parse()?,
+            dn,
             spelled_dn: entry.dn.clone(),
             id: id_of(entry).ok_or_else(|| unreadable("entryUUID or objectGUID"))?,
-            name: entry.texts(name).min().ok_or_else(|| unreadable(name))?.to_owned(),
+            name: own_name.ok_or_else(|| unreadable(name))?.to_owned(),
             is_disabled: has(ACCOUNT_CONTROL, &|text| text.parse::<i64>().is_ok_and(|it| it & ACCOUNT_DISABLED != 0))
                 || has(ACCOUNT_EXPIRES, &|text| text.parse().is_ok_and(has_passed))
                 || has(ACCOUNT_LOCK, &|text| text.eq_ignore_ascii_case("true"))

@@ -147,3 +147,15 @@ async fn of_several_gateways_one_runs_each_round() {
         tokio::time::sleep(Duration::from_secs(300)).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_account_of_active_directory_that_may_be_disabled_is_not_confirmed() {
+    let (world, ann) = (World::new(&["ann"]), person_dn("ann"));
+    for (attribute, value) in [("objectguid", "guid"), ("samaccountname", "ann"), ("useraccountcontrol", "512")] {
+        world.directory.set(&ann, attribute, &[value]);
+    }
+    assert_eq!(world.service.check("ann").await.unwrap().refusal, None);
+    world.directory.set(&ann, "useraccountcontrol", &[]);
+    let error = world.service.check("ann").await.unwrap_err().to_string();
+    assert!(error.contains("cannot read the attribute userAccountControl"), "{error}");
+}

@@ -173,3 +173,21 @@ async fn an_operator_enrolls_and_checks_a_person_without_a_password() {
     world.change(vec![IdentityChange::Policy(inline.to_owned(), Some(text)), user("bob", true, &[inline])]);
     assert_eq!(world.service.check("bob").await.unwrap().policies, ["inline policy own of user bob"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_second_name_does_not_let_a_person_pass_for_somebody_else() {
+    let (world, other) = (World::new(&["ann", "bob"]), "cn=other,ou=people,dc=org");
+    world.hire(other, "zed");
+    world.directory.set(other, "uid", &["ann", "zed"]);
+    world.directory.set(&person_dn("bob"), "uid", &["ann", "bob"]);
+    world.directory.set(&format!("cn=writers,{GROUPS}"), "member", &[other]);
+    assert_eq!(world.session("zed").await.err(), Some(SignInError::Denied));
+    let bob = world.session("bob").await.unwrap();
+    assert_eq!(world.caller(&bob).await.unwrap().owner().as_deref(), Some("bob"));
+
+    // A round finds people by their ID, and POSIX groups list them by name.
+    let config = LdapConfig { group_filter: GroupFilter::parse("(memberUid=%s)").unwrap(), ..config() };
+    let lookup = Lookup::open(&world.directory, &config, 0).await.unwrap();
+    let person = lookup.at(&dn(other)).await.unwrap().unwrap();
+    assert_eq!(lookup.groups(&person).await, Err(LdapError::Ambiguous));
+}
