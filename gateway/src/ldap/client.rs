@@ -24,7 +24,12 @@ use super::directory::{Entry, LdapConnection, LdapDirectory, LdapError, Search, 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a server that has failed is tried last, so that sign-ins do not each wait for its timeout.
-const DEMOTION: Duration = Duration::from_secs(30);
+const DEMOTION_MIN: Duration = Duration::from_secs(30);
+/// The same in rounds. A server that accepts a bind but fails to search would otherwise get every round.
+const DEMOTION_ROUNDS: u32 = 3;
+/// The pause before a rejected password of the service account is sent again. It doubles with each rejection.
+const PAUSE_MIN: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// The extended request StartTLS with message ID 1 (RFC 4511, 4.14.1).
 const START_TLS: &[u8] = b"\x30\x1d\x02\x01\x01\x77\x18\x80\x161.3.6.1.4.1.1466.20037";
 const START_TLS_RESPONSE_MAX: usize = 4096;
@@ -35,6 +40,7 @@ const TIME_LIMIT_EXCEEDED: u32 = 3;
 const SIZE_LIMIT_EXCEEDED: u32 = 4;
 const ADMIN_LIMIT_EXCEEDED: u32 = 11;
 const NO_SUCH_OBJECT: u32 = 32;
+const INVALID_CREDENTIALS: u32 = 49;
 const BUSY: u32 = 51;
 const UNAVAILABLE: u32 = 52;
 
@@ -48,6 +54,16 @@ pub struct LdapClient {
     tls: Option<Arc<dyn TlsClient>>,
     /// When each server last failed, by address.
     failed: Arc<Mutex<HashMap<String, Instant>>>,
+    demotion: Duration,
+    /// The servers that have rejected the service account's password, by address.
+    rejected: Arc<Mutex<HashMap<String, Rejection>>>,
+}
+
+/// Anybody can start a sign-in, so sending a rejected password each time would soon lock the service account.
+struct Rejection {
+    result: String,
+    tried: Instant,
+    pause: Duration,
 }
 
 struct ServerConnection {
@@ -59,11 +75,19 @@ struct ServerConnection {
 
 impl LdapClient {
     pub fn new(config: &LdapConfig, net: Arc<dyn Net>, tls: Option<Arc<dyn TlsClient>>) -> Self {
-        Self { servers: config.servers.clone(), account: config.account.clone(), net, tls, failed: Arc::default() }
+        Self {
+            servers: config.servers.clone(),
+            account: config.account.clone(),
+            net,
+            tls,
+            failed: Arc::default(),
+            demotion: DEMOTION_MIN.max(config.sync_interval * DEMOTION_ROUNDS),
+            rejected: Arc::default(),
+        }
     }
 
     fn has_failed(&self, server: &LdapServer) -> bool {
-        self.failed.lock().get(&server.address).is_some_and(|at| at.elapsed() < DEMOTION)
+        self.failed.lock().get(&server.address).is_some_and(|at| at.elapsed() < self.demotion)
     }
 
     /// Records a failure, and describes it.
@@ -73,12 +97,34 @@ impl LdapClient {
     }
 
     async fn open_as_service(&self, server: &LdapServer) -> io::Result<ServerConnection> {
+        self.check_pause(server)?;
         let connection = self.open(server).await?;
         let Some(account) = &self.account else { return Ok(connection) };
-        match connection.bind(&account.name, account.password.expose(), CONNECT_TIMEOUT).await? {
-            result if result.rc == SUCCESS => Ok(connection),
-            result => Err(io::Error::other(format!("it rejected ldap-bind-dn or its password: {result}"))),
+        let result = connection.bind(&account.name, account.password.expose(), CONNECT_TIMEOUT).await?;
+        if result.rc == SUCCESS {
+            self.rejected.lock().remove(&server.address);
+            return Ok(connection);
         }
+        if result.rc == INVALID_CREDENTIALS {
+            let first = Rejection { result: result.to_string(), tried: Instant::now(), pause: PAUSE_MIN };
+            self.rejected.lock().entry(server.address.clone()).or_insert(first);
+        }
+        Err(io::Error::other(format!("it rejected ldap-bind-dn or its password: {result}")))
+    }
+
+    /// After a rejection, lets one caller through at the end of each pause.
+    fn check_pause(&self, server: &LdapServer) -> io::Result<()> {
+        let mut rejected = self.rejected.lock();
+        let Some(Rejection { result, tried, pause }) = rejected.get_mut(&server.address) else { return Ok(()) };
+        if tried.elapsed() < *pause {
+            return Err(io::Error::other(format!(
+                "it rejected ldap-bind-dn or its password: {result}; to avoid locking the account, this gateway waits {} s \
+                 between attempts, or until it is restarted",
+                pause.as_secs()
+            )));
+        }
+        (*tried, *pause) = (Instant::now(), PAUSE_MAX.min(*pause * 2));
+        Ok(())
     }
 
     async fn open(&self, server: &LdapServer) -> io::Result<ServerConnection> {

@@ -18,15 +18,16 @@ fn result(id: u8, tag: u8, code: u8) -> Vec<u8> {
     message(id, tag, &[0x0a, 1, code, 4, 0, 4, 0])
 }
 
-/// A server that answers each request of one connection with the next response, and then closes the connection.
+/// A server that answers each request of a connection with the next response, and then closes the connection.
 async fn server(security: LdapSecurity, responses: Vec<Vec<u8>>) -> (LdapServer, AbortOnDropHandle<()>) {
     let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let task = tokio::spawn(async move {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        for response in responses {
-            assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
-            stream.write_all(&response).await.unwrap();
+        while let Ok((mut stream, _)) = listener.accept().await {
+            for response in &responses {
+                assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
+                stream.write_all(response).await.unwrap();
+            }
         }
     });
     (LdapServer { address, security }, AbortOnDropHandle::new(task))
@@ -66,4 +67,34 @@ async fn servers_are_tried_in_order_and_a_refused_starttls_is_no_reason_for_plai
     let (closing, _first) = server(LdapSecurity::Plain, Vec::new()).await;
     let (working, _second) = server(LdapSecurity::Plain, vec![result(1, 0x61, 0)]).await;
     assert!(connect(vec![closing, working]).await.is_ok());
+}
+
+async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
+#[tokio::test]
+async fn a_rejected_password_of_the_service_account_is_sent_again_only_after_a_growing_pause() {
+    let (rejecting, _task) = server(LdapSecurity::Plain, vec![result(1, 0x61, 49)]).await;
+    let client = LdapClient::new(&LdapConfig { servers: vec![rejecting], ..config() }, Arc::new(TcpNet), None);
+    for (seconds, is_sent) in [(0, true), (0, false), (61, true), (61, false), (61, true)] {
+        skip(Duration::from_secs(seconds)).await;
+        let error = client.connect().await.err().unwrap().to_string();
+        assert!(error.contains("rejected ldap-bind-dn") && error.contains("between attempts") != is_sent, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_binds_but_cannot_search_does_not_get_the_next_round() {
+    let (busy, _first) = server(LdapSecurity::Plain, vec![result(1, 0x61, 0), result(2, 0x65, 51)]).await;
+    let (working, _second) = server(LdapSecurity::Plain, vec![result(1, 0x61, 0), result(2, 0x65, 0)]).await;
+    let client = LdapClient::new(&LdapConfig { servers: vec![busy, working], ..config() }, Arc::new(TcpNet), None);
+    for works in [false, true] {
+        let (base, scope, filter) = (dn(PEOPLE), SearchScope::Subtree, "(uid=a)".to_owned());
+        let search = Search { base, scope, filter, attributes: Vec::new(), limit: 2 };
+        assert_eq!(client.connect().await.unwrap().search(search).await.is_ok(), works);
+        skip(config().sync_interval).await;
+    }
 }
