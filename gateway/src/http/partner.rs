@@ -76,8 +76,10 @@ impl PartnerCaller for SignedCaller<'_> {
 
 fn permanent_key(who: &CallerIdentity) -> Option<&str> {
     match who {
-        CallerIdentity::Root { access_key } | CallerIdentity::User { access_key, .. } => Some(access_key),
-        CallerIdentity::Anonymous | CallerIdentity::Session { .. } => None,
+        CallerIdentity::Root { access_key } | CallerIdentity::User { access_key, session: None, .. } => {
+            Some(access_key)
+        }
+        CallerIdentity::Anonymous | CallerIdentity::User { .. } | CallerIdentity::Session { .. } => None,
     }
 }
 
@@ -89,15 +91,16 @@ mod tests {
     #[test]
     fn a_session_cannot_pass_for_the_key_that_an_operator_has_named() {
         let (policies, limits) = (Policies::default(), Policies::default());
-        let user = CallerIdentity::User {
-            session: None,
+        let user = |session| CallerIdentity::User {
+            session,
             name: "east".into(),
             id: "east".into(),
             access_key: "AKEAST".into(),
             policies: policies.clone(),
             limits: limits.clone(),
         };
-        assert_eq!(permanent_key(&user), Some("AKEAST"));
+        assert_eq!(permanent_key(&user(None)), Some("AKEAST"));
+        assert_eq!(permanent_key(&user(Some(Default::default()))), None);
         assert_eq!(permanent_key(&CallerIdentity::Root { access_key: "root".into() }), Some("root"));
         assert_eq!(permanent_key(&CallerIdentity::Anonymous), None);
         let (role, id, session, access_key) = ("r".into(), "r".into(), "s".into(), "AKEAST".into());
