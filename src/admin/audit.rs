@@ -4,13 +4,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::FutureExt;
+use futures::channel::oneshot;
+use futures::future::Shared;
 use holdfast_gateway::audit::{AuditRecord, AuditSink, INTERRUPTED, result};
 use http::{Method, Response, StatusCode};
 use serde_json::Value;
 
 use super::context::Admin;
 use super::route::{RouteRequest, RouteSpec};
-use crate::http::{HttpBody, error};
+use crate::http::{HttpBody, error, json};
 
 /// Routes that use POST but change nothing.
 const READ_ONLY_POSTS: [&str; 2] = ["/v1/explain", "/v1/provision/dry-run"];
@@ -30,6 +33,27 @@ pub struct AdminCaller {
     pub source: Option<IpAddr>,
     /// A random request id.
     pub id: String,
+}
+
+/// An extension of a response whose status is sent before its work ends. The audit record then waits for the work.
+#[derive(Clone)]
+pub struct LateOutcome(Shared<oneshot::Receiver<Option<String>>>);
+
+impl LateOutcome {
+    /// When the work ends, it sends its error, if it has one.
+    pub fn channel() -> (oneshot::Sender<Option<String>>, Self) {
+        let (sender, receiver) = oneshot::channel();
+        (sender, Self(receiver.shared()))
+    }
+
+    /// The response that the request would have got if it had waited.
+    pub(super) async fn response(self) -> Response<HttpBody> {
+        match self.0.await {
+            Ok(None) => json(StatusCode::OK, &Value::Null),
+            Ok(Some(why)) => error(StatusCode::SERVICE_UNAVAILABLE, &why),
+            Err(oneshot::Canceled) => error(StatusCode::REQUEST_TIMEOUT, INTERRUPTED),
+        }
+    }
 }
 
 /// Whether requests to this route are audited.

@@ -14,6 +14,6 @@ pub mod slow_json;
 #[cfg(test)]
 mod tests;
 
-pub use self::audit::AdminCaller;
+pub use self::audit::{AdminCaller, LateOutcome};
 pub use self::context::{Admin, MAX_ATTEMPTS, RemoteAccess};
 pub use self::error::{AdminError, InvalidInput};

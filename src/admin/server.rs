@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use holdfast_gateway::call::ClientOrigin;
 use http::{HeaderMap, Method, Request, Response, StatusCode, header};
 
-use super::audit::{self, AdminCaller};
+use super::audit::{self, AdminCaller, LateOutcome};
 use super::context::Admin;
 use super::route::{Route, RouteRequest};
 use crate::config::{Secret, peers};
@@ -63,8 +63,16 @@ impl Api {
         }
         async move {
             let mut pending = audit::PendingRecord { admin, caller, what: command, resource, is_recorded: false };
-            let response = handled.await;
-            pending.finish(&response);
+            let mut response = handled.await;
+            if let Some(outcome) = response.extensions_mut().remove::<LateOutcome>() {
+                // The task ends with the work, which ends at the latest when the response is dropped.
+                tokio::spawn(async move {
+                    let late = outcome.response().await;
+                    pending.finish(&late);
+                });
+            } else {
+                pending.finish(&response);
+            }
             response
         }
         .boxed()

@@ -1,5 +1,6 @@
 """Sign-in and revocation with OpenLDAP. Each test has a directory and a cluster of its own."""
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 
 import minio.credentials
@@ -62,7 +63,8 @@ class Ldap(DirectoryTest):
 
     def test_a_failing_directory_changes_nothing(self):
         slapd = self.slapd()
-        holdfast = self.with_directory(slapd)
+        audit = slapd.folder / "audit.log"
+        holdfast = self.with_directory(slapd, HOLDFAST_AUDIT_LOG=str(audit))
         ann = SignIn(holdfast, "ann").credentials, self.key(holdfast, "ann")
         holdfast.cli("ldap", "sync")
         users, searches = holdfast.cli("user", "list"), slapd.log.read_text().count(" SRCH ")
@@ -90,6 +92,8 @@ class Ldap(DirectoryTest):
         slapd.restart(size_limit="unlimited")
         holdfast.cli("ldap", "sync")
         self.assertEqual(access(holdfast, SignIn(holdfast, "ann").credentials), "read write")
+        syncs = lambda: [json.loads(line)["result"] for line in audit.read_text().splitlines() if '"ldap sync"' in line]
+        stores.until(lambda: self.assertEqual(syncs(), ["done", "failed", "failed", "done"]))
 
     def test_tls_is_verified(self):
         slapd = self.slapd(tls=True)

@@ -6,7 +6,7 @@ use http::{Method, Response};
 
 use super::model::{self, CheckView, DirectoryResult, LdapStatus, LdapSyncRequest, SyncView};
 use crate::admin::route::{Route, RouteRequest, RouteSpec};
-use crate::admin::{Admin, AdminError, slow_json};
+use crate::admin::{Admin, AdminError, LateOutcome, slow_json};
 use crate::http::HttpBody;
 
 pub fn routes() -> Vec<Route> {
@@ -35,5 +35,12 @@ async fn check(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<Http
 
 async fn sync(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<HttpBody>, AdminError> {
     let (ldap, LdapSyncRequest { force }) = (super::service(&admin)?, request.body()?);
-    Ok(slow_json::respond(async move { DirectoryResult::<SyncView>::of(ldap.synchronize(force).await) }))
+    let (ended, outcome) = LateOutcome::channel();
+    let mut response = slow_json::respond(async move {
+        let round = ldap.synchronize(force).await;
+        let _ = ended.send(round.as_ref().map_or_else(|error| Some(error.to_string()), |report| report.problem()));
+        DirectoryResult::<SyncView>::of(round)
+    });
+    response.extensions_mut().insert(outcome);
+    Ok(response)
 }
