@@ -3,7 +3,7 @@
 //! Kubernetes stores objects that are nested 10,000 levels deep, and `serde_json` refuses more than 128. One such claim
 //! must not make the list of all claims unreadable.
 
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 use super::kubernetes::KubernetesError;
 
@@ -11,7 +11,7 @@ use super::kubernetes::KubernetesError;
 const DEPTH_MAX: usize = 32;
 
 /// Arrays and objects below [`DEPTH_MAX`] are read as empty.
-pub fn parse(text: &[u8]) -> Result<Value, KubernetesError> {
+pub fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, KubernetesError> {
     let mut kept = Vec::with_capacity(text.len());
     let (mut depth, mut is_in_string, mut is_escaped) = (0_usize, false, false);
     for &byte in text {
@@ -33,7 +33,7 @@ pub fn parse(text: &[u8]) -> Result<Value, KubernetesError> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -42,9 +42,9 @@ mod tests {
         let brackets = format!("\\\"{}\\", "[".repeat(100));
         let deep = format!("{}{}{}", "[{\"]\":".repeat(5000), json!(brackets), "}]".repeat(5000));
         let text = format!(r#"{{"before": {}, "deep": {deep}, "after": [1]}}"#, json!(brackets));
-        let parsed = parse(text.as_bytes()).unwrap();
+        let parsed: Value = parse(text.as_bytes()).unwrap();
         assert_eq!((&parsed["before"], &parsed["after"]), (&json!(brackets), &json!([1])));
         assert!(parsed["deep"][0]["]"].is_array());
-        assert!(parse(&text.as_bytes()[..text.len() / 2]).is_err());
+        assert!(parse::<Value>(&text.as_bytes()[..text.len() / 2]).is_err());
     }
 }

@@ -11,6 +11,7 @@ use holdfast_wire::seam::{Net, Seams};
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -137,6 +138,16 @@ impl Kubernetes {
 
     /// Sends a request and parses its response. The body of a `PATCH` is a JSON merge patch (RFC 7386).
     pub async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, KubernetesError> {
+        self.call_as(method, path, body).await
+    }
+
+    /// Like [`call`](Self::call), for a response of any type.
+    pub async fn call_as<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T, KubernetesError> {
         let exchange = async { read(self.send(method, path, body).await?, OBJECT_MAX * PAGE_SIZE).await };
         let bytes = timeout(TIMEOUT, exchange).await.map_err(KubernetesError::unanswered)??;
         json::parse(&bytes)

@@ -8,6 +8,7 @@ use std::time::Duration;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -104,6 +105,23 @@ impl Watched for Class {
     }
 }
 
+/// A page of a list.
+#[derive(Deserialize)]
+#[serde(bound = "T: Watched")]
+struct Page<T> {
+    items: Vec<Item<T>>,
+    metadata: Value,
+}
+
+/// An item, which is reduced before the next one is read. As a `Value`, a claim can take a hundred times its size.
+struct Item<T>(Option<(String, T)>);
+
+impl<'de, T: Watched> Deserialize<'de> for Item<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Value::deserialize(deserializer).map(|object| Self(T::keyed(&object)))
+    }
+}
+
 /// The worker that keeps the backlog's copies of one kind current. Each round is one watch.
 pub struct Watcher<T> {
     claims: Arc<Claims>,
@@ -135,10 +153,10 @@ impl<T: Watched> Watcher<T> {
         let (mut found, mut next) = (BTreeMap::new(), String::new());
         let version = loop {
             let path = format!("{}limit={PAGE_SIZE}&continue={}", self.path(), encode(&next));
-            let page = self.claims.kubernetes.call(Method::GET, &path, None).await?;
-            found.extend(page["items"].as_array().ok_or(KubernetesError::Malformed)?.iter().filter_map(T::keyed));
-            match page["metadata"]["continue"].as_str() {
-                None | Some("") => break version_of(&page)?,
+            let page: Page<T> = self.claims.kubernetes.call_as(Method::GET, &path, None).await?;
+            found.extend(page.items.into_iter().filter_map(|item| item.0));
+            match page.metadata["continue"].as_str() {
+                None | Some("") => break version_of(&page.metadata)?,
                 Some(token) => next = token.to_owned(),
             }
         };
@@ -178,7 +196,7 @@ impl<T: Watched> Watcher<T> {
     }
 
     fn apply(&mut self, line: &[u8]) -> Result<(), KubernetesError> {
-        let event = json::parse(line)?;
+        let event: Value = json::parse(line)?;
         let object = &event["object"];
         match (event["type"].as_str(), T::keyed(object)) {
             (Some("ERROR"), _) => {
@@ -189,7 +207,7 @@ impl<T: Watched> Watcher<T> {
             (Some("DELETED"), Some((key, _))) => self.update(|backlog, now| T::remove(&key, backlog, now)),
             _ => {}
         }
-        self.version = Some(version_of(object)?);
+        self.version = Some(version_of(&object["metadata"])?);
         Ok(())
     }
 }
@@ -223,6 +241,6 @@ impl<T: Watched> Worker for Watcher<T> {
     }
 }
 
-fn version_of(object: &Value) -> Result<String, KubernetesError> {
-    object["metadata"]["resourceVersion"].as_str().map(str::to_owned).ok_or(KubernetesError::Malformed)
+fn version_of(metadata: &Value) -> Result<String, KubernetesError> {
+    metadata["resourceVersion"].as_str().map(str::to_owned).ok_or(KubernetesError::Malformed)
 }
