@@ -179,7 +179,10 @@ async fn change_bucket(admin: &Admin, step: BucketStep, record: &Record) -> Resu
         BucketStep::Delete => return bucket::delete(admin, name).await,
         BucketStep::EnableVersioning => BucketChange::Versioning(Versioning::Enabled),
         BucketStep::SetQuota(quota) => BucketChange::Quota(Some(quota).filter(|quota| !quota.is_none())),
-        BucketStep::StartEmptying => BucketChange::Lifecycle(emptying_rules()?),
+        // The name may have passed to another bucket since it was read.
+        BucketStep::StartEmptying => {
+            BucketChange::LifecycleOfOwner { owner: access::owner(&record.claim), lifecycle: emptying_rules()? }
+        }
         BucketStep::StopEmptying => BucketChange::Lifecycle(None),
     };
     admin.change_bucket(name, change).await.map(drop)

@@ -291,6 +291,8 @@ class Running(Case):
         until("the quota is set", lambda: stage.admin("GET", f"buckets/{bucket}/usage")[0]["quota_objects"] == 3)
 
         stage.admin("DELETE", f"keys/{key[0]}")
+        old = stage.client(key)
+        until("the key is revoked", lambda: error_of(old.list_objects_v2, Bucket=bucket) == "InvalidAccessKeyId")
         api.patch(claim, {"metadata": {"annotations": {"rotated": "1"}}})
         stage.event(claim, "AccessKeyRemoved")
         api.delete(("secrets", *claim[1:]))

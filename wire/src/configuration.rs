@@ -122,4 +122,7 @@ pub enum BucketChange {
         acl_before: Option<String>,
         acl: Option<String>,
     },
+    /// Like [`Lifecycle`](Self::Lifecycle), but rejected if the name now belongs to a bucket of another owner. Requires
+    /// format 4.
+    LifecycleOfOwner { owner: String, lifecycle: Option<Lifecycle> },
 }

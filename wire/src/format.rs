@@ -24,7 +24,7 @@ pub const HISTORY_FORMAT: u8 = 4;
 pub const LOCKED_MOVE_FORMAT: u8 = 4;
 /// A log entry carries an [`ObjectPin`](crate::request::ObjectPin).
 pub const PIN_FORMAT: u8 = 4;
-/// A bucket gets another owner.
+/// A bucket gets another owner, or a change depends on its owner.
 pub const OWNER_FORMAT: u8 = 4;
 /// The blobs of a data directory are on another disk. An older release would take them for lost.
 pub const SEPARATE_BLOBS_FORMAT: u8 = 4;

@@ -10,7 +10,7 @@ use crate::object::Summary;
 pub struct Lifecycle {
     /// In the order given.
     pub rules: Vec<Rule>,
-    /// The length of a day in milliseconds. Only tests shorten it.
+    /// The length of a day in milliseconds. It is shorter in tests, and in the rule that empties a claim's bucket.
     pub day_ms: u64,
     /// Whether the minimum object size for transitions varies by storage class. It is only echoed to clients, because
     /// transitions are not supported.

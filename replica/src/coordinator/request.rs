@@ -82,7 +82,7 @@ pub async fn handle(coordinator: &Coordinator, request: RootRequest, deadline: I
             {
                 return Ok(refused);
             }
-            if matches!(change, BucketChange::Owner { .. })
+            if matches!(change, BucketChange::Owner { .. } | BucketChange::LifecycleOfOwner { .. })
                 && let Some(refused) = refuse_before_upgrade(coordinator, OWNER_FORMAT)?
             {
                 return Ok(refused);

@@ -122,7 +122,7 @@ fn of_bucket_change(change: &BucketChange) -> u8 {
             FeedChange::Keep(_) | FeedChange::Listen | FeedChange::EndListening | FeedChange::Notify { .. },
         ) => 3,
         BucketChange::Feed(FeedChange::Extend) => EXTENDED_FEED_FORMAT,
-        BucketChange::Owner { .. } => OWNER_FORMAT,
+        BucketChange::Owner { .. } | BucketChange::LifecycleOfOwner { .. } => OWNER_FORMAT,
     }
 }
 

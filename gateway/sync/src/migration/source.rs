@@ -182,9 +182,11 @@ fn local(bucket: &Bucket, change: &BucketChange) -> Option<BucketChange> {
         }
         BucketChange::Lifecycle(_) => Some(BucketChange::Lifecycle(Some(configuration.lifecycle.clone()?))),
         BucketChange::Quota(_) => Some(BucketChange::Quota(Some(configuration.quota?))),
-        BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Feed(_) | BucketChange::Owner { .. } => {
-            None
-        }
+        BucketChange::Versioning(_)
+        | BucketChange::Lock(_)
+        | BucketChange::Feed(_)
+        | BucketChange::Owner { .. }
+        | BucketChange::LifecycleOfOwner { .. } => None,
     }
 }
 

@@ -219,6 +219,7 @@ fn change_bucket(
         BucketChange::Owner { acl_before, .. } if acl_before.as_deref() != bucket.document(Document::Acl) => {
             return Err(RootRefusal::Changed);
         }
+        BucketChange::LifecycleOfOwner { owner, .. } if owner != bucket.owner => return Err(RootRefusal::Changed),
         change => make(&mut bucket, change).map_err(RootRefusal::BucketState)?,
     }
     if bucket != *before {
@@ -236,6 +237,7 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
     let configuration = &mut bucket.configuration;
     match change {
         BucketChange::Tags(tags) => bucket.tags = tags,
+        BucketChange::LifecycleOfOwner { lifecycle, .. } => return make(bucket, BucketChange::Lifecycle(lifecycle)),
         BucketChange::Owner { owner, acl, .. } => {
             bucket.owner = owner;
             configuration.documents.extend(acl.map(|acl| (Document::Acl, acl)));

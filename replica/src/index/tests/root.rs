@@ -5,6 +5,7 @@ use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, Epoch, NodeId};
 use holdfast_wire::identity::{EntityKind, IdentityChange, IdentityRefusal, User};
+use holdfast_wire::lifecycle::{Lifecycle, Rule};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote::{Remote, RemoteRefusal};
@@ -356,6 +357,21 @@ fn versions_come_and_pause_but_locks_keep_them() {
     let text = Some("{}".to_owned());
     assert_eq!(change(BucketChange::Document(Document::Policy, text)), Ok((on, 7)));
     assert_eq!(change(BucketChange::Document(Document::Policy, None)), Ok((on, 8)));
+}
+
+#[test]
+fn lifecycle_rules_for_one_owner_do_not_reach_the_bucket_of_another() {
+    let mut root = Cluster::new(1, &[1]);
+    root.create("one", "successor");
+    root.apply(RootCommand::ActivateBucket { bucket: BucketId(1) });
+    let lifecycle = Some(Lifecycle { rules: vec![Rule::default()], day_ms: 1000, size_varies: false });
+    let mut set = |owner: &str| {
+        let change = BucketChange::LifecycleOfOwner { owner: owner.to_owned(), lifecycle: lifecycle.clone() };
+        root.apply(RootCommand::ChangeBucket { name: "one".parse().unwrap(), change })
+    };
+    assert_eq!(set("predecessor"), CommandOutcome::RootRefused(RootRefusal::Changed));
+    let bucket = bucket_in(set("successor"));
+    assert_eq!((bucket.configuration.lifecycle, bucket.revision), (lifecycle, 3));
 }
 
 #[test]
