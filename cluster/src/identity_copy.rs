@@ -97,7 +97,7 @@ mod tests {
         let ask = |request: RootRequest| {
             let RootRequest::Identities { copy: TrailingField(Some(stamp)), .. } = request else { unreachable!() };
             requests.set(requests.get() + 1);
-            let update = current.update_from(Some(assumed).filter(|_| stamp.version > 0));
+            let update = current.update_from((stamp.version > 0).then_some(assumed));
             std::future::ready(Ok::<_, ()>(Response::IdentityUpdate(Box::new(update), None)))
         };
         assert_eq!(copy.read(0, ask).await.unwrap().unwrap().identities.as_ref(), Some(current));

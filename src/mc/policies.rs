@@ -174,7 +174,7 @@ impl Holder {
             let refused = |why| AdminError::invalid(format!("policy {name:?} cannot apply to directory users: {why}"));
             document::check_for_directory(now, name).map_err(refused)?;
         }
-        for name in policies.iter().filter(|name| !now.policies.contains_key(*name)) {
+        for name in policies.iter().filter(|name| !now.policies.contains_key(name)) {
             let predefined = document::predefined(name).ok_or_else(|| missing(name))?;
             changes.extend(store(
                 now,

@@ -89,7 +89,7 @@ async fn in_cluster(cluster: &Cluster, users: usize, rounds: usize) -> Measured<
             let work = async {
                 for number in 0..REQUESTS {
                     if is_changing && number % REQUESTS_PER_CHANGE == 0 {
-                        let body = json!({ "enabled": number / REQUESTS_PER_CHANGE % 2 == 0 }).to_string();
+                        let body = json!({ "enabled": (number / REQUESTS_PER_CHANGE).is_multiple_of(2) }).to_string();
                         cluster.request(0, Method::PUT, "/v1/users/changing", body).await?;
                     }
                     // In the large cluster, no key is used twice between two changes.

@@ -142,7 +142,7 @@ proptest! {
             let (whole, after) = plan(&west, &east, &scope);
             let skips_keys = !west.link.as_ref().unwrap().skipped_keys.is_empty() || !whole.adoption.skipped_keys.is_empty();
             let partial = west.plan_changes(&east.preview(ClusterId(2), &scope, 0), base, changes);
-            assert_eq!(partial.as_ref(), Some(&whole.adoption).filter(|_| !skips_keys));
+            assert_eq!(partial.as_ref(), (!skips_keys).then_some(&whole.adoption));
             west.link.as_mut().unwrap().skipped_keys = whole.adoption.skipped_keys;
             west.identities = after;
         }
