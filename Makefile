@@ -26,7 +26,7 @@
 # make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/reliability.md
 #                        ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the
 #                        next one resumes if the simulator is unchanged
-# make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 18 targets
+# make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each of 19 targets
 # make fuzz-corpus       fuzz, then save a minimal corpus for each target in fuzz/corpus/TARGET.tar.gz
 # make parsers           print the CPU time and peak memory of every parser at two sizes of input (docs/limits.md)
 # make flood             measure the latency of GETs while each listener is flooded, under a memory cap (docs/limits.md)

@@ -4,6 +4,7 @@
 """
 
 import json
+import re
 import sys
 import unittest
 from pathlib import Path
@@ -236,7 +237,9 @@ class Running(Case):
         self.assertIn("Retain", stage.event(claim, "ObjectLock"))
         versions = lambda: {version["VersionId"] for version in stage.root.list_object_versions(Bucket=bucket)["Versions"]}
         until("the unlocked object expires", lambda: len(versions()) < 3)
-        self.assertIn('holdfast_claims{state="deleting"} 1', stage.page("/metrics"))
+        metrics, manual = stage.page("/metrics"), (Path(__file__).resolve().parents[2] / "docs/metrics.md").read_text()
+        self.assertIn('holdfast_claims{state="deleting"} 1', metrics)
+        self.assertCountEqual(re.findall(r"# TYPE (holdfast_claims\w*)", metrics), re.findall(r"\| `(holdfast_claims\w*)`", manual))
         api.patch((RECORDS, None, "obc-team-locked"), {"spec": {"reclaimPolicy": "Retain"}})
         stage.gone(claim)
         self.assertEqual(versions(), locked)

@@ -25,15 +25,17 @@ fn command(cluster: &mut Cluster, args: &[&str]) -> Command {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_exposes_its_activity() {
-    // Only a gateway with a KMS has its metrics. This one never responds, which must not disturb anything else.
-    let kms = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", kms.local_addr().unwrap());
+    // Only a gateway with a KMS and a directory has their metrics. These never respond, which must not disturb anything
+    // else.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let [url, ldap_url] = ["http", "ldap"].map(|scheme| format!("{scheme}://{}", silent.local_addr().unwrap()));
+    let ldap_env = [("HOLDFAST_LDAP_URL", &ldap_url[..]), ("HOLDFAST_LDAP_USER_BASE", "dc=example,dc=org")];
     let kms_env = [("HOLDFAST_KMS_URL", &url[..]), ("HOLDFAST_KMS_ROLE_ID", "role"), ("HOLDFAST_KMS_SECRET_ID", "id")];
-    let env = kms_env.iter().chain(&[("HOLDFAST_ACCESS_LOG", "all")]);
+    let env = kms_env.iter().chain(&ldap_env).chain(&[("HOLDFAST_ACCESS_LOG", "all")]);
     let env = env.map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     let options = Options { nodes: 1, shards: 1, env, ..Options::default() };
     on_cluster(options, async |cluster| -> Test {
-        // Metrics: exactly the documented ones.
+        // Metrics: exactly the documented ones. `tests/claims/test.py` checks those of the provisioner.
         let ops = format!("127.0.0.1:{}", cluster.node(0).ports.ops);
         let (_, page) = plain::get(&ops, "/metrics", None).await?;
         let exported: BTreeSet<_> =
@@ -41,6 +43,7 @@ async fn a_node_exposes_its_activity() {
         let documented: BTreeSet<_> = include_str!("../../../docs/metrics.md")
             .lines()
             .filter_map(|line| line.strip_prefix("| `")?.split('`').next())
+            .filter(|name| !name.starts_with("holdfast_claims"))
             .collect();
         assert_eq!(exported, documented);
 
