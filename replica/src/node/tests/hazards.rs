@@ -65,8 +65,15 @@ async fn stale_after_leader_restart(guards: Guards) -> bool {
 async fn a_restarted_leader_reads_nothing_stale_because_it_is_elected_anew() {
     let unguarded = Guards { elect_after_restart: false, silence_after_restart: false };
     let guarded = Guards { elect_after_restart: true, silence_after_restart: false };
-    assert!(stale_after_leader_restart(unguarded).await, "without the guard the test must find a stale read");
-    assert!(!stale_after_leader_restart(guarded).await);
+    // A single restart does not always expose the hazard.
+    let mut found = false;
+    for _ in 0..10 {
+        found = found || stale_after_leader_restart(unguarded).await;
+    }
+    assert!(found, "without the guard the test must find a stale read");
+    for _ in 0..3 {
+        assert!(!stale_after_leader_restart(guarded).await);
+    }
 }
 
 /// Cuts the leader off one follower, then off the other, which restarts at that moment and votes the first one into
