@@ -4,20 +4,21 @@
 
 use std::hint::black_box;
 
-use holdfast_gateway_md5::{Input, Kernel, LANES_MAX, Md5};
+use holdfast_gateway_md5::{Input, Kernel, Md5};
 
 /// The bytes of each stream in one call, as in the gateway.
 const PIECE: usize = 256 << 10;
+const STREAMS_MAX: usize = 16;
 const CALLS: usize = 4;
 /// Each turn measures every case, so that a busy neighbor affects all of them alike.
 const TURNS: usize = 31;
 
 fn main() {
     let kernel = Kernel::detect();
-    let bodies: Vec<Vec<u8>> = (1..=LANES_MAX).map(|lane| vec![lane as u8; PIECE]).collect();
+    let bodies: Vec<Vec<u8>> = (1..=STREAMS_MAX).map(|lane| vec![lane as u8; PIECE]).collect();
     let pieces: Vec<[&[u8]; 1]> = bodies.iter().map(|body| [body.as_slice()]).collect();
-    let mut streams = vec![Md5::default(); LANES_MAX];
-    let (mut alone, mut together) = (Vec::new(), vec![Vec::new(); LANES_MAX]);
+    let mut streams = vec![Md5::default(); STREAMS_MAX];
+    let (mut alone, mut together) = (Vec::new(), vec![Vec::new(); STREAMS_MAX]);
     for _ in 0..TURNS {
         alone.push(speed(PIECE, || {
             black_box(fast_md5::digest(black_box(&bodies[0])));

@@ -3,15 +3,18 @@
 use crate::rounds::{self, Compress, Lane};
 use crate::stream::{Input, Md5, compress_alone};
 
-/// The number of streams that advance together. It is the same on every processor.
-pub const LANES_MAX: usize = 16;
-/// Up to this many streams are faster in scalar registers than in a vector that is mostly empty.
+/// The number of streams that advance together. It is the same on every processor. Twice as many are no faster for each
+/// byte, because their words and instructions no longer fit into the registers and the decoder's cache.
+pub const LANES_MAX: usize = 8;
+/// The number of streams that fit into the scalar registers.
 const SCALAR_MAX: usize = 3;
 
 /// Hashes several streams at once, with instructions that this processor has.
 #[derive(Clone, Copy, Debug)]
 pub struct Kernel {
     name: &'static str,
+    /// Fewer streams are hashed in scalar registers.
+    lanes_min: usize,
     compress: Compress,
 }
 
@@ -34,15 +37,12 @@ impl Kernel {
             inputs.retain_mut(|input| input.next_run().is_some());
             let Some(count) = inputs.iter_mut().take(LANES_MAX).filter_map(Input::next_run).min() else { return };
             let mut lanes: Vec<_> = inputs.iter_mut().take(LANES_MAX).map(|input| input.take(count)).collect();
-            match lanes.len() {
-                ..=SCALAR_MAX => compress_scalar(&mut lanes),
-                _ => (self.compress)(&mut lanes),
-            }
+            if lanes.len() < self.lanes_min { compress_scalar(&mut lanes) } else { (self.compress)(&mut lanes) }
         }
     }
 
-    pub(crate) fn new(name: &'static str, compress: Compress) -> Self {
-        Self { name, compress }
+    pub(crate) fn new(name: &'static str, lanes_min: usize, compress: Compress) -> Self {
+        Self { name, lanes_min, compress }
     }
 
     /// Fastest first.
@@ -55,8 +55,8 @@ impl Kernel {
             target_arch = "x86_64",
             all(target_arch = "aarch64", target_endian = "little", target_feature = "neon")
         )))]
-        let kernels = Vec::<(&str, Compress)>::new();
-        kernels.into_iter().map(|(name, compress)| Self::new(name, compress)).chain([Self::scalar()]).collect()
+        let kernels = Vec::<rounds::VectorKernel>::new();
+        kernels.into_iter().map(|it| Self::new(it.name, it.lanes_min, it.compress)).chain([Self::scalar()]).collect()
     }
 
     pub(crate) fn first_correct(kernels: Vec<Self>) -> Self {
@@ -64,7 +64,7 @@ impl Kernel {
     }
 
     fn scalar() -> Self {
-        Self::new("scalar", compress_scalar)
+        Self::new("scalar", 1, compress_scalar)
     }
 
     /// Compares the kernel with the code for one stream. The lengths differ, so every number of lanes is used.

@@ -6,19 +6,17 @@ use std::arch::aarch64::{
 };
 use std::mem::transmute;
 
-use crate::rounds::{self, Block, Compress, Lane, Words};
+use crate::rounds::{self, Block, Lane, VectorKernel, Words};
 
-/// The names and functions of the kernels that this processor supports.
-pub fn kernels() -> Vec<(&'static str, Compress)> {
-    vec![("NEON", compress)]
+/// The kernels that this processor supports.
+pub fn kernels() -> Vec<VectorKernel> {
+    vec![VectorKernel { name: "NEON", lanes_min: 4, compress }]
 }
 
 fn compress(lanes: &mut [Lane<'_>]) {
     match lanes.len() {
         ..=4 => rounds::compress::<Vector, 4, 1>(lanes),
-        5..=8 => rounds::compress::<Vector, 4, 2>(lanes),
-        9..=12 => rounds::compress::<Vector, 4, 3>(lanes),
-        _ => rounds::compress::<Vector, 4, 4>(lanes),
+        _ => rounds::compress::<Vector, 4, 2>(lanes),
     }
 }
 

@@ -19,8 +19,16 @@ pub struct Lane<'a> {
     pub blocks: &'a [Block],
 }
 
-/// Compresses up to 16 lanes that have the same number of blocks.
+/// Compresses up to [`LANES_MAX`](crate::LANES_MAX) lanes that have the same number of blocks.
 pub type Compress = fn(&mut [Lane<'_>]);
+
+/// The compression function with one set of vector instructions.
+pub struct VectorKernel {
+    pub name: &'static str,
+    /// Fewer streams are faster in scalar registers than in a vector that is mostly empty.
+    pub lanes_min: usize,
+    pub compress: Compress,
+}
 
 /// One 32-bit word from each of `N` streams. All operations work on each lane separately.
 pub trait Words<const N: usize>: Copy {

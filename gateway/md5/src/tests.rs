@@ -58,11 +58,11 @@ fn the_fastest_kernel_passes_its_self_test() {
 
 #[test]
 fn a_kernel_that_fails_its_self_test_is_not_used() {
-    let wrong_at_one_width = Kernel::new("wrong", |lanes| {
+    let wrong_at_one_width = Kernel::new("wrong", 2, |lanes| {
         let width = lanes.len();
         for lane in lanes {
             crate::stream::compress_alone(lane.state, lane.blocks);
-            lane.state[3] ^= u32::from(width == 9);
+            lane.state[3] ^= u32::from(width == 5);
         }
     });
     assert_eq!(Kernel::first_correct(vec![wrong_at_one_width]).name(), "scalar");

@@ -10,39 +10,35 @@ use std::arch::x86_64::{
 };
 use std::mem::transmute;
 
-use crate::rounds::{self, Block, Compress, Lane, Words};
+use crate::rounds::{self, Block, Lane, VectorKernel, Words};
 
-/// The names and functions of the kernels that this processor supports, fastest first.
-pub fn kernels() -> Vec<(&'static str, Compress)> {
-    let mut kernels: Vec<(_, Compress)> = Vec::new();
+/// The kernels that this processor supports, fastest first.
+pub fn kernels() -> Vec<VectorKernel> {
+    let mut kernels = Vec::new();
     if !is_x86_feature_detected!("avx2") {
         return kernels;
     }
     if is_x86_feature_detected!("avx512f") && is_x86_feature_detected!("avx512vl") {
         // SAFETY: the processor has the features that the function enables.
-        kernels.push(("AVX-512", |lanes| unsafe { compress_avx512(lanes) }));
+        kernels.push(VectorKernel {
+            name: "AVX-512",
+            lanes_min: 2,
+            compress: |lanes| unsafe { compress_avx512(lanes) },
+        });
     }
     // SAFETY: the processor has AVX2.
-    kernels.push(("AVX2", |lanes| unsafe { compress_avx2(lanes) }));
+    kernels.push(VectorKernel { name: "AVX2", lanes_min: 3, compress: |lanes| unsafe { compress_avx2(lanes) } });
     kernels
 }
 
 #[target_feature(enable = "avx2,avx512f,avx512vl")]
 fn compress_avx512(lanes: &mut [Lane<'_>]) {
-    compress(lanes);
+    rounds::compress::<Vector, 8, 1>(lanes);
 }
 
 #[target_feature(enable = "avx2")]
 fn compress_avx2(lanes: &mut [Lane<'_>]) {
-    compress(lanes);
-}
-
-#[inline(always)]
-fn compress(lanes: &mut [Lane<'_>]) {
-    match lanes.len() {
-        ..=8 => rounds::compress::<Vector, 8, 1>(lanes),
-        _ => rounds::compress::<Vector, 8, 2>(lanes),
-    }
+    rounds::compress::<Vector, 8, 1>(lanes);
 }
 
 /// Private, and used only below the two functions that enable AVX2. That makes its intrinsics safe to call.

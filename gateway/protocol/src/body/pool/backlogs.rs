@@ -16,8 +16,6 @@ const SHARE_MIN: usize = 16 << 10;
 /// A body is hashed like a lone one once it has received this many bytes while all others together received less than
 /// [`BACKLOG_MAX`].
 pub const SOLO_MAX: u64 = 2 << 20;
-/// The width of a batch unless there are bodies for all lanes. A further register costs as much empty as full.
-const LANES_NARROW: usize = LANES_MAX / 2;
 
 /// Identifies a body in its pool. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,7 +120,7 @@ impl Backlogs {
     /// Whether a batch would leave lanes empty that other bodies could fill.
     pub fn has_empty_lanes(&self) -> bool {
         let ready = self.bodies.values().filter(|body| body.md5.is_some() && body.len >= BACKLOG_MAX / 2).count();
-        ready < width(self.bodies.len())
+        ready < self.bodies.len().min(LANES_MAX)
     }
 
     /// Whether a batch has the body's state. If so, its return wakes `waker`.
@@ -141,7 +139,7 @@ impl Backlogs {
         if sharing != Sharing::None && limit >= SHARE_MIN {
             let mut others: Vec<_> = self.bodies.iter_mut().filter(|(_, body)| body.can_join(sharing)).collect();
             others.sort_by_key(|(_, body)| Reverse(body.len));
-            others.truncate(width(others.len() + 1) - 1);
+            others.truncate(LANES_MAX - 1);
             shares.extend(others.into_iter().filter_map(|(id, body)| body.share(*id, limit)));
         }
         self.shared += shares[1..].iter().map(|share| share.len as u64).sum::<u64>();
@@ -195,9 +193,4 @@ impl Backlog {
         }
         Some(share)
     }
-}
-
-/// The number of lanes that a batch uses if this many bodies are ready.
-fn width(bodies: usize) -> usize {
-    if bodies >= LANES_MAX { LANES_MAX } else { bodies.min(LANES_NARROW) }
 }

@@ -98,7 +98,7 @@ async fn concurrent_bodies_get_their_own_md5_while_others_are_wrong_or_cancelled
 #[tokio::test]
 async fn bodies_that_take_turns_on_one_thread_fill_the_lanes() {
     // The bodies end one after the other, so their last chunks have few lanes.
-    for (count, least) in [(2, 1.5), (4, 2.5), (10, 4.5), (20, 8.0)] {
+    for (count, least) in [(2, 1.5), (4, 2.5), (10, 4.5), (20, 6.0)] {
         let (pool, turns, body) = (Md5Pool::default(), Scheduler::of(2), content(0, 3 * MIB));
         let spawn = |_| tokio::spawn(turns.heavy(upload(pool.clone(), body.clone(), BACKLOG_MAX, body.clone())));
         for etag in join_all((0..count).map(spawn)).await {
