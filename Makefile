@@ -4,7 +4,7 @@
 # make test-times        list the slowest tests (requires cargo-nextest); ARGS is a filter
 # make test-long         run the ignored tests that take minutes and inject no faults
 # make measure           run optimized microbenchmarks of the log, index, blobs and gateway
-# make search            run CI's extra checks: a model, Compose, the Dockerfile, and seeds, suites or fuzz targets that vary by commit
+# make search            run CI's extra checks: a model, Compose, packaging, and seeds and one longer test that vary by commit
 # make verify            check formatting, clippy, licences and sources, and run the quick tests; changes no files
 # make compat            test real S3 clients against three nodes; writes the table in docs/s3-compatibility.md
 # make interop           test remotes, migration, mc, SSE-KMS and LDAP against real MinIO, SeaweedFS, Garage, Vault, OpenBao and OpenLDAP (requires micromamba)
