@@ -164,6 +164,16 @@ struct LogSpace {
 }
 
 impl LogShared {
+    /// Whether the disk is far from full. While it is, the free space is not queried for every call.
+    fn has_ample_space(&self) -> bool {
+        let mut plenty = self.plenty.lock();
+        if plenty.is_none_or(|asked| asked.elapsed() >= AMPLE_SPACE_TTL) {
+            let ample = self.options.reserve_bytes + 4 * self.options.segment_bytes + AMPLE_SPACE_BYTES;
+            *plenty = self.files.space(&self.dir).is_ok_and(|space| space.free > ample).then(Instant::now);
+        }
+        plenty.is_some()
+    }
+
     fn segment(&self, generation: u64) -> Option<Arc<Segment>> {
         self.segments.lock().get(&generation).map(|held| held.segment.clone())
     }
@@ -271,16 +281,10 @@ impl Log {
     pub fn has_room(&self, bytes: u64) -> bool {
         let shared = self.shared();
         let options = &shared.options;
-        // Avoid querying the free space for every entry while there is plenty.
-        let mut plenty = shared.plenty.lock();
-        if plenty.is_some_and(|asked| asked.elapsed() < AMPLE_SPACE_TTL) {
+        if shared.has_ample_space() {
             return true;
         }
         let Ok(space) = shared.files.space(&shared.dir) else { return false };
-        if space.free > options.reserve_bytes + 4 * options.segment_bytes + AMPLE_SPACE_BYTES {
-            *plenty = Some(Instant::now());
-            return true;
-        }
         if space.free < options.reserve_bytes {
             return false;
         }

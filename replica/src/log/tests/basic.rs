@@ -1,13 +1,14 @@
-//! Basic cases on real files.
+//! Basic cases.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_wire::id::{GroupId, NodeId};
 use tokio::sync::oneshot;
 
 use super::{at, entry};
-use crate::file::RealFiles;
+use crate::file::{RealFiles, SimulatedFiles};
 use crate::log::{GroupLog, Log, LogEntry, LogOptions};
 use crate::position::Ballot;
 
@@ -45,6 +46,34 @@ async fn a_log_comes_back() {
     assert_eq!(group.read(4, 6, None).unwrap(), [entry(1, 4, b"first"), entry(1, 5, b"first")]);
     append(&group, vec![entry(2, 9, b"third")]).await;
     log.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn trimmed_segments_are_kept_for_reuse_only_while_space_is_ample() {
+    let (files, options) = (SimulatedFiles::new(1), super::small(0));
+    files.set_capacity(1 << 40);
+    let log = super::open(&files, options).await.unwrap();
+    let (group, mut last) = (log.group(GroupId(1)), 0);
+    // Each entry fills a segment. Returns the number of segments afterwards.
+    let mut append_and_trim = async |entries: u64| {
+        for _ in 0..entries {
+            last += 1;
+            append(&group, vec![entry(1, last, &[7; 10_000])]).await;
+        }
+        group.purge(at(1, last - 1));
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        log.stats().segments
+    };
+    let kept = append_and_trim(20).await;
+    assert!((9..=10).contains(&kept), "eight spare segments and those in use, not {kept}");
+    files.set_capacity(1 << 20);
+    let kept = append_and_trim(1).await;
+    assert!(kept <= 5, "three spare segments and those in use, not {kept}");
+
+    append_and_trim(20).await;
+    log.close().await;
+    let log = super::open(&files, options).await.unwrap();
+    assert_eq!(log.group(GroupId(1)).read(0, 100, None).unwrap(), [entry(1, 41, &[7; 10_000])]);
 }
 
 #[tokio::test]

@@ -27,6 +27,10 @@ const BATCH_BYTES: u64 = 4 << 20;
 const FIRST_SEGMENT: u64 = 1 << 20;
 /// The maximum number of spare segments. Any others are deleted.
 const SPARES: usize = 3;
+/// Replaces [`SPARES`] while the disk is far from full. Trimming frees up to this many at once, and a new segment has to
+/// be filled with zeros, which doubles its writes. A segment is created only if there is no spare one, so spares never
+/// make the log larger than it has been.
+const AMPLE_SPARES: usize = 8;
 /// After this long without a batch, a mark is written to prove that the last batch was synced. From then on, damage to
 /// that batch can be distinguished from a torn tail.
 const IDLE_MARK_DELAY: Duration = Duration::from_secs(1);

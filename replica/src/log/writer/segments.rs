@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{FULL, LogWriter, SPARES, SegmentJob};
+use super::{AMPLE_SPARES, FULL, LogWriter, SPARES, SegmentJob};
 use crate::file::is_full;
 use crate::log::record::{SMALL_RECORD, SegmentStart, VERSION, padded};
 use crate::log::segment::Segment;
@@ -92,6 +92,10 @@ impl LogWriter {
         }
     }
 
+    fn may_keep(&self, spares: usize) -> bool {
+        spares <= SPARES || spares <= AMPLE_SPARES && self.shared.has_ample_space()
+    }
+
     fn begin_chore(&mut self) {
         if self.chore.is_some() {
             return;
@@ -101,7 +105,7 @@ impl LogWriter {
         let wanted = (2 * self.current.len).min(shared.options.segment_bytes);
         let lane = self.files_lane.clone();
         let chore: SegmentJob = if let Some(freed) = self.freed.pop_front() {
-            if self.spares.len() < SPARES && freed.len >= wanted {
+            if self.may_keep(self.spares.len() + 1) && freed.len >= wanted {
                 self.generation += 1;
                 let generation = self.generation;
                 let work = move || freed.recycle(&*shared.files, &shared.dir, generation, salt).map(Some);
@@ -113,6 +117,15 @@ impl LogWriter {
                 };
                 Box::pin(async move { lane.run(work).await })
             }
+        } else if !self.may_keep(self.spares.len())
+            && let Some(spare) = self.spares.pop_back()
+        {
+            // Recovery stops at a segment that was never started, so this one must not come back behind a later one.
+            let work = move || {
+                shared.files.remove_file(&spare.path)?;
+                shared.files.sync_dir(&shared.dir).map(|()| None)
+            };
+            Box::pin(async move { lane.run(work).await })
         } else if self.spares.is_empty() && self.retry.is_none() {
             self.generation += 1;
             let generation = self.generation;
