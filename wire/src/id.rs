@@ -194,10 +194,10 @@ impl BucketName {
     }
 }
 
-impl TryFrom<String> for BucketName {
-    type Error = BucketNameError;
+impl FromStr for BucketName {
+    type Err = BucketNameError;
     /// The rules of the S3 user guide, "General purpose bucket naming rules".
-    fn try_from(text: String) -> Result<Self, BucketNameError> {
+    fn from_str(text: &str) -> Result<Self, BucketNameError> {
         let bytes = text.as_bytes();
         let edge = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
         let sound = (3..=63).contains(&bytes.len())
@@ -212,10 +212,10 @@ impl TryFrom<String> for BucketName {
     }
 }
 
-impl FromStr for BucketName {
-    type Err = BucketNameError;
-    fn from_str(text: &str) -> Result<Self, BucketNameError> {
-        text.to_owned().try_into()
+impl TryFrom<String> for BucketName {
+    type Error = BucketNameError;
+    fn try_from(text: String) -> Result<Self, BucketNameError> {
+        text.parse()
     }
 }
 

@@ -100,13 +100,15 @@ impl S3Service {
         get: GetObject,
     ) -> Result<(RangeSpec, FetchedObject), ObjectReadError> {
         let record =
-            GetObject { head: true, range: RangeSpec::All, condition: ReadCondition::default(), ..get.clone() };
+            || GetObject { head: true, range: RangeSpec::All, condition: ReadCondition::default(), ..get.clone() };
+        // Only a conditional read can be answered with 304.
+        let unmodified = (get.condition != ReadCondition::default()).then(record);
         let ranged = matches!(get.range, RangeSpec::FromTo { .. } | RangeSpec::From(_) | RangeSpec::Suffix(_));
         let part_of = IfRange::of(headers).filter(|_| ranged);
         let (range, got) = match part_of {
             None => (get.range, self.stores.local.get(bucket, modes, get).await),
             Some(part_of) => {
-                let object = self.router.get(bucket, modes, record.clone()).await?.object;
+                let object = self.router.get(bucket, modes, record()).await?.object;
                 let whole = GetObject { range: RangeSpec::All, ..get.clone() };
                 let this = GetObject { seq: Some(object.summary.seq), ..get };
                 match part_of.is(&object.summary) {
@@ -127,6 +129,7 @@ impl S3Service {
                 let mut unread = ObjectReadError::from(error);
                 if let RouteError::NotRead(NotRead::Condition { refusal: ReadRefusal::NotModified, summary }) =
                     &unread.error
+                    && let Some(record) = unmodified
                 {
                     let same = GetObject { seq: Some(summary.seq), ..record };
                     // If the object was replaced in the meantime, the caching headers are omitted.

@@ -335,7 +335,7 @@ impl Index {
         // The lock keeps the active generation from being dropped before the view is taken.
         let state = inner.state.read();
         let prefix = key::generation(inner.group, state.generation);
-        IndexReader::new(inner.engine.snapshot().into(), prefix, state.resident.shard)
+        IndexReader::new(inner.engine.snapshot(), prefix, state.resident.shard)
     }
 
     pub fn bucket(&self, bucket: BucketId) -> Option<Arc<Bucket>> {

@@ -1,5 +1,6 @@
 //! Serves reads from this node's index and disk, once its replica is as fresh as the request demands.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -86,7 +87,7 @@ async fn freshen(
 async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Option<HashRange>) -> ServiceResponse {
     let done = |response| Ok((response, Body::empty()));
     let index = group.index();
-    let reader = index.reader();
+    let reader = LazyCell::new(|| index.reader());
     // A gateway with a stale map would merge this result into one with gaps or duplicates.
     let fits = |held: Option<HashRange>| match asked.is_none_or(|asked| held.is_none_or(|held| held == asked))
         || PlantedBug::GapListed.is_planted()
@@ -94,7 +95,10 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
         true => Ok(()),
         false => Err(moved(group)),
     };
-    fits(reader.range())?;
+    // The read of an object opens readers of its own.
+    if asked.is_some() || !matches!(read, Read::Get(_)) {
+        fits(reader.range())?;
+    }
     let home = bucket_of(&read).map(|bucket| index.bucket(bucket));
     if home == Some(None) {
         return done(Response::NotRead(NotRead::NoSuchBucket));
@@ -158,7 +162,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))
         }
         Read::Census { bucket } => {
-            let scan = CensusScan::new(reader, bucket).map_err(CallError::unavailable)?;
+            let scan = CensusScan::new(reader.clone(), bucket).map_err(CallError::unavailable)?;
             Ok((Response::Done, census::body(scan)))
         }
         Read::Due { bucket, limit } => {

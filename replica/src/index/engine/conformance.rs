@@ -1,6 +1,7 @@
 //! The conformance suite, which runs against every engine.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use proptest::prelude::*;
 
@@ -150,7 +151,7 @@ impl Engine for OnDisk {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         self.0.write(batch, durability)
     }
-    fn snapshot(&self) -> Box<dyn EngineView> {
+    fn snapshot(&self) -> Arc<dyn EngineView> {
         self.0.snapshot()
     }
     fn stats(&self) -> EngineStats {
@@ -182,7 +183,7 @@ impl Engine for InRedis {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         self.0.write(batch, durability)
     }
-    fn snapshot(&self) -> Box<dyn EngineView> {
+    fn snapshot(&self) -> Arc<dyn EngineView> {
         self.0.snapshot()
     }
     fn stats(&self) -> EngineStats {
@@ -273,7 +274,7 @@ fn assert_same(view: &dyn EngineView, model: &Model) {
 
 fn check(engine: &dyn Engine, steps: Vec<ModelStep>) {
     let mut model = Model::default();
-    let mut frozen: Vec<(Box<dyn EngineView>, Model)> = Vec::new();
+    let mut frozen: Vec<(Arc<dyn EngineView>, Model)> = Vec::new();
     for step in steps {
         match step {
             ModelStep::Write(changes) => {

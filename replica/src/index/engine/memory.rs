@@ -165,8 +165,8 @@ impl Engine for MemoryEngine {
         Ok(())
     }
 
-    fn snapshot(&self) -> Box<dyn EngineView> {
-        Box::new(self.pin())
+    fn snapshot(&self) -> Arc<dyn EngineView> {
+        Arc::new(self.pin())
     }
 
     fn stats(&self) -> EngineStats {

@@ -8,6 +8,7 @@ mod redis;
 #[cfg(test)]
 mod conformance;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -126,7 +127,7 @@ pub trait Engine: EngineView + 'static {
     /// Applies all mutations atomically.
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError>;
     /// Opens a point-in-time view, which does not see later writes. This is cheap.
-    fn snapshot(&self) -> Box<dyn EngineView>;
+    fn snapshot(&self) -> Arc<dyn EngineView>;
     fn stats(&self) -> EngineStats;
     /// The engine's current files, for verification against their checksums. They are kept while the result exists.
     fn stored(&self) -> Vec<EngineFile>;

@@ -1,5 +1,6 @@
 //! Listing cases that the model does not cover: many rows, uploads and markers.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use holdfast_wire::bucket::Bucket;
@@ -13,7 +14,7 @@ use crate::index::engine::{EngineRow, EngineStats, EngineView, Lsm, LsmOptions};
 /// An engine that counts the rows that it returns.
 struct Counting(MemoryEngine, Arc<AtomicUsize>);
 
-struct CountingView(Box<dyn EngineView>, Arc<AtomicUsize>);
+struct CountingView(Arc<dyn EngineView>, Arc<AtomicUsize>);
 
 fn counted<'a>(
     rows: Box<dyn Iterator<Item = EngineRow> + Send + 'a>,
@@ -47,8 +48,8 @@ impl Engine for Counting {
     fn write(&self, batch: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         self.0.write(batch, durability)
     }
-    fn snapshot(&self) -> Box<dyn EngineView> {
-        Box::new(CountingView(self.0.snapshot(), self.1.clone()))
+    fn snapshot(&self) -> Arc<dyn EngineView> {
+        Arc::new(CountingView(self.0.snapshot(), self.1.clone()))
     }
     fn stats(&self) -> EngineStats {
         self.0.stats()

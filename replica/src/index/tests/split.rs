@@ -1,6 +1,7 @@
 //! Shard splits. However far each member has prepared, both halves are consistent, identical on all members, and
 //! together equal to the original shard.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use holdfast_wire::bucket::BucketState;
@@ -481,7 +482,7 @@ impl Engine for Flaky {
         }
     }
 
-    fn snapshot(&self) -> Box<dyn EngineView> {
+    fn snapshot(&self) -> Arc<dyn EngineView> {
         self.0.snapshot()
     }
 

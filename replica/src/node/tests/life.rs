@@ -49,7 +49,7 @@ impl Engine for Life {
         self.engine.write(batch, durability)
     }
 
-    fn snapshot(&self) -> Box<dyn EngineView> {
+    fn snapshot(&self) -> Arc<dyn EngineView> {
         self.engine.snapshot()
     }
 

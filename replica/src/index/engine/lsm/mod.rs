@@ -262,8 +262,8 @@ impl Engine for Lsm {
         self.upkeep.reclaim(bytes);
     }
 
-    fn snapshot(&self) -> Box<dyn EngineView> {
-        Box::new(self.frozen())
+    fn snapshot(&self) -> Arc<dyn EngineView> {
+        Arc::new(self.frozen())
     }
 
     fn stats(&self) -> EngineStats {

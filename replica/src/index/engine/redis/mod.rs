@@ -379,8 +379,8 @@ impl Engine for RedisEngine {
         })
     }
 
-    fn snapshot(&self) -> Box<dyn EngineView> {
-        Box::new(RedisView::new(self.shared.clone(), false))
+    fn snapshot(&self) -> Arc<dyn EngineView> {
+        Arc::new(RedisView::new(self.shared.clone(), false))
     }
 
     fn leave(&self) {
