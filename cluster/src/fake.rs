@@ -259,6 +259,7 @@ impl FakeNode {
             may_bootstrap: false,
             quiescent: Default::default(),
             takes_fragments: false,
+            takes_unhashed: false,
             unreadable: Vec::new(),
             build: None,
         }

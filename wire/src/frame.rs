@@ -2,11 +2,16 @@
 //! frame is discarded.
 //!
 //! ```text
-//! data  0x01 | length u32 LE | bytes
-//! end   0x02 | total u64 LE  | xxh3-64 of all bytes, u64 LE
-//! idle  0x04
+//! data      0x01 | length u32 LE | bytes
+//! end       0x02 | total u64 LE  | xxh3-64 of all bytes, u64 LE
+//! idle      0x04
+//! unhashed  0x05 | length u32 LE | bytes
+//! digest    0x06 | total u64 LE  | digest u64 LE
 //! ```
 //! An idle frame says that the sender is alive, and is read as an empty chunk. Releases before format 3 reject it.
+//!
+//! If both sides compute other checksums of the bytes anyway, a body can consist of unhashed frames and end with a
+//! digest of those checksums, which the receiver must compare with its own. A node's heartbeat says whether it can.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -22,6 +27,8 @@ use crate::error::CallError;
 const DATA: u8 = 1;
 const END: u8 = 2;
 const IDLE: u8 = 4;
+const UNHASHED: u8 = 5;
+const DIGEST: u8 = 6;
 const DATA_HEAD: usize = 5;
 const END_FRAME: usize = 17;
 /// Maximum size of a data frame. Longer chunks are split.
@@ -37,16 +44,24 @@ pub struct Framer<S> {
 
 /// Builds the frames of one body once, for any number of receivers.
 #[derive(Default)]
-pub struct Frames(Sum);
+pub struct Frames {
+    sum: Sum,
+    is_unhashed: bool,
+}
 
 impl Frames {
+    /// Starts a body whose bytes are not hashed, for a receiver that is [`Unframer::comparing_digest`].
+    pub fn unhashed() -> Self {
+        Self { is_unhashed: true, ..Self::default() }
+    }
+
     /// Returns the data frames for the next chunk.
     pub fn data(&mut self, mut chunk: Bytes) -> Vec<Bytes> {
-        self.0.update(&chunk);
+        self.count(&chunk);
         let mut frames = Vec::with_capacity(2);
         while !chunk.is_empty() {
             let piece = chunk.split_to(chunk.len().min(FRAME_MAX));
-            frames.extend([data_head(piece.len()), piece]);
+            frames.extend([self.data_head(piece.len()), piece]);
         }
         frames
     }
@@ -57,8 +72,8 @@ impl Frames {
         if !(1..=FRAME_MAX).contains(&len) {
             return chunks.iter().flat_map(|chunk| self.data(chunk.clone())).collect();
         }
-        chunks.iter().for_each(|chunk| self.0.update(chunk));
-        std::iter::once(data_head(len)).chain(chunks.iter().filter(|chunk| !chunk.is_empty()).cloned()).collect()
+        chunks.iter().for_each(|chunk| self.count(chunk));
+        std::iter::once(self.data_head(len)).chain(chunks.iter().filter(|chunk| !chunk.is_empty()).cloned()).collect()
     }
 
     /// Returns an idle frame.
@@ -66,20 +81,27 @@ impl Frames {
         Bytes::from_static(&[IDLE])
     }
 
-    /// Returns the end frame.
-    pub fn end(&self) -> Bytes {
+    /// Returns the last frame. Only an [`unhashed`](Self::unhashed) body carries `digest`.
+    pub fn end(&self, digest: u64) -> Bytes {
+        let [total, hash] = self.sum.close();
+        let (kind, check) = if self.is_unhashed { (DIGEST, digest) } else { (END, hash) };
         let mut end = BytesMut::with_capacity(END_FRAME);
-        end.put_u8(END);
-        self.0.close().into_iter().for_each(|part| end.put_u64_le(part));
+        end.put_u8(kind);
+        end.put_u64_le(total);
+        end.put_u64_le(check);
         end.freeze()
     }
-}
 
-fn data_head(len: usize) -> Bytes {
-    let mut head = BytesMut::with_capacity(DATA_HEAD);
-    head.put_u8(DATA);
-    head.put_u32_le(len as u32);
-    head.freeze()
+    fn count(&mut self, chunk: &[u8]) {
+        if self.is_unhashed { self.sum.skip(chunk.len()) } else { self.sum.update(chunk) }
+    }
+
+    fn data_head(&self, len: usize) -> Bytes {
+        let mut head = BytesMut::with_capacity(DATA_HEAD);
+        head.put_u8(if self.is_unhashed { UNHASHED } else { DATA });
+        head.put_u32_le(len as u32);
+        head.freeze()
+    }
 }
 
 impl<S> Framer<S> {
@@ -110,7 +132,7 @@ where
                 }
                 None => {
                     self.done = true;
-                    return Poll::Ready(Some(Ok(self.frames.end())));
+                    return Poll::Ready(Some(Ok(self.frames.end(0))));
                 }
             }
         }
@@ -126,13 +148,27 @@ pub struct Unframer {
     /// Bytes of the current data frame still to come.
     left: usize,
     sum: Sum,
+    /// Whether the body consists of unhashed frames; `None` while it may be of either kind.
+    is_unhashed: Option<bool>,
+    digest: Option<u64>,
     done: bool,
 }
 
 impl Unframer {
     /// Reads frames from `bytes`.
     pub fn new(bytes: BoxStream<'static, Result<Bytes, CallError>>) -> Self {
-        Self { bytes, buffer: BytesMut::new(), chunk: Bytes::new(), left: 0, sum: Sum::default(), done: false }
+        Self { is_unhashed: Some(false), ..Self::comparing_digest(bytes) }
+    }
+
+    /// Also accepts an unhashed body. The caller must discard that unless its [`digest`](Self::digest) matches.
+    pub fn comparing_digest(bytes: BoxStream<'static, Result<Bytes, CallError>>) -> Self {
+        let (buffer, chunk) = (BytesMut::new(), Bytes::new());
+        Self { bytes, buffer, chunk, left: 0, sum: Sum::default(), is_unhashed: None, digest: None, done: false }
+    }
+
+    /// The digest with which an unhashed body has ended.
+    pub fn digest(&self) -> Option<u64> {
+        self.digest
     }
 
     /// Moves bytes of the chunk into the head buffer until that has `count`.
@@ -150,15 +186,22 @@ impl Unframer {
             }
             let data = self.chunk.split_to(self.left.min(self.chunk.len()));
             self.left -= data.len();
-            self.sum.update(&data);
+            match self.is_unhashed {
+                Some(true) => self.sum.skip(data.len()),
+                Some(false) | None => self.sum.update(&data),
+            }
             return Some(Ok(Some(data)));
         }
         if !self.gather(1) {
             return None;
         }
         let kind = self.buffer[0];
+        let is_unhashed = matches!(kind, UNHASHED | DIGEST);
+        if kind != IDLE && *self.is_unhashed.get_or_insert(is_unhashed) != is_unhashed {
+            return Some(Err(malformed("unexpected frame type")));
+        }
         match kind {
-            DATA if self.gather(DATA_HEAD) => {
+            DATA | UNHASHED if self.gather(DATA_HEAD) => {
                 self.buffer.advance(1);
                 self.left = self.buffer.get_u32_le() as usize;
                 if self.left == 0 || self.left > FRAME_MAX {
@@ -166,10 +209,12 @@ impl Unframer {
                 }
                 self.step()
             }
-            END if self.gather(END_FRAME) => {
+            END | DIGEST if self.gather(END_FRAME) => {
                 self.buffer.advance(1);
-                let claimed = [self.buffer.get_u64_le(), self.buffer.get_u64_le()];
-                Some(if claimed == self.sum.close() {
+                let ([total, hash], claimed_total) = (self.sum.close(), self.buffer.get_u64_le());
+                let check = self.buffer.get_u64_le();
+                self.digest = is_unhashed.then_some(check);
+                Some(if claimed_total == total && (is_unhashed || check == hash) {
                     Ok(None)
                 } else {
                     Err(malformed("body length or checksum mismatch"))
@@ -179,7 +224,7 @@ impl Unframer {
                 self.buffer.advance(1);
                 Some(Ok(Some(Bytes::new())))
             }
-            DATA | END => None,
+            DATA | END | UNHASHED | DIGEST => None,
             _ => Some(Err(malformed("unknown frame type"))),
         }
     }
@@ -245,9 +290,32 @@ mod tests {
             let mut frames = Frames::default();
             let mut all = vec![Frames::idle()];
             all.extend(frames.gathered(&chunks));
-            all.extend([Frames::idle(), frames.end()]);
+            all.extend([Frames::idle(), frames.end(0)]);
             assert!(unframed(&all.concat(), 1000).unwrap() == chunks.concat(), "{lens:?}");
         }
+    }
+
+    /// The bytes and the digest, for a receiver that compares digests.
+    fn compared(frames: &[Bytes]) -> Result<(Vec<u8>, Option<u64>), CallError> {
+        let mut unframer = Unframer::comparing_digest(futures::stream::iter(frames.to_vec()).map(Ok).boxed());
+        let chunks = futures::executor::block_on_stream(&mut unframer).collect::<Result<Vec<_>, _>>()?;
+        Ok((chunks.concat(), unframer.digest()))
+    }
+
+    #[test]
+    fn an_unhashed_body_is_accepted_only_together_with_its_digest() {
+        let (mut hashed, mut unhashed) = (Frames::default(), Frames::unhashed());
+        let [with_hash, without] = [&mut hashed, &mut unhashed].map(|frames| frames.data("holdfast".into()));
+        let ended = |data: &[Bytes], end: Bytes| [&[Frames::idle()], data, &[end]].concat();
+        assert_eq!(compared(&ended(&without, unhashed.end(7))), Ok((b"holdfast".to_vec(), Some(7))));
+        assert_eq!(compared(&ended(&with_hash, hashed.end(7))), Ok((b"holdfast".to_vec(), None)));
+        assert_eq!(compared(&[Frames::unhashed().end(7)]), Ok((Vec::new(), Some(7))));
+
+        assert!(unframed(&ended(&without, unhashed.end(7)).concat(), 9).is_err(), "nobody would compare the digest");
+        assert!(compared(&ended(&without, hashed.end(7))).is_err());
+        assert!(compared(&ended(&with_hash, unhashed.end(7))).is_err());
+        assert!(compared(&ended(&[], unhashed.end(7))).is_err(), "the total differs");
+        assert_eq!(compared(&without), Err(CallError::Aborted));
     }
 
     proptest! {

@@ -119,9 +119,12 @@ pub struct Heartbeat {
     /// The groups in which the node lacks blobs that it cannot get. Sent next, so it is empty for older releases.
     #[serde(skip)]
     pub unreadable: Vec<UnreadableBlobs>,
-    /// Sent last, so it is `None` for older releases.
+    /// Sent next, so it is `None` for older releases.
     #[serde(skip)]
     pub build: Option<NodeBuild>,
+    /// Whether the node accepts blobs in [unhashed frames](crate::frame). Sent last, so it is false for older releases.
+    #[serde(skip)]
+    pub takes_unhashed: bool,
 }
 
 /// What identifies a node's program and data beyond its version.

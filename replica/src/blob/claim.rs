@@ -24,6 +24,7 @@ use super::error::{BlobError, Damage};
 use super::format::{BLOCK, BlobTrailer};
 use super::fragment::{FragmentFooter, code};
 use super::lanes::{Lanes, begun};
+use super::pace::CodingSpeed;
 use super::reader::BlobReader;
 use super::staged::{StagedFile, StagingPurpose};
 use super::store::BlobStoreShared;
@@ -65,20 +66,20 @@ impl BlobClaim {
     pub async fn write(&self, form: BlobForm, content: BlobContent) -> Result<(), BlobError> {
         let trailer = self.trailer(content.len, content.created_ms);
         let plan = EncoderPlan { trailer, form, input: EncoderInput::Whole };
-        self.store(plan, content.table, content.bytes, None, |shared| &shared.writing).await
+        self.store(plan, content.table, content.bytes, None, WriteReason::Repair).await
     }
 
     /// As [`write`](Self::write) for a fragment of a local copy. A data seat reads only the blocks that it keeps.
     /// It runs at low priority, and nothing else may read from `copy` at the same time.
-    pub async fn reduce(&self, kind: FragmentKind, copy: &BlobReader) -> Result<(), BlobError> {
+    pub async fn reduce(&self, kind: FragmentKind, copy: &BlobReader, speed: CodingSpeed) -> Result<(), BlobError> {
         let (input, blocks) = match code::data_column(kind) {
-            Some(column) => (EncoderInput::Share, copy.read_column(column as u64, usize::from(kind.k.0))),
-            None => (EncoderInput::Whole, copy.read_column(0, 1)),
+            Some(column) => (EncoderInput::Share, copy.read_column(column as u64, usize::from(kind.k.0), speed)),
+            None => (EncoderInput::Whole, copy.read_column(0, 1, speed)),
         };
         let trailer = self.trailer(copy.len(), copy.created_ms());
         let plan = EncoderPlan { trailer, form: BlobForm::Fragment(kind), input };
         let blocks = blocks.map_err(CallError::from).boxed();
-        self.store(plan, copy.table().to_vec(), blocks, None, |shared| &shared.coding).await
+        self.store(plan, copy.table().to_vec(), blocks, None, WriteReason::Coding).await
     }
 
     /// Writes a copy of another member's fragment. `blocks` may be cut anywhere.
@@ -96,7 +97,7 @@ impl BlobClaim {
             return Err(BlobError::Corrupt { group: self.group, id: self.id, damage });
         }
         let plan = EncoderPlan { trailer, form: BlobForm::Fragment(footer.kind()), input: EncoderInput::Share };
-        self.store(plan, footer.original().to_vec(), blocks, Some(footer), |shared| &shared.writing).await
+        self.store(plan, footer.original().to_vec(), blocks, Some(footer), WriteReason::Repair).await
     }
 
     /// Writes `len` bytes as the blob's file, unchecked. Since they may be damaged, they never replace a file.
@@ -135,7 +136,7 @@ impl BlobClaim {
         original: Vec<u8>,
         input: BoxStream<'static, Result<Bytes, CallError>>,
         expected: Option<FragmentFooter>,
-        lanes: fn(&BlobStoreShared) -> &Lanes,
+        reason: WriteReason,
     ) -> Result<(), BlobError> {
         let encoder = FileEncoder::new(plan, original)?;
         let right = self.right.clone().lock_owned().await;
@@ -150,7 +151,8 @@ impl BlobClaim {
         for stripe in 0..plan.stripes() {
             if batched >= BATCH / BLOCK {
                 let (file, full, shared) = (job.await?, std::mem::take(&mut batch), self.shared.clone());
-                job = begun(async move { lanes(&shared).run(move || file.write(&full)).await }.boxed());
+                let write = reason.counted(&shared, move || file.write(&full));
+                job = begun(async move { reason.lanes(&shared).run(write).await }.boxed());
                 batched = 0;
             }
             let blocks = next_stripe(&mut cutter, &plan, stripe).await?;
@@ -171,7 +173,33 @@ impl BlobClaim {
             }
             file.staged.finish(file.left, &footer)
         };
-        self.shared.syncing.run(finish).await
+        self.shared.syncing.run(reason.counted(&self.shared, finish)).await
+    }
+}
+
+/// Why a file is replaced.
+#[derive(Clone, Copy)]
+enum WriteReason {
+    Repair,
+    /// Background coding, which gives way to requests.
+    Coding,
+}
+
+impl WriteReason {
+    fn lanes(self, shared: &BlobStoreShared) -> &Lanes {
+        match self {
+            Self::Repair => &shared.writing,
+            Self::Coding => &shared.coding,
+        }
+    }
+
+    /// Makes `work` count towards the pace of coding, if that is what it is for.
+    fn counted<T, W: FnOnce() -> T>(self, shared: &Arc<BlobStoreShared>, work: W) -> impl FnOnce() -> T + use<T, W> {
+        let shared = shared.clone();
+        move || match self {
+            Self::Repair => work(),
+            Self::Coding => shared.pace.counting(work),
+        }
     }
 }
 

@@ -75,6 +75,12 @@ pub(super) fn tested_block(blob: &BlobTrailer, kind: FragmentKind, stripe: &[Byt
     Ok(block)
 }
 
+/// The checksum of a seat's block of a stripe. A data block must match its checksum in `original`, and is not read again.
+pub(super) fn share_sum(blob: &BlobTrailer, kind: FragmentKind, stripe: u64, block: &[u8], original: &[u8]) -> u32 {
+    let derived = fragment::derived_block_sum(blob, kind, stripe, original);
+    derived.unwrap_or_else(|| fragment::block_sum(blob.id, kind, stripe, block))
+}
+
 /// Encodes the stripes of one blob, in order.
 pub(super) struct FileEncoder {
     plan: EncoderPlan,
@@ -111,7 +117,7 @@ impl FileEncoder {
             }
         };
         if self.plan.form != BlobForm::Copy {
-            self.table.extend(fragment::block_sum(self.plan.trailer.id, kind, self.stripe, &block).to_le_bytes());
+            self.table.extend(share_sum(&self.plan.trailer, kind, self.stripe, &block, &self.original).to_le_bytes());
         }
         self.stripe += 1;
         Ok(block)

@@ -23,7 +23,7 @@ impl BlobStore {
                 FormWriter { writer: self.create_copy(trailer.group, trailer.id, trailer.created_ms)?, cutter: None }
             }
             BlobForm::Fragment(kind) => FormWriter {
-                writer: BlobWriter::create_fragment(&self.0, trailer, kind)?,
+                writer: BlobWriter::create_cut_fragment(&self.0, trailer, kind)?,
                 cutter: Some(StripeCutter::new(trailer, kind.k, &[kind.seat])),
             },
         })
@@ -44,11 +44,10 @@ impl FormWriter {
 
     /// Makes the file and its name durable.
     pub async fn finish(mut self) -> Result<(), BlobError> {
-        if let Some(cutter) = &mut self.cutter {
-            cutter.end()?;
-            pass_on(cutter, &mut self.writer).await?;
-        }
-        self.writer.finish().await.map(drop)
+        let Some(cutter) = &mut self.cutter else { return self.writer.finish().await.map(drop) };
+        let footer = cutter.end()?.remove(0);
+        pass_on(cutter, &mut self.writer).await?;
+        self.writer.complete_with(footer)?.store().await.map(drop)
     }
 }
 

@@ -9,10 +9,11 @@
 //! The CRC of a block covers `blob id u128 LE | block number u64 LE | bytes`, so a block at the wrong offset or in
 //! another blob's file fails verification.
 
-use crc_fast::{CrcAlgorithm, Digest};
 use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire_sum::crc32c;
 
 use super::error::Damage;
+use super::sum::{self, BlockSum};
 
 /// The size of a block in bytes.
 pub const BLOCK: usize = 64 << 10;
@@ -52,7 +53,7 @@ impl BlobTrailer {
         bytes.extend_from_slice(&self.id.0.to_le_bytes());
         bytes.extend_from_slice(&self.len.to_le_bytes());
         bytes.extend_from_slice(&self.created_ms.to_le_bytes());
-        let sum = crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, &bytes) as u32;
+        let sum = crc32c(&bytes);
         bytes.extend_from_slice(&sum.to_le_bytes());
         bytes
     }
@@ -71,9 +72,7 @@ impl BlobTrailer {
 
 /// Whether a whole footer matches the checksum at its end.
 pub(super) fn is_summed(footer: &[u8]) -> bool {
-    footer.split_last_chunk::<SUM>().is_some_and(|(summed, sum)| {
-        crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, summed) as u32 == u32::from_le_bytes(*sum)
-    })
+    footer.split_last_chunk::<SUM>().is_some_and(|(summed, sum)| crc32c(summed) == u32::from_le_bytes(*sum))
 }
 
 /// The checksum that `table` has for block `number`.
@@ -102,24 +101,20 @@ pub fn len_in(file_len: u64) -> Option<u64> {
 
 /// The checksum of block `number`.
 pub fn block_sum(id: BlobId, number: u64, bytes: &[u8]) -> u32 {
-    let mut digest = seeded(id, number);
-    digest.update(bytes);
-    digest.finalize() as u32
+    seeded(id, number).of(bytes)
 }
 
-fn seeded(id: BlobId, number: u64) -> Digest {
+pub(super) fn seeded(id: BlobId, number: u64) -> BlockSum {
     let mut seed = [0; 24];
     seed[..16].copy_from_slice(&id.0.to_le_bytes());
     seed[16..].copy_from_slice(&number.to_le_bytes());
-    let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
-    digest.update(&seed);
-    digest
+    BlockSum::seeded(&seed)
 }
 
 /// Computes a blob's footer incrementally from its bytes.
 pub struct FooterBuilder {
     id: BlobId,
-    block: Digest,
+    block: BlockSum,
     /// Bytes in the current block.
     filled: usize,
     len: u64,
@@ -155,7 +150,7 @@ impl FooterBuilder {
     }
 
     fn close_block(&mut self) {
-        self.table.extend_from_slice(&(self.block.finalize() as u32).to_le_bytes());
+        self.table.extend_from_slice(&self.block.value().to_le_bytes());
         self.block = seeded(self.id, (self.table.len() / SUM) as u64);
         self.filled = 0;
     }
@@ -208,6 +203,11 @@ impl Footer {
     /// The checksums of all blocks, as stored in the file.
     pub fn table(&self) -> &[u8] {
         &self.bytes[..self.bytes.len() - TRAILER]
+    }
+
+    /// A digest of the table.
+    pub fn digest(&self) -> u64 {
+        sum::digest(self.table())
     }
 
     /// The checksum that block `number` must have.

@@ -105,7 +105,7 @@ impl FetchError {
 }
 
 /// Handles [`WRITE`] by storing what the receiver of an upload sends. The blob is on disk before the response. Nothing
-/// is stored without a valid end frame.
+/// is stored unless the last frame confirms the bytes, or the checksums that this node has computed of them.
 pub async fn serve_write(store: &BlobStore, head: Bytes, payload: Body) -> Result<(Bytes, Body), CallError> {
     let WriteHead { group, id, created_ms } = decode(&head)?;
     write_frames(store, group, id, store.create_copy(group, id, created_ms)?, payload).await
@@ -125,7 +125,7 @@ async fn write_frames(
     mut writer: BlobWriter,
     payload: Body,
 ) -> Result<(Bytes, Body), CallError> {
-    let mut chunks = Unframer::new(payload.stream);
+    let mut chunks = Unframer::comparing_digest(payload.stream);
     let contested = writer.contested();
     loop {
         let superseded = async {
@@ -140,7 +140,12 @@ async fn write_frames(
         let Some(chunk) = next else { break };
         writer.write(chunk?).await?;
     }
-    let len = writer.finish().await?;
+    let blob = writer.complete()?;
+    let matches = chunks.digest().is_none_or(|digest| digest == blob.digest());
+    if !matches {
+        tracing::warn!(%group, blob = %id, "a blob differs from what its sender has; memory or the network may be faulty");
+    }
+    let len = blob.store_if(matches).await?;
     store.pin(group, id);
     Ok((encode(&BlobWriteResponse { len }), Body::empty()))
 }

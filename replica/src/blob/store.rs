@@ -25,6 +25,7 @@ use tokio::sync::{Notify, OnceCell};
 use super::buffer::Buffers;
 use super::error::{BlobError, Damage};
 use super::lanes::Lanes;
+use super::pace::CodingPace;
 use super::pair::DiskPair;
 use super::pins::BlobPins;
 use super::reader::InheritedLookup;
@@ -88,6 +89,7 @@ pub(super) struct BlobStoreShared {
     pub syncing: Lanes,
     /// Reads copies that are about to be coded, and encodes them.
     pub coding: Lanes,
+    pub pace: CodingPace,
     pub buffers: Arc<Buffers>,
     pub counters: Counters,
     /// Makes the file names in the staging directory unique.
@@ -290,6 +292,7 @@ impl BlobStoreShared {
             writing: Lanes::new(&*files, "blob-write", options.write_lanes),
             syncing: Lanes::new(&*files, "blob-sync", options.sync_lanes),
             coding: Lanes::background(&*files, "blob-code"),
+            pace: CodingPace::default(),
             buffers: Buffers::new(),
             files,
             clock,

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use super::buffer::{BufferBatch, RUN};
 use super::error::{BlobError, Damage};
 use super::format::{BlobTrailer, FooterBuilder};
-use super::fragment::FragmentFooterBuilder;
+use super::fragment::{self, FragmentFooter, FragmentFooterBuilder, StoredFooter};
 use super::lanes::begun;
 use super::staged::{StagedFile, StagingPurpose};
 use super::stats::count;
@@ -47,6 +47,14 @@ pub struct BlobWriter {
 enum FileSums {
     Copy(FooterBuilder),
     Fragment(FragmentFooterBuilder),
+    /// The caller computes them. This is the number of bytes received.
+    Elsewhere(u64),
+}
+
+/// A blob whose bytes have all been received, and whose checksums are known. If it is dropped, nothing is stored.
+pub struct CompleteBlob {
+    writer: BlobWriter,
+    footer: StoredFooter,
 }
 
 enum BlobWriterState {
@@ -131,6 +139,15 @@ impl BlobWriter {
         Ok(writer)
     }
 
+    /// Starts a fragment of a new blob. The writer takes the seat's blocks, and [then](Self::complete_with) the footer.
+    pub(super) fn create_cut_fragment(
+        shared: &Arc<BlobStoreShared>,
+        trailer: BlobTrailer,
+        kind: FragmentKind,
+    ) -> Result<Self, BlobError> {
+        Ok(Self { sums: FileSums::Elsewhere(0), ..Self::create_fragment(shared, trailer, kind)? })
+    }
+
     /// When the blob was first written, Unix milliseconds.
     pub fn created_ms(&self) -> u64 {
         self.created_ms
@@ -174,43 +191,52 @@ impl BlobWriter {
                     sums.update(piece);
                 }
                 FileSums::Fragment(sums) => self.batch.extend(buffers, sums.update(piece)),
+                FileSums::Elsewhere(len) => {
+                    self.batch.extend(buffers, piece);
+                    *len += piece.len() as u64;
+                }
             }
         }
     }
 
-    /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory. Returns the blob's
-    /// length once it is durable. After an error, nothing is stored. If the future is dropped, the blob may be stored.
+    /// Ends the blob's bytes.
+    ///
+    /// # Errors
+    /// [`Damage::Differs`] if a fragment got too few or too many.
+    pub fn complete(mut self) -> Result<CompleteBlob, BlobError> {
+        let footer = match std::mem::replace(&mut self.sums, FileSums::Elsewhere(0)) {
+            FileSums::Copy(sums) => Ok(StoredFooter::Copy(sums.footer(self.claim.of.0, self.created_ms))),
+            FileSums::Fragment(sums) => sums.footer().map(StoredFooter::Fragment),
+            FileSums::Elsewhere(_) => Err(Damage::Footer),
+        };
+        Ok(CompleteBlob { footer: footer.map_err(|damage| self.corrupt(damage))?, writer: self })
+    }
+
+    /// As [`complete`](Self::complete), for a [cut fragment](Self::create_cut_fragment).
+    pub(super) fn complete_with(self, footer: FragmentFooter) -> Result<CompleteBlob, BlobError> {
+        match self.sums {
+            FileSums::Elsewhere(len) if len == fragment::blocks_len(footer.trailer().len, footer.kind()) => {
+                Ok(CompleteBlob { writer: self, footer: StoredFooter::Fragment(footer) })
+            }
+            _ => Err(self.corrupt(Damage::Differs)),
+        }
+    }
+
+    /// [Completes](Self::complete) the blob and [stores](CompleteBlob::store) it.
     pub async fn finish(self) -> Result<u64, BlobError> {
-        self.finish_as(None).await
+        self.complete()?.store().await
     }
 
     /// As [`finish`](Self::finish), if the blocks' checksums are those of `table`; [`Damage::Differs`] otherwise.
     pub async fn finish_matching(self, table: Vec<u8>) -> Result<u64, BlobError> {
-        self.finish_as(Some(table)).await
+        let blob = self.complete()?;
+        let matches = blob.footer.original() == table;
+        blob.store_if(matches).await
     }
 
-    async fn finish_as(mut self, expected: Option<Vec<u8>>) -> Result<u64, BlobError> {
-        let staged = self.staged().await?;
-        let Self { claim, created_ms, sums, batch, .. } = self;
-        let (shared, (group, id)) = (claim.shared.clone(), claim.of);
-        let corrupt = |damage| BlobError::Corrupt { group, id, damage };
-        let matches = |table: &[u8]| expected.as_deref().is_none_or(|expected| expected == table);
-        let (len, footer) = match sums {
-            FileSums::Copy(sums) => {
-                let footer = sums.footer(group, created_ms);
-                matches(footer.table()).then(|| (footer.trailer().len, footer.bytes().to_vec()))
-            }
-            FileSums::Fragment(sums) => {
-                let footer = sums.footer().map_err(corrupt)?;
-                matches(footer.original()).then(|| (footer.trailer().len, footer.bytes().to_vec()))
-            }
-        }
-        .ok_or(corrupt(Damage::Differs))?;
-        let work = move || {
-            let _until_it_has_its_name = claim;
-            staged.finish(batch, &footer).map(|()| len)
-        };
-        shared.syncing.run(work).await
+    fn corrupt(&self, damage: Damage) -> BlobError {
+        let (group, id) = self.claim.of;
+        BlobError::Corrupt { group, id, damage }
     }
 
     /// Takes the file, once no lane has it.
@@ -226,6 +252,32 @@ impl BlobWriter {
                 Err(BlobError::Io { doing: "writing a blob", source: io::ErrorKind::BrokenPipe.into() })
             }
         }
+    }
+}
+
+impl CompleteBlob {
+    /// A digest of the file's checksums. It is the same on every node that has received the same bytes for this file.
+    pub fn digest(&self) -> u64 {
+        self.footer.digest()
+    }
+
+    /// Writes the remaining data and the footer, syncs the file, renames it and syncs the directory. Returns the blob's
+    /// length once it is durable. After an error, nothing is stored. If the future is dropped, the blob may be stored.
+    pub async fn store(self) -> Result<u64, BlobError> {
+        let Self { mut writer, footer } = self;
+        let staged = writer.staged().await?;
+        let BlobWriter { claim, batch, .. } = writer;
+        let shared = claim.shared.clone();
+        let work = move || {
+            let _until_it_has_its_name = claim;
+            staged.finish(batch, footer.bytes()).map(|()| footer.trailer().len)
+        };
+        shared.syncing.run(work).await
+    }
+
+    /// As [`store`](Self::store), if the checksums match the sender's; [`Damage::Differs`] otherwise.
+    pub async fn store_if(self, matches: bool) -> Result<u64, BlobError> {
+        if matches { self.store().await } else { Err(self.writer.corrupt(Damage::Differs)) }
     }
 }
 

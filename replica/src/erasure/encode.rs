@@ -11,14 +11,12 @@ use tokio::time::Instant;
 
 use super::Erasure;
 use super::replace::{self, ClaimedShare};
-use crate::blob::{BlobError, BlobForm};
+use crate::blob::{BlobError, BlobForm, CODING_REST, CodingSpeed};
 use crate::custody::Custody;
 use crate::custody::unreduced::UnreducedCopy;
 use crate::group::RaftGroup;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// It does not apply while the disk is crowded.
-const THROTTLE: Throttle = Throttle::Proportional(2);
 
 /// Works through the queue of unreduced copies, one blob at a time.
 pub struct EncodingWorker {
@@ -35,7 +33,7 @@ impl Worker for EncodingWorker {
     }
 
     fn throttle(&self) -> Option<Throttle> {
-        Some(THROTTLE)
+        Some(Throttle::Proportional(CODING_REST))
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
@@ -54,15 +52,11 @@ impl Worker for EncodingWorker {
             }
             next = Next::Now;
             activity.progress(format!("group {id}: {} MiB left", queue.bytes(id) >> 20));
-            let began = Instant::now();
-            match encode_batch(custody, &group, &batch, activity).await {
-                Ok(()) if self.erasure.is_crowded(custody.member.id()) => {}
-                Ok(()) => THROTTLE.pause_after(began, 0).await,
-                Err(error) => {
-                    tracing::debug!(group = %id, error, "cannot replace a shard's files at present; will retry");
-                    activity.failed_in(id, error);
-                    self.paused.insert(id, Instant::now() + RETRY_DELAY);
-                }
+            let speed = self.erasure.coding_speed(CodingSpeed::Paced);
+            if let Err(error) = encode_batch(custody, &group, &batch, speed, activity).await {
+                tracing::debug!(group = %id, error, "cannot replace a shard's files at present; will retry");
+                activity.failed_in(id, error);
+                self.paused.insert(id, Instant::now() + RETRY_DELAY);
             }
         }
         next
@@ -84,6 +78,7 @@ async fn encode_batch(
     custody: &Custody,
     group: &RaftGroup,
     batch: &[UnreducedCopy],
+    speed: CodingSpeed,
     activity: &Activity,
 ) -> Result<(), String> {
     let (id, mut claims) = (group.id(), Vec::new());
@@ -100,7 +95,7 @@ async fn encode_batch(
         replace::keep_for_descendants(custody, group, &shares).await.map_err(|error| error.to_string())?;
     }
     for share in shares {
-        if let Err(error) = reduce(custody, &share).await {
+        if let Err(error) = reduce(custody, &share, speed).await {
             let blob = share.claim.id();
             tracing::debug!(group = %id, %blob, %error, "failed to encode a blob; will retry");
             activity.failed_in(id, format_args!("failed to encode blob {blob}: {error}"));
@@ -115,7 +110,11 @@ async fn encode_batch(
 }
 
 /// Replaces a copy by the fragment that is called for. A file that is missing or bad is left to repair.
-async fn reduce(custody: &Custody, ClaimedShare { claim, row, form }: &ClaimedShare) -> Result<(), BlobError> {
+async fn reduce(
+    custody: &Custody,
+    ClaimedShare { claim, row, form }: &ClaimedShare,
+    speed: CodingSpeed,
+) -> Result<(), BlobError> {
     let (group, blob) = (claim.group(), claim.id());
     let Some(BlobForm::Fragment(kind)) = *form else { return Ok(()) };
     if custody.blobs.is_damaged(group, blob) {
@@ -123,7 +122,7 @@ async fn reduce(custody: &Custody, ClaimedShare { claim, row, form }: &ClaimedSh
     }
     match custody.blobs.open_blob(group, blob).await? {
         Some(copy) if copy.len() == row.len => {
-            let reduced = claim.reduce(kind, &copy).await;
+            let reduced = claim.reduce(kind, &copy, speed).await;
             copy.close().await;
             reduced
         }

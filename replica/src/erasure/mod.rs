@@ -33,6 +33,7 @@ use tokio::time::Instant;
 
 use self::recode::backlog::CodingBacklog;
 use self::state::CodingState;
+use crate::blob::CodingSpeed;
 use crate::custody::Custody;
 use crate::index::Effects;
 
@@ -66,6 +67,11 @@ impl Erasure {
     /// The load in the last heartbeat of a live node, which may be this one.
     fn load_of(&self, node: NodeId) -> Option<Load> {
         self.custody.member.view().alive(node, Instant::now()).map(|heartbeat| heartbeat.load)
+    }
+
+    /// `usual`, unless this node's disk is crowded.
+    fn coding_speed(&self, usual: CodingSpeed) -> CodingSpeed {
+        if self.is_crowded(self.custody.member.id()) { CodingSpeed::Full } else { usual }
     }
 
     /// Whether a node's disk is so full that making room matters more than latency.

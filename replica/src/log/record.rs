@@ -19,8 +19,8 @@
 use std::ops::Deref;
 
 use bytes::{Buf, BufMut};
-use crc_fast::crc32_iscsi;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire_sum::crc32c;
 
 use super::LogEntry;
 use crate::file::ALIGNED;
@@ -268,7 +268,7 @@ impl Encoder {
         let len = (self.bytes.len() - start - HEADER) as u32;
         self.bytes[start + 4..start + 8].copy_from_slice(&len.to_le_bytes());
         self.bytes[start + 21] = flags;
-        let sum = crc32_iscsi(&self.bytes[start + 4..]) ^ self.mask.0;
+        let sum = crc32c(&self.bytes[start + 4..]) ^ self.mask.0;
         self.bytes[start..start + 4].copy_from_slice(&sum.to_le_bytes());
     }
 
@@ -353,7 +353,7 @@ pub fn verify(bytes: &[u8], mask: Mask) -> Option<(RecordHeader, RecordBody)> {
         return None;
     }
     let sum = u32::from_le_bytes(bytes[..4].try_into().expect("four bytes"));
-    if crc32_iscsi(&bytes[4..]) ^ mask.0 != sum {
+    if crc32c(&bytes[4..]) ^ mask.0 != sum {
         return None;
     }
     Some((header, RecordBody::parse(header.kind, &bytes[HEADER..])?))

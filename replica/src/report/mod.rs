@@ -132,6 +132,7 @@ impl Reporter {
             may_bootstrap: self.may_bootstrap(&layout),
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
+            takes_unhashed: true,
             unreadable: unreadable.into_iter().flatten().collect(),
             build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),
             layout,

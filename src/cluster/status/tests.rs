@@ -61,6 +61,7 @@ pub fn healthy() -> ClusterView {
         may_bootstrap: false,
         quiescent: Default::default(),
         takes_fragments: false,
+        takes_unhashed: false,
         unreadable: Vec::new(),
         build: None,
     };

@@ -9,7 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use fast_md5::Md5;
 use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind};
-use s3s::crypto::{Checksum as _, Crc32, Crc32c, Crc64Nvme, Sha1, Sha256, Sha512, XxHash3, XxHash64, XxHash128};
+use holdfast_wire_sum::{Crc, CrcAlgorithm};
+use s3s::crypto::{Checksum as _, Sha1, Sha256, Sha512, XxHash3, XxHash64, XxHash128};
 
 /// All checksum algorithms that S3 supports.
 pub const ALL: [ChecksumAlgorithm; 10] = [
@@ -100,11 +101,9 @@ pub fn full(algorithm: ChecksumAlgorithm, bytes: &[u8]) -> Checksum {
 /// One checksum being computed.
 pub enum ChecksumHasher {
     #[doc(hidden)]
-    Crc32(Crc32),
+    Crc32(Box<Crc>),
     #[doc(hidden)]
-    Crc32c(Crc32c),
-    #[doc(hidden)]
-    Crc64Nvme(Crc64Nvme),
+    Crc64(Box<Crc>),
     #[doc(hidden)]
     Sha1(Box<Sha1>),
     #[doc(hidden)]
@@ -124,9 +123,9 @@ pub enum ChecksumHasher {
 impl ChecksumHasher {
     pub fn new(algorithm: ChecksumAlgorithm) -> Self {
         match algorithm {
-            ChecksumAlgorithm::Crc32 => Self::Crc32(Crc32::new()),
-            ChecksumAlgorithm::Crc32c => Self::Crc32c(Crc32c::new()),
-            ChecksumAlgorithm::Crc64Nvme => Self::Crc64Nvme(Crc64Nvme::new()),
+            ChecksumAlgorithm::Crc32 => Self::Crc32(Box::new(Crc::new(CrcAlgorithm::Crc32IsoHdlc))),
+            ChecksumAlgorithm::Crc32c => Self::Crc32(Box::new(Crc::new(CrcAlgorithm::Crc32Iscsi))),
+            ChecksumAlgorithm::Crc64Nvme => Self::Crc64(Box::new(Crc::new(CrcAlgorithm::Crc64Nvme))),
             ChecksumAlgorithm::Sha1 => Self::Sha1(Box::new(Sha1::new())),
             ChecksumAlgorithm::Sha256 => Self::Sha256(Box::new(Sha256::new())),
             ChecksumAlgorithm::Sha512 => Self::Sha512(Box::new(Sha512::new())),
@@ -139,9 +138,7 @@ impl ChecksumHasher {
 
     pub fn update(&mut self, bytes: &[u8]) {
         match self {
-            Self::Crc32(hasher) => hasher.update(bytes),
-            Self::Crc32c(hasher) => hasher.update(bytes),
-            Self::Crc64Nvme(hasher) => hasher.update(bytes),
+            Self::Crc32(hasher) | Self::Crc64(hasher) => hasher.update(bytes),
             Self::Sha1(hasher) => hasher.update(bytes),
             Self::Sha256(hasher) => hasher.update(bytes),
             Self::Sha512(hasher) => hasher.update(bytes),
@@ -155,9 +152,8 @@ impl ChecksumHasher {
     /// The checksum, big-endian.
     pub fn finish(self) -> Vec<u8> {
         match self {
-            Self::Crc32(hasher) => hasher.finalize().to_vec(),
-            Self::Crc32c(hasher) => hasher.finalize().to_vec(),
-            Self::Crc64Nvme(hasher) => hasher.finalize().to_vec(),
+            Self::Crc32(hasher) => (hasher.value() as u32).to_be_bytes().to_vec(),
+            Self::Crc64(hasher) => hasher.value().to_be_bytes().to_vec(),
             Self::Sha1(hasher) => hasher.finalize().to_vec(),
             Self::Sha256(hasher) => hasher.finalize().to_vec(),
             Self::Sha512(hasher) => hasher.finalize().to_vec(),

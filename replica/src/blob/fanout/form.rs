@@ -15,7 +15,7 @@ use crate::blob::format::BlobTrailer;
 use crate::blob::fragment::stripes::StripeCutter;
 use crate::blob::peer::{FragmentWriteHead, WRITE, WRITE_FRAGMENT, WriteHead};
 use crate::blob::store::BlobStore;
-use crate::blob::writer::BlobWriter;
+use crate::blob::writer::{BlobWriter, CompleteBlob};
 
 /// A slow client may take longer for a stripe than followers wait for data. They get an idle frame this often, as long as
 /// the client sends anything.
@@ -59,20 +59,23 @@ impl UploadForm {
         }
     }
 
-    /// Starts this node's file.
+    /// Starts this node's file. The bytes are hashed only if a follower has an older release that demands it.
     pub(super) fn begin(
         &self,
         store: &BlobStore,
         group: GroupId,
         id: BlobId,
+        is_hashed: bool,
     ) -> Result<(BlobWriter, Distributor), BlobError> {
+        let frames = || if is_hashed { Frames::default() } else { Frames::unhashed() };
         match self {
-            Self::Copies { .. } => Ok((store.create(group, id)?, Distributor::Copies(Box::default()))),
+            Self::Copies { .. } => Ok((store.create(group, id)?, Distributor::Copies(Box::new(frames())))),
             Self::Fragments { len, k, seats } => {
                 let trailer = BlobTrailer { group, id, len: *len, created_ms: store.0.clock.unix_millis() };
-                let writer = BlobWriter::create_fragment(&store.0, trailer, FragmentKind { k: *k, seat: seats[0] })?;
+                let writer =
+                    BlobWriter::create_cut_fragment(&store.0, trailer, FragmentKind { k: *k, seat: seats[0] })?;
                 let cutter = Box::new(StripeCutter::new(trailer, *k, seats));
-                let frames = seats[1..].iter().map(|_| Frames::default()).collect();
+                let frames = seats[1..].iter().map(|_| frames()).collect();
                 Ok((writer, Distributor::Fragments { cutter, frames, idled: Instant::now() }))
             }
         }
@@ -114,17 +117,27 @@ impl Distributor {
     }
 
     /// Passes on what is left, and ends the feeds.
-    pub fn end(&mut self, own: &mut BlobWriter, feeds: &[FeedSender]) -> Result<(), BlobError> {
-        match self {
-            Self::Copies(frames) => feeds.iter().for_each(|feed| feed.put(&[frames.end()])),
-            Self::Fragments { cutter, frames, .. } => {
-                cutter.end()?;
-                deal(cutter, frames, own, feeds);
-                feeds.iter().zip(frames.iter()).for_each(|(feed, frames)| feed.put(&[frames.end()]));
+    pub fn end(&mut self, mut own: BlobWriter, feeds: &[FeedSender]) -> Result<CompleteBlob, BlobError> {
+        let own = match self {
+            Self::Copies(frames) => {
+                let own = own.complete()?;
+                let end = frames.end(own.digest());
+                feeds.iter().for_each(|feed| feed.put(std::slice::from_ref(&end)));
+                own
             }
-        }
+            Self::Fragments { cutter, frames, .. } => {
+                let mut footers = cutter.end()?;
+                deal(cutter, frames, &mut own, feeds);
+                let own = own.complete_with(footers.remove(0))?;
+                for ((feed, frames), footer) in feeds.iter().zip(frames).zip(footers) {
+                    feed.put(&frames.data(Bytes::copy_from_slice(footer.original())));
+                    feed.put(&[frames.end(footer.digest())]);
+                }
+                own
+            }
+        };
         feeds.iter().for_each(FeedSender::end);
-        Ok(())
+        Ok(own)
     }
 }
 

@@ -66,9 +66,12 @@ fn files_equal_those_of_the_background_encoder() {
                 cutter.push(data.slice_ref(chunk)).unwrap();
                 cutter.drain(|position, blocks| shares[position].extend_from_slice(&blocks.concat()));
             }
-            cutter.end().unwrap();
+            let footers = cutter.end().unwrap();
             cutter.drain(|position, blocks| shares[position].extend_from_slice(&blocks.concat()));
-            for (seat, share) in seats.iter().zip(shares) {
+            for ((seat, mut share), footer) in seats.iter().zip(shares).zip(footers) {
+                assert!([&share, footer.bytes()].concat() == encoded(&data, kind(k, seat.0), 7));
+                // A follower computes every checksum from the bytes, and derives none.
+                share.extend_from_slice(footer.original());
                 let mut sums = FragmentFooterBuilder::new(trailer(&data, 7), kind(k, seat.0));
                 let mut file = Vec::new();
                 share.chunks(21_846).for_each(|piece| file.extend_from_slice(sums.update(piece)));
@@ -86,6 +89,48 @@ fn a_share_of_the_wrong_length_gets_no_footer() {
         let mut sums = FragmentFooterBuilder::new(trailer(&data, 7), kind(2, 0));
         sums.update(&data[..len]);
         assert_eq!(sums.footer().is_ok(), fits, "{len}");
+    }
+}
+
+#[test]
+fn a_body_of_the_wrong_length_gets_no_footers() {
+    let data = bytes(2 * BLOCK - 1, 1);
+    for len in [0, 2 * BLOCK - 2, 2 * BLOCK] {
+        let mut cutter = StripeCutter::new(trailer(&data, 7), CodeWidth(2), &SEATS.map(Seat));
+        cutter.push(bytes(len, 1)).unwrap();
+        assert!(cutter.end().is_err(), "{len}");
+    }
+}
+
+#[tokio::test]
+async fn a_bit_that_flips_on_the_way_to_a_follower_is_never_stored() {
+    let data = bytes(5 * BLOCK + 100, 1);
+    for form in [UploadForm::Copies { len: None }, fragments(data.len())] {
+        for needs_hash in [false, true] {
+            let upload = async |flipped: [Option<usize>; 2]| {
+                let mut three = ThreeNodes::new().await;
+                three.roles[1].needs_hash = needs_hash;
+                three.followers.iter().zip(flipped).for_each(|(node, at)| *node.link.flipped.lock() = at);
+                let (holders, _) = three.receive_as(form.clone(), body(&data, data.len())).await.unwrap();
+                for (node, id) in three.followers.iter().zip(nodes(&[2, 3])) {
+                    assert_eq!(node.rig.store.holds(GROUP, ID).await.unwrap(), holders.contains(&id));
+                }
+                let sent = three.followers.each_ref().map(|node| node.link.sent.lock().clone());
+                three.end().await;
+                (holders, sent)
+            };
+            let (holders, sent) = upload([None; 2]).await;
+            assert_eq!(holders, nodes(&[1, 2, 3]));
+            assert_eq!(sent[1][0], if needs_hash { 1 } else { 5 }, "an older release knows only hashed frames");
+            // The first block, the last block, the last checksum of the copy if it is sent, and the last frame.
+            for (follower, other) in [(0, 3), (1, 2)] {
+                let len = sent[follower].len();
+                for at in [100, len - 60, len - 18, len - 1] {
+                    let flipped = [0, 1].map(|number| (number == follower).then_some(at));
+                    assert_eq!(upload(flipped).await.0, nodes(&[1, other]), "{form:?}, byte {at} of {len}");
+                }
+            }
+        }
     }
 }
 

@@ -106,7 +106,8 @@ pub async fn receive(
     body: BoxStream<'static, Result<Bytes, CallError>>,
     majority: usize,
 ) -> Result<(Vec<NodeId>, u64), CallError> {
-    let (writer, distributor) = form.begin(store, group, id)?;
+    let is_hashed = followers.iter().any(|(.., role)| role.needs_hash);
+    let (writer, distributor) = form.begin(store, group, id, is_hashed)?;
     let moved = Arc::new(Notify::new());
     let (mut feeds, mut cancels, mut answers) = (Vec::new(), Vec::new(), Race::default());
     for (index, (_, target, _)) in followers.iter().enumerate() {
@@ -288,9 +289,8 @@ impl FanoutUpload {
             let reason = format!("the body ended after {} of the announced {announced} bytes", self.len);
             return Err(CallError::Malformed { reason });
         }
-        if let LocalCopy::Receiving(mut writer) = std::mem::replace(&mut self.own, LocalCopy::Failed) {
-            self.distributor.end(&mut writer, &self.feeds)?;
-            self.own = LocalCopy::Finishing(writer.finish().boxed());
+        if let LocalCopy::Receiving(writer) = std::mem::replace(&mut self.own, LocalCopy::Failed) {
+            self.own = LocalCopy::Finishing(self.distributor.end(*writer, &self.feeds)?.store().boxed());
         }
         self.course.ended(Instant::now());
         Ok(())

@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 use super::super::peer::{self, FetchError};
 use super::super::tests::fixtures::{BlobTestNode, GROUP, Rig, body, bytes, client, read, until};
 use super::super::{BlobError, Damage};
-use super::{UploadForm, receive};
+use super::{FollowerRole, UploadForm, receive};
 use crate::task::repair::rebuild;
 
 pub const ID: BlobId = BlobId(0xabc << 100);
@@ -23,6 +23,8 @@ pub const ID: BlobId = BlobId(0xabc << 100);
 pub struct ThreeNodes {
     pub own: Rig,
     pub followers: [BlobTestNode; 2],
+    /// The role of each follower.
+    pub roles: [FollowerRole; 2],
     client: Client,
     tasks: TaskTracker,
 }
@@ -31,7 +33,7 @@ impl ThreeNodes {
     pub async fn new() -> Self {
         let tasks = TaskTracker::new();
         let followers = [BlobTestNode::new(&tasks).await, BlobTestNode::new(&tasks).await];
-        Self { own: Rig::new().await, followers, client: client(), tasks }
+        Self { own: Rig::new().await, followers, roles: [FollowerRole::VOTER; 2], client: client(), tasks }
     }
 
     async fn receive(
@@ -46,8 +48,7 @@ impl ThreeNodes {
         form: UploadForm,
         body: BoxStream<'static, Result<Bytes, CallError>>,
     ) -> Result<(Vec<NodeId>, u64), CallError> {
-        let targets =
-            [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), super::FollowerRole::VOTER));
+        let targets = [0, 1].map(|n| (NodeId(n as u64 + 2), self.followers[n].target.clone(), self.roles[n]));
         let receiving = receive(&self.own.store, &self.client, targets.into(), NodeId(1), GROUP, ID, form, body, 2);
         tokio::time::timeout(Duration::from_secs(60), receiving).await.expect("an upload does not hang")
     }

@@ -14,6 +14,9 @@ use rustfs_erasure_codec::galois_8::{div, mul, mul_slice, mul_slice_xor};
 
 use crate::blob::format::BLOCK;
 
+/// Blocks are combined in strips of this many bytes, so that the partial sums stay in the first-level cache.
+const STRIP: usize = 4 << 10;
+
 /// The length of a seat's block in a stripe that has `stripe_len` bytes of the blob.
 pub fn share_len(kind: FragmentKind, stripe_len: usize) -> usize {
     let column = data_column(kind).unwrap_or(0);
@@ -42,12 +45,18 @@ pub fn encode(kind: FragmentKind, stripe: &[Bytes]) -> Bytes {
     parity.into()
 }
 
-/// Whether the first block of `stripe` can be rebuilt from `parity` and the other blocks. That block is the longest, so
-/// every byte of the parity is tested.
+/// Whether the first block of `stripe` can be rebuilt from the `parity` of a parity seat and the other blocks. That
+/// block is the longest, so every byte of the parity is tested.
 pub fn rebuilds_from(kind: FragmentKind, parity: &Bytes, stripe: &[Bytes]) -> bool {
-    let others = (1..kind.k.0).map(|seat| (Seat(seat), stripe.get(usize::from(seat)).cloned().unwrap_or_default()));
-    let shares: Vec<_> = others.chain([(kind.seat, parity.clone())]).collect();
-    rebuild(kind.k, stripe.iter().map(Bytes::len).sum(), &shares).is_some_and(|blocks| blocks.first() == stripe.first())
+    let (Some((first, others)), mut weights) = (stripe.split_first(), weights(kind)) else { return false };
+    // The formula of the parity, solved for the first block.
+    let divisor = std::mem::replace(&mut weights[0], 1);
+    weights.iter_mut().for_each(|weight| *weight = div(*weight, divisor));
+    let (mut left, mut matches) = (&first[..], parity.len() == first.len());
+    for_each_strip(&weights, std::iter::once(parity).chain(others), first.len(), |strip| {
+        matches &= left.split_off(..strip.len()) == Some(strip);
+    });
+    matches
 }
 
 /// Rebuilds the data blocks of a stripe that has `stripe_len` bytes of the blob. The last stripe may have fewer than `k`
@@ -87,14 +96,34 @@ fn weights(kind: FragmentKind) -> Vec<u8> {
 }
 
 /// The first `len` bytes of the weighted sum of `blocks`, each padded with zeros.
-fn combine<'a>(weights: &[u8], blocks: impl Iterator<Item = &'a Bytes>, len: usize) -> Vec<u8> {
-    let mut sum = vec![0; len];
-    for (number, (weight, block)) in weights.iter().zip(blocks).enumerate() {
-        let shared = block.len().min(len);
-        let multiply = if number == 0 { mul_slice } else { mul_slice_xor };
-        multiply(*weight, &block[..shared], &mut sum[..shared]);
-    }
+fn combine<'a>(weights: &[u8], blocks: impl Iterator<Item = &'a Bytes> + Clone, len: usize) -> Vec<u8> {
+    let mut sum = Vec::with_capacity(len);
+    for_each_strip(weights, blocks, len, |strip| sum.extend_from_slice(strip));
     sum
+}
+
+/// Passes what [`combine`] returns to `take`, strip by strip.
+fn for_each_strip<'a>(
+    weights: &[u8],
+    blocks: impl Iterator<Item = &'a Bytes> + Clone,
+    len: usize,
+    mut take: impl FnMut(&[u8]),
+) {
+    let mut scratch = [0; STRIP];
+    for start in (0..len).step_by(STRIP) {
+        let sum = &mut scratch[..STRIP.min(len - start)];
+        for (number, (weight, block)) in weights.iter().zip(blocks.clone()).enumerate() {
+            let term = &block[block.len().min(start)..block.len().min(start + sum.len())];
+            let (covered, padded) = sum.split_at_mut(term.len());
+            if number == 0 {
+                mul_slice(*weight, term, covered);
+                padded.fill(0);
+            } else {
+                mul_slice_xor(*weight, term, covered);
+            }
+        }
+        take(sum);
+    }
 }
 
 /// Inverts a square matrix by Gauss-Jordan elimination; `None` if it is singular.

@@ -16,12 +16,12 @@ pub(super) mod stripes;
 #[cfg(test)]
 mod tests;
 
-use crc_fast::{CrcAlgorithm, Digest};
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::id::BlobId;
 
 use super::error::Damage;
 use super::format::{self, BLOCK, BlobTrailer, Footer, SUM, TRAILER};
+use super::sum::{self, BlockSum};
 
 /// The version in a fragment's trailer.
 const VERSION: u8 = 2;
@@ -60,26 +60,31 @@ fn full_stripe(k: CodeWidth) -> u64 {
 
 /// The checksum of a seat's block of a stripe.
 pub fn block_sum(id: BlobId, kind: FragmentKind, stripe: u64, bytes: &[u8]) -> u32 {
-    let mut digest = seeded(id, kind, stripe);
-    digest.update(bytes);
-    digest.finalize() as u32
+    seeded(id, kind, stripe).of(bytes)
 }
 
-fn seeded(id: BlobId, kind: FragmentKind, stripe: u64) -> Digest {
+/// The checksum of a data seat's block of a stripe, derived from `original`, the table of the copy. `None` for parity,
+/// for an empty block, and if the table does not reach that far.
+pub fn derived_block_sum(blob: &BlobTrailer, kind: FragmentKind, stripe: u64, original: &[u8]) -> Option<u32> {
+    let number = stripe.checked_mul(kind.k.0.into())?.checked_add(code::data_column(kind)? as u64)?;
+    let len = Some(block_len(blob.len, kind, stripe)).filter(|len| *len > 0)?;
+    let sum = format::sum_in(original, number)?;
+    Some(seeded(blob.id, kind, stripe).derived(len, &format::seeded(blob.id, number), sum))
+}
+
+fn seeded(id: BlobId, kind: FragmentKind, stripe: u64) -> BlockSum {
     let mut seed = [0; 26];
     seed[..16].copy_from_slice(&id.0.to_le_bytes());
     seed[16..18].copy_from_slice(&[kind.k.0, kind.seat.0]);
     seed[18..].copy_from_slice(&stripe.to_le_bytes());
-    let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
-    digest.update(&seed);
-    digest
+    BlockSum::seeded(&seed)
 }
 
 /// Computes a fragment's footer incrementally from the seat's blocks, followed by the table of the copy.
 pub(super) struct FragmentFooterBuilder {
     trailer: BlobTrailer,
     kind: FragmentKind,
-    block: Digest,
+    block: BlockSum,
     /// The number of bytes processed, of blocks and beyond.
     taken: u64,
     table: Vec<u8>,
@@ -134,7 +139,7 @@ impl FragmentFooterBuilder {
     }
 
     fn close_block(&mut self) {
-        self.table.extend_from_slice(&(self.block.finalize() as u32).to_le_bytes());
+        self.table.extend_from_slice(&self.block.value().to_le_bytes());
         self.block = seeded(self.trailer.id, self.kind, self.closed());
     }
 }
@@ -191,6 +196,11 @@ impl FragmentFooter {
         &self.bytes[self.table().len()..self.bytes.len() - ENDING]
     }
 
+    /// A digest of both tables.
+    pub fn digest(&self) -> u64 {
+        sum::digest(&self.bytes[..self.bytes.len() - ENDING])
+    }
+
     fn table(&self) -> &[u8] {
         &self.bytes[..self.stripes() as usize * SUM]
     }
@@ -202,12 +212,11 @@ impl FragmentFooter {
         valid.then_some(()).ok_or(Damage::Block(stripe))
     }
 
-    /// Checks a data seat's block of one stripe against [`original`](Self::original). Parity has no such checksum.
-    pub fn check_original(&self, stripe: u64, bytes: &[u8]) -> Result<(), Damage> {
-        let Some(column) = code::data_column(self.kind).filter(|_| !bytes.is_empty()) else { return Ok(()) };
-        let number = stripe.saturating_mul(u64::from(self.kind.k.0)).saturating_add(column as u64);
-        let valid = format::sum_in(self.original(), number) == Some(format::block_sum(self.trailer.id, number, bytes));
-        valid.then_some(()).ok_or(Damage::Block(stripe))
+    /// Whether a block that passes [`check`](Self::check) also matches its checksum in [`original`](Self::original).
+    /// `None` for parity and for an empty block, which have none there.
+    pub fn agrees_with_original(&self, stripe: u64) -> Option<bool> {
+        let derived = derived_block_sum(&self.trailer, self.kind, stripe, self.original())?;
+        Some(format::sum_in(self.table(), stripe) == Some(derived))
     }
 }
 
@@ -252,6 +261,30 @@ impl StoredFooter {
         match self {
             Self::Copy(footer) => footer.trailer(),
             Self::Fragment(footer) => footer.trailer(),
+        }
+    }
+
+    /// The whole footer as stored in the file.
+    pub fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Copy(footer) => footer.bytes(),
+            Self::Fragment(footer) => footer.bytes(),
+        }
+    }
+
+    /// The checksums that the blob's blocks got at the upload.
+    pub fn original(&self) -> &[u8] {
+        match self {
+            Self::Copy(footer) => footer.table(),
+            Self::Fragment(footer) => footer.original(),
+        }
+    }
+
+    /// A digest of all checksums of blocks.
+    pub fn digest(&self) -> u64 {
+        match self {
+            Self::Copy(footer) => footer.digest(),
+            Self::Fragment(footer) => footer.digest(),
         }
     }
 }

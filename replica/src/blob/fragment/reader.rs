@@ -62,8 +62,10 @@ impl FragmentReader {
     /// Reads and checks every block, and a data seat's blocks also against the checksums of the upload.
     pub async fn verify(&self) -> Result<(), BlobError> {
         let (mut blocks, mut stripe) = (self.read(0..u64::MAX), 0);
-        while let Some(block) = blocks.try_next().await? {
-            self.footer().check_original(stripe, &block).map_err(|damage| self.0.corrupt(damage))?;
+        while blocks.try_next().await?.is_some() {
+            if self.footer().agrees_with_original(stripe) == Some(false) {
+                return Err(self.0.corrupt(Damage::Block(stripe)));
+            }
             stripe += 1;
         }
         Ok(())

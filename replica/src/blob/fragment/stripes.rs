@@ -5,16 +5,18 @@
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 
-use crate::blob::encode::tested_block;
-use crate::blob::error::BlobError;
+use super::FragmentFooter;
+use crate::blob::encode::{share_sum, tested_block};
+use crate::blob::error::{BlobError, Damage};
 use crate::blob::format::{self, BLOCK, BlobTrailer, SUM};
 
-/// Makes what the writer of each fragment takes: the seat's blocks, followed by the table of the copy.
+/// Makes the blocks and the footer of each seat's fragment.
 pub(in crate::blob) struct StripeCutter {
     trailer: BlobTrailer,
     k: CodeWidth,
-    /// For each seat, the bytes that have not been taken yet.
-    shares: Vec<(Seat, Vec<Bytes>)>,
+    shares: Vec<SeatShare>,
+    /// The number of bytes pushed.
+    len: u64,
     /// The start of a block that spans chunks.
     partial: BytesMut,
     /// The complete blocks of the current stripe.
@@ -23,13 +25,23 @@ pub(in crate::blob) struct StripeCutter {
     original: Vec<u8>,
 }
 
+struct SeatShare {
+    kind: FragmentKind,
+    /// The blocks that have not been taken yet.
+    blocks: Vec<Bytes>,
+    /// The checksums of all its blocks so far.
+    table: Vec<u8>,
+}
+
 impl StripeCutter {
     pub fn new(trailer: BlobTrailer, k: CodeWidth, seats: &[Seat]) -> Self {
-        let shares = seats.iter().map(|seat| (*seat, Vec::new())).collect();
-        Self { trailer, k, shares, partial: BytesMut::new(), stripe: Vec::new(), original: Vec::new() }
+        let share = |&seat| SeatShare { kind: FragmentKind { k, seat }, blocks: Vec::new(), table: Vec::new() };
+        let shares = seats.iter().map(share).collect();
+        Self { trailer, k, shares, len: 0, partial: BytesMut::new(), stripe: Vec::new(), original: Vec::new() }
     }
 
     pub fn push(&mut self, mut chunk: Bytes) -> Result<(), BlobError> {
+        self.len += chunk.len() as u64;
         while !chunk.is_empty() {
             let room = BLOCK - self.partial.len();
             let piece = chunk.split_to(chunk.len().min(room));
@@ -46,25 +58,32 @@ impl StripeCutter {
         Ok(())
     }
 
-    /// Encodes the last stripe and appends the table.
-    pub fn end(&mut self) -> Result<(), BlobError> {
+    /// Encodes the last stripe, and returns the footer of each seat.
+    ///
+    /// # Errors
+    /// [`Damage::Differs`] if the body does not have the length in the trailer.
+    pub fn end(&mut self) -> Result<Vec<FragmentFooter>, BlobError> {
+        let BlobTrailer { group, id, len, .. } = self.trailer;
+        let corrupt = |damage| BlobError::Corrupt { group, id, damage };
+        if self.len != len {
+            return Err(corrupt(Damage::Differs));
+        }
         if !self.partial.is_empty() {
             self.close_partial()?;
         }
         if !self.stripe.is_empty() {
             self.close_stripe()?;
         }
-        let original = Bytes::from(std::mem::take(&mut self.original));
-        self.shares.iter_mut().for_each(|(_, share)| share.push(original.clone()));
-        Ok(())
+        let footer = |share: &SeatShare| FragmentFooter::new(self.trailer, share.kind, &share.table, &self.original);
+        self.shares.iter().map(footer).collect::<Result<_, _>>().map_err(corrupt)
     }
 
-    /// Passes each seat's position and new bytes to `take`, if there are any.
+    /// Passes each seat's position and new blocks to `take`, if there are any.
     pub fn drain(&mut self, mut take: impl FnMut(usize, &[Bytes])) {
-        for (position, (_, share)) in self.shares.iter_mut().enumerate() {
-            if !share.is_empty() {
-                take(position, share);
-                share.clear();
+        for (position, share) in self.shares.iter_mut().enumerate() {
+            if !share.blocks.is_empty() {
+                take(position, &share.blocks);
+                share.blocks.clear();
             }
         }
     }
@@ -82,8 +101,10 @@ impl StripeCutter {
     }
 
     fn close_stripe(&mut self) -> Result<(), BlobError> {
-        for (seat, share) in &mut self.shares {
-            share.push(tested_block(&self.trailer, FragmentKind { k: self.k, seat: *seat }, &self.stripe)?);
+        for SeatShare { kind, blocks, table } in &mut self.shares {
+            let (stripe, block) = ((table.len() / SUM) as u64, tested_block(&self.trailer, *kind, &self.stripe)?);
+            table.extend(share_sum(&self.trailer, *kind, stripe, &block, &self.original).to_le_bytes());
+            blocks.push(block);
         }
         self.stripe.clear();
         Ok(())

@@ -255,18 +255,41 @@ pub struct BlobTestNode {
     pub stop: CancellationToken,
     /// While set, the node accepts no more blob data, and never responds to a request for a fragment.
     pub stalled: Arc<AtomicBool>,
+    pub link: Arc<TestLink>,
 }
 
-struct BlobTestHandler(BlobStore, Arc<AtomicBool>);
+/// What happens to the frames of the blobs that a node receives.
+#[derive(Default)]
+pub struct TestLink {
+    /// The offset of a byte in which one bit is flipped.
+    pub flipped: Mutex<Option<usize>>,
+    /// The bytes that have been sent.
+    pub sent: Mutex<Vec<u8>>,
+}
+
+impl TestLink {
+    fn carry(&self, chunk: &[u8]) -> Bytes {
+        let (mut sent, mut carried) = (self.sent.lock(), chunk.to_vec());
+        let at = self.flipped.lock().and_then(|at| at.checked_sub(sent.len()));
+        if let Some(byte) = at.and_then(|at| carried.get_mut(at)) {
+            *byte ^= 1;
+        }
+        sent.extend_from_slice(chunk);
+        carried.into()
+    }
+}
+
+struct BlobTestHandler(BlobStore, Arc<AtomicBool>, Arc<TestLink>);
 
 impl PeerHandler for BlobTestHandler {
     fn handle(&self, path: &str, head: Bytes, payload: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
         let (store, stalled, path) = (self.0.clone(), self.1.clone(), path.to_owned());
+        let link = self.2.clone();
         async move {
             match path.as_str() {
                 WRITE | WRITE_FRAGMENT => {
                     let stream = payload.stream.then(move |chunk| {
-                        let stalled = stalled.clone();
+                        let (stalled, chunk) = (stalled.clone(), chunk.map(|chunk| link.carry(&chunk)));
                         async move {
                             while stalled.load(Ordering::Relaxed) {
                                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -309,9 +332,10 @@ impl BlobTestNode {
         let listener = seams.net.listen("127.0.0.1:0").await.unwrap();
         let target = PeerTarget { address: listener.local_addr().unwrap().to_string(), cluster: None, node: None };
         let (stop, stalled) = (CancellationToken::new(), Arc::new(AtomicBool::new(false)));
-        let handler = Arc::new(BlobTestHandler(rig.store.clone(), stalled.clone()));
+        let link = Arc::<TestLink>::default();
+        let handler = Arc::new(BlobTestHandler(rig.store.clone(), stalled.clone(), link.clone()));
         tasks.spawn(serve(listener, seams, ClusterSecret::new("secret"), Arc::new(NoIdentity), handler, stop.clone()));
-        Self { rig, target, stop, stalled }
+        Self { rig, target, stop, stalled, link }
     }
 }
 

@@ -125,10 +125,12 @@ impl BlobHolder {
             }
             // The rest of a stripe that was completed without it.
             Some(Ok(ShareEvent::Share { stripe, .. })) if stripe != shares.number => {}
-            Some(Ok(ShareEvent::Share { stripe, seat, block })) => match shares.add(seat, block) {
-                true => self.delivered(),
-                false => self.sent_a_bad_block(stripe),
-            },
+            Some(Ok(ShareEvent::Share { stripe, seat, block })) => {
+                match shares.add(seat, block, self.source.checks_original(stripe)) {
+                    true => self.delivered(),
+                    false => self.sent_a_bad_block(stripe),
+                }
+            }
             Some(Err(error)) => {
                 tracing::debug!(%error, stripe = shares.number, "failed to read from a holder of a blob");
                 self.failed(matches!(error, CallError::Unreachable { .. }));

@@ -59,6 +59,16 @@ impl ShareSource {
         }
     }
 
+    /// Whether the blocks that [`shares`](Self::shares) yields for a stripe are known to match the checksums of the
+    /// upload. The reader of a local file has checked them. Those of another node have crossed the network since.
+    pub fn checks_original(&self, stripe: u64) -> bool {
+        match self {
+            Self::File(StoredBlob::Copy(_)) => true,
+            Self::File(StoredBlob::Fragment(file)) => file.footer().agrees_with_original(stripe) == Some(true),
+            Self::Peer(..) => false,
+        }
+    }
+
     /// Streams the requested blocks, if the source's footer agrees with `outline`.
     pub fn shares(self, outline: Arc<BlobOutline>, request: HolderRequest) -> ShareStream {
         let opened = async move {

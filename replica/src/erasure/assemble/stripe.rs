@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use crc_fast::CrcAlgorithm;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::id::BlobId;
+use holdfast_wire_sum::crc32c;
 
 use super::choice::StripeNeed;
 use crate::blob::StoredBlob;
@@ -54,7 +54,7 @@ pub(super) fn table_of(file: &StoredBlob) -> &[u8] {
 }
 
 pub(super) fn table_sum(table: &[u8]) -> u32 {
-    crc_fast::checksum(CrcAlgorithm::Crc32Iscsi, table) as u32
+    crc32c(table)
 }
 
 /// The blocks of a stripe that have arrived. Those of data seats have been checked, which parity cannot be.
@@ -77,11 +77,13 @@ impl<'a> StripeShares<'a> {
         Self { outline, k, number, wanted, shares: beyond_the_end.map(|seat| (Seat(seat), Bytes::new())).collect() }
     }
 
-    /// Adds a seat's block, unless it is invalid. Returns whether it is valid.
-    pub fn add(&mut self, seat: Seat, block: Bytes) -> bool {
+    /// Adds a seat's block, unless it is invalid. Returns whether it is valid. `is_checked` means that the block is
+    /// already known to match its checksum in the outline.
+    pub fn add(&mut self, seat: Seat, block: Bytes, is_checked: bool) -> bool {
         let kind = FragmentKind { k: self.k, seat };
+        let needs_check = !is_checked && seat.0 < self.k.0 && !block.is_empty();
         let valid = block.len() == fragment::block_len(self.outline.len, kind, self.number)
-            && (seat.0 >= self.k.0 || block.is_empty() || self.outline.matches(self.block_number(seat), &block));
+            && (!needs_check || self.outline.matches(self.block_number(seat), &block));
         if valid && self.share(seat).is_none() {
             self.shares.push((seat, block));
         }
@@ -157,9 +159,9 @@ mod tests {
     fn data_blocks_are_checked_and_passed_on_without_a_copy() {
         let (outline, blocks) = stripe();
         let mut shares = StripeShares::new(&outline, K, &(1..2));
-        assert!(!shares.add(Seat(1), bytes(100, 3)));
+        assert!(!shares.add(Seat(1), bytes(100, 3), false));
         assert_eq!(shares.blocks(), None);
-        assert!(shares.add(Seat(1), blocks[1].clone()));
+        assert!(shares.add(Seat(1), blocks[1].clone(), false));
         assert_eq!(shares.blocks().unwrap()[0].as_ptr(), blocks[1].as_ptr());
     }
 
@@ -167,9 +169,9 @@ mod tests {
     fn wrong_parity_yields_nothing_until_other_parity_arrives() {
         let (outline, blocks) = stripe();
         let mut shares = StripeShares::new(&outline, K, &(0..2));
-        assert!(shares.add(Seat(1), blocks[1].clone()) && shares.add(Seat(2), vec![0; BLOCK].into()));
+        assert!(shares.add(Seat(1), blocks[1].clone(), false) && shares.add(Seat(2), vec![0; BLOCK].into(), false));
         assert_eq!(shares.blocks(), None);
-        assert!(shares.add(Seat(3), code::encode(FragmentKind { k: K, seat: Seat(3) }, &blocks)));
+        assert!(shares.add(Seat(3), code::encode(FragmentKind { k: K, seat: Seat(3) }, &blocks), false));
         assert_eq!(shares.blocks().unwrap(), blocks);
     }
 }

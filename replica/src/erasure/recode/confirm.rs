@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
-use holdfast_cluster::worker::Throttle;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::blob::StoredBlob;
+use crate::blob::{CodingSpeed, StoredBlob};
 use crate::custody::Custody;
 use crate::custody::share::{self, ShareState};
 use crate::erasure::Erasure;
@@ -22,14 +21,16 @@ pub const CONFIRM_COPIES: &str = "/blob/confirm";
 /// How long a voter waits for its log and for the previous batch before it responds that it is busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The timeout of a query is this, plus the time to read its blobs at [`READ_RATE_MIN`].
+/// The timeout of a query is this, plus the time to read its blobs.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// In bytes per second.
+/// The least speed of one query, in bytes per second.
 const READ_RATE_MIN: u64 = 4 << 20;
-/// The pause after each blob. It does not apply while the disk is crowded.
-const THROTTLE: Throttle = Throttle::Proportional(1);
-/// A query that has taken this long pauses no more, so that pauses cannot use up its timeout.
-const THROTTLE_TIME: Duration = Duration::from_secs(20);
+/// The speed of a hard disk that alternates between files, in bytes per second. All shards of a node share it.
+const DISK_RATE: u64 = 32 << 20;
+/// The time that such a disk takes to open a blob.
+const OPEN_TIME: Duration = Duration::from_millis(30);
+/// A query that has taken this long reads at full speed, so that rests cannot use up its timeout.
+const PACED_TIME: Duration = Duration::from_secs(20);
 
 /// A batch of blobs that a leader wants to code.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -60,10 +61,17 @@ pub async fn ask(
     match voter == member.id() {
         true => respond(erasure, query).await,
         false => {
-            let timeout = TIMEOUT + Duration::from_secs(bytes / READ_RATE_MIN);
+            let timeout =
+                query_timeout(query.blobs.len(), bytes, member.peer(voter).map_or(1, |peer| peer.groups.len()));
             member.ask_peer(voter, CONFIRM_COPIES, query, timeout).await
         }
     }
+}
+
+/// All `shards` of the voter may have such a query at the same time. If they timed out together, none would ever end.
+fn query_timeout(blobs: usize, bytes: u64, shards: usize) -> Duration {
+    let alone = OPEN_TIME * blobs as u32 + Duration::from_millis(bytes / (DISK_RATE / 1000));
+    TIMEOUT + (alone * shards as u32).max(Duration::from_secs(bytes / READ_RATE_MIN))
 }
 
 /// Handles [`CONFIRM_COPIES`].
@@ -80,22 +88,22 @@ pub async fn respond(erasure: &Erasure, query: &CopyQuery) -> Result<CopyConfirm
         sleep(POLL_INTERVAL).await;
     }
     custody.blobs.sync_earlier_names().await?;
-    let (mut intact, mut began) = (Vec::new(), Instant::now());
-    let throttled_until = began + THROTTLE_TIME;
-    for (number, &blob) in query.blobs.iter().enumerate() {
-        // The pause comes before the next blob, so that the last one does not delay the response.
-        if number > 0 && Instant::now() < throttled_until && !erasure.is_crowded(custody.member.id()) {
-            THROTTLE.pause_after(began, 0).await;
-        }
-        began = Instant::now();
-        if has_intact_copy(custody, &group, blob).await.map_err(CallError::unavailable)? {
+    let (mut intact, paced) = (Vec::new(), CodingSpeed::PacedUntil(Instant::now() + PACED_TIME));
+    for &blob in &query.blobs {
+        let speed = erasure.coding_speed(paced);
+        if has_intact_copy(custody, &group, blob, speed).await.map_err(CallError::unavailable)? {
             intact.push(blob);
         }
     }
     Ok(CopyConfirmation::Intact(intact))
 }
 
-async fn has_intact_copy(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<bool, IndexError> {
+async fn has_intact_copy(
+    custody: &Custody,
+    group: &RaftGroup,
+    blob: BlobId,
+    speed: CodingSpeed,
+) -> Result<bool, IndexError> {
     // For a blob that is not coded, only a copy is held.
     match share::look_up(custody, group, blob).await? {
         Some((row, ShareState::Held)) if !row.k.is_coded() => {}
@@ -107,9 +115,24 @@ async fn has_intact_copy(custody: &Custody, group: &RaftGroup, blob: BlobId) -> 
     }
     // The blob store reports a bad copy to repair.
     let intact = match custody.blobs.open_stored(group.id(), blob).await {
-        Ok(Some(StoredBlob::Copy(copy))) => copy.verify_for_coding().await.is_ok(),
+        Ok(Some(StoredBlob::Copy(copy))) => copy.verify_for_coding(speed).await.is_ok(),
         Ok(Some(StoredBlob::Fragment(fragment))) => fragment.verify().await.is_ok(),
         Ok(None) | Err(_) => false,
     };
     Ok(intact && !custody.blobs.is_damaged(group.id(), blob))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hard_disk_answers_the_queries_of_all_its_shards_in_time() {
+        // 100 MB/s, and two seeks of 10 ms for each blob.
+        for (blobs, bytes, shards) in [(1, 5 << 30, 1), (32, 256 << 20, 160), (1000, 70 << 20, 160)] {
+            let needed = (0.02 * blobs as f64 + bytes as f64 / 100e6) * shards as f64;
+            assert!(query_timeout(blobs, bytes, shards).as_secs_f64() > needed, "{blobs} blobs in {shards} shards");
+        }
+        assert!(query_timeout(1, 1 << 20, 4) < TIMEOUT + Duration::from_secs(1));
+    }
 }

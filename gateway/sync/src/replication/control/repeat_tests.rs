@@ -173,6 +173,7 @@ fn heartbeat() -> Heartbeat {
         may_bootstrap: false,
         quiescent: Default::default(),
         takes_fragments: false,
+        takes_unhashed: false,
         unreadable: Vec::new(),
         build: None,
     }

@@ -142,6 +142,7 @@ mod tests {
             may_bootstrap: false,
             quiescent: Default::default(),
             takes_fragments: true,
+            takes_unhashed: true,
             unreadable: Vec::from_iter((state == 'l').then_some(lost)),
             build: None,
         };
