@@ -270,8 +270,7 @@ async fn a_replica_that_lags_learns_or_is_not_ready_is_doubtful() {
     view = step(&view, status(2, &|h| h.groups[1].committed = 1_000_000), "n2");
     view = step(&view, status(3, &|h| h.not_ready = Some("starting".to_owned())), "n3");
     let tiers = |view: &MembershipView| {
-        let mut candidates = Vec::new();
-        view.candidates(GroupId(1), &[], Instant::now(), &mut candidates);
+        let candidates = view.candidates(GroupId(1), &[], Instant::now());
         candidates.into_iter().map(|candidate| candidate.tier).collect::<Vec<_>>()
     };
     assert_eq!(
@@ -306,8 +305,7 @@ async fn who_still_votes_is_asked_too_while_the_map_has_others() {
     Arc::make_mut(&mut leads.layout).map.groups.iter_mut().for_each(|place| place.voters = vec![NodeId(2)]);
     leads.groups[1].voters = vec![NodeId(1)];
     let view = step(&MembershipView::default(), leads, "n1");
-    let mut candidates = Vec::new();
-    view.candidates(GroupId(1), &[], Instant::now(), &mut candidates);
+    let candidates = view.candidates(GroupId(1), &[], Instant::now());
     let found: Vec<_> = candidates.into_iter().map(|candidate| (candidate.node, candidate.tier)).collect();
     assert_eq!(found, [(NodeId(2), AvailabilityTier::Suspected), (NodeId(1), AvailabilityTier::Serving)]);
 }

@@ -9,6 +9,7 @@ use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::ShardMap;
 use holdfast_wire::split::Split;
 use holdfast_wire::transport::PeerTarget;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::link::NodeLink;
@@ -188,16 +189,15 @@ impl MembershipView {
     }
 
     /// The replicas of a group that could serve a read, without those in `except`.
-    pub fn candidates(&self, group: GroupId, except: &[NodeId], now: Instant, into: &mut Vec<Candidate>) {
-        into.clear();
-        let Some(place) = self.map().group(group) else { return };
+    pub fn candidates(&self, group: GroupId, except: &[NodeId], now: Instant) -> SmallVec<[Candidate; 8]> {
+        let Some(place) = self.map().group(group) else { return SmallVec::new() };
         // While the group moves to its placement in the map, the current voters still have the data.
         let leader = self.leader(group).and_then(|leader| self.nodes.get(&leader.node)?.status(group));
         let actual = leader.map_or(&[][..], |status| &status.voters);
         let moving = actual.iter().filter(|voter| !place.voters.contains(voter));
         let voters = || place.voters.iter().chain(moving.clone()).filter_map(|voter| self.nodes.get(voter));
         let committed = voters().filter_map(|node| node.status(group)).map(|status| status.committed).max();
-        for node in voters().filter(|node| !except.contains(&node.link.node)) {
+        let candidates = voters().filter(|node| !except.contains(&node.link.node)).map(|node| {
             let keeps_up = node.status(group).is_some_and(|status| {
                 status.role != RaftRole::Learner && status.applied + balance::LAG_MAX >= committed.unwrap_or(0)
             });
@@ -208,13 +208,14 @@ impl MembershipView {
                 (false, _) => AvailabilityTier::Suspected,
             };
             let load = node.heard.as_ref().map_or(Load::default(), |heard| heard.heartbeat.load);
-            into.push(Candidate {
+            Candidate {
                 node: node.link.node,
                 tier,
                 local: node.link.local,
                 score: balance::score(node.link.open(), &load),
-            });
-        }
+            }
+        });
+        candidates.collect()
     }
 
     /// The view as reported to operators; `None` before the first heartbeat.

@@ -9,6 +9,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::race::Race;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::Body;
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use super::RouteError;
@@ -58,8 +59,7 @@ impl RouterCore {
         metrics::count(&self.metrics.reads);
         self.budget.lock().earn();
         let mut backoff = BACKOFF;
-        let mut tried = ask.avoid.to_vec();
-        let mut candidates = Vec::new();
+        let mut tried = SmallVec::<[NodeId; 8]>::from_slice(ask.avoid);
         let mut pending = Race::default();
         let mut latest: Option<Arc<NodeLink>> = None;
         let mut last: Option<CallError> = None;
@@ -74,7 +74,7 @@ impl RouterCore {
                         None => self.slow_down(RetryCause::NoLeader, "no replica of the shard is known"),
                     });
                 }
-                match self.next_replica(&ask, &mut candidates, &tried) {
+                match self.next_replica(&ask, &tried) {
                     Some((group, link)) => {
                         if !first {
                             metrics::count(&self.metrics.retries);
@@ -125,7 +125,7 @@ impl RouterCore {
                     if !replace && (hedged || !self.budget.lock().spend()) {
                         continue;
                     }
-                    if let Some((group, link)) = self.next_replica(&ask, &mut candidates, &tried) {
+                    if let Some((group, link)) = self.next_replica(&ask, &tried) {
                         if replace {
                             metrics::count(&self.metrics.retries);
                         } else {
@@ -141,16 +141,11 @@ impl RouterCore {
         }
     }
 
-    fn next_replica(
-        &self,
-        ask: &ReplicaQuery<'_>,
-        candidates: &mut Vec<balance::Candidate>,
-        tried: &[NodeId],
-    ) -> Option<(GroupId, Arc<NodeLink>)> {
+    fn next_replica(&self, ask: &ReplicaQuery<'_>, tried: &[NodeId]) -> Option<(GroupId, Arc<NodeLink>)> {
         let view = self.view();
         let group = (ask.group)(&view)?;
-        view.candidates(group, tried, Instant::now(), candidates);
-        let chosen = candidates[balance::choose(candidates, self.next_random())?];
+        let candidates = view.candidates(group, tried, Instant::now());
+        let chosen = candidates[balance::choose(&candidates, self.next_random())?];
         Some((group, view.link(chosen.node)?.clone()))
     }
 

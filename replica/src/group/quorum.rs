@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 
 use holdfast_wire::id::NodeId;
+use smallvec::SmallVec;
+
+/// Some voters of a group. Every strong read makes several such lists, which need no allocation.
+pub type VoterList = SmallVec<[NodeId; 8]>;
 
 /// Whether `have` is a majority of each set.
 pub fn is_quorum(sets: &[BTreeSet<u64>], have: &[NodeId]) -> bool {
@@ -18,9 +22,9 @@ pub fn enough(sets: &[BTreeSet<u64>]) -> usize {
 }
 
 /// The `candidates`, taken in order, that are needed to make `have` a quorum. `None` if all of them are not enough.
-pub fn missing(sets: &[BTreeSet<u64>], have: &[NodeId], candidates: &[NodeId]) -> Option<Vec<NodeId>> {
-    let mut all = have.to_vec();
-    let mut added = Vec::new();
+pub fn missing(sets: &[BTreeSet<u64>], have: &[NodeId], candidates: &[NodeId]) -> Option<VoterList> {
+    let mut all = VoterList::from_slice(have);
+    let mut added = VoterList::new();
     for candidate in candidates {
         if is_quorum(sets, &all) {
             break;
@@ -45,7 +49,7 @@ mod tests {
         ids.iter().copied().collect()
     }
 
-    fn nodes(ids: &[u64]) -> Vec<NodeId> {
+    fn nodes(ids: &[u64]) -> VoterList {
         ids.iter().copied().map(NodeId).collect()
     }
 
@@ -73,6 +77,6 @@ mod tests {
         assert_eq!(missing(&five, &nodes(&[1]), &nodes(&[2])), None);
         let joint = [set(&[1, 2, 3]), set(&[1, 4, 5])];
         assert_eq!(missing(&joint, &nodes(&[1]), &nodes(&[2, 3, 4])), Some(nodes(&[2, 4])));
-        assert_eq!(missing(&[set(&[1])], &nodes(&[1]), &[]), Some(vec![]));
+        assert_eq!(missing(&[set(&[1])], &nodes(&[1]), &[]), Some(nodes(&[])));
     }
 }

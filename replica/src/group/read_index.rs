@@ -23,7 +23,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::quorum::{is_quorum, missing};
+use super::quorum::{VoterList, is_quorum, missing};
 use super::round::{ReadRounds, SLOW_THRESHOLD};
 use super::timers::RaftTimers;
 use crate::log::GroupLog;
@@ -111,7 +111,7 @@ impl ReadIndex {
         let membership = self.membership();
         let own = self.extent(&membership);
         let fresh = |held: Extent| held.last <= *self.applied.borrow() && held.members == own.members;
-        let neighbour = self.others(&membership).min_by_key(|voter| self.turn(*voter))?;
+        let neighbour = *self.others(&membership).first()?;
         if own.members.is_none()
             || !fresh(own)
             || neighbour == leader
@@ -132,15 +132,18 @@ impl ReadIndex {
         self.raft.server_metrics().borrow_watched().membership_config.clone()
     }
 
-    fn others<'a>(&self, membership: &'a StoredMembership) -> impl Iterator<Item = NodeId> + use<'a> {
-        let own = self.own;
-        membership.voter_ids().map(NodeId).filter(move |voter| *voter != own)
-    }
-
-    /// The sort key for choosing a voter to query, lowest first. The order starts at the next node in the ring, so that
-    /// the reads of all groups query the same node. Slow nodes come last.
-    fn turn(&self, voter: NodeId) -> (bool, bool, NodeId) {
-        (self.rounds.is_slow(voter), voter < self.own, voter)
+    /// The other voters, in the order in which to query them. It starts at the next node in the ring, so that the reads
+    /// of all groups query the same node. Slow nodes come last.
+    fn others(&self, membership: &StoredMembership) -> VoterList {
+        // openraft's `voter_ids` would build a set.
+        let voters = membership.get_joint_config().iter().flatten().copied().map(NodeId);
+        let mut others: VoterList = voters.filter(|voter| *voter != self.own).collect();
+        others.sort_unstable_by_key(|voter| (*voter < self.own, *voter));
+        others.dedup();
+        let (mut quick, slow): (VoterList, VoterList) =
+            others.into_iter().partition(|voter| !self.rounds.is_slow(*voter));
+        quick.extend(slow);
+        quick
     }
 
     /// The read index, if this member is the leader. `with` is a voter that has just confirmed this leader and term.
@@ -153,15 +156,13 @@ impl ReadIndex {
         };
         let membership = self.membership();
         let sets = membership.get_joint_config();
-        let mut have = vec![self.own];
-        have.extend(with);
+        let mut have: VoterList = [self.own].into_iter().chain(with).collect();
         if is_quorum(sets, &have) {
             return Ok(index);
         }
-        let mut others: Vec<NodeId> = self.others(&membership).collect();
-        others.sort_by_cached_key(|voter| self.turn(*voter));
+        let others = self.others(&membership);
         let Some(first) = missing(sets, &have, &others) else { return Err(CallError::NotFresh) };
-        let mut waiting: Vec<NodeId> = others.into_iter().filter(|voter| !first.contains(voter)).collect();
+        let mut waiting: VoterList = others.into_iter().filter(|voter| !first.contains(voter)).collect();
         let ask = |voter: NodeId| async move { (voter, self.rounds.ask(voter, &self.log).await) };
         let mut asked: Race<'_, _> = first.into_iter().map(ask).collect();
         loop {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::IndexError;
-use super::engine::{EngineRow, EngineView, KeySpace, SeekResult};
+use super::engine::{EngineRow, EngineView, KeyBuffer, KeySpace, SeekResult, joined};
 use super::key::{self, PREFIX};
 use super::record::{self, RecordDecodeError};
 
@@ -62,15 +62,12 @@ impl<'a> GroupRows<'a> {
         self.range(KeySpace::Records, prefix, &super::engine::behind(prefix))
     }
 
-    fn end(&self, to: &[u8]) -> Vec<u8> {
-        if to.is_empty() { super::engine::behind(&self.prefix) } else { self.whole(to) }
+    fn end(&self, to: &[u8]) -> KeyBuffer {
+        if to.is_empty() { super::engine::behind(&self.prefix).into() } else { self.whole(to) }
     }
 
-    fn whole(&self, suffix: &[u8]) -> Vec<u8> {
-        let mut key = Vec::with_capacity(PREFIX + suffix.len());
-        key.extend_from_slice(&self.prefix);
-        key.extend_from_slice(suffix);
-        key
+    fn whole(&self, suffix: &[u8]) -> KeyBuffer {
+        joined(&self.prefix, suffix)
     }
 }
 

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 pub use lsm::{Lsm, LsmOptions};
 pub use memory::MemoryEngine;
@@ -54,6 +55,17 @@ pub enum Durability {
 
 impl KeySpace {
     pub const ALL: [KeySpace; 2] = [KeySpace::Records, KeySpace::Bodies];
+}
+
+/// A key for a lookup. One of a usual length needs no allocation.
+pub type KeyBuffer = SmallVec<[u8; 128]>;
+
+/// The key that consists of `prefix` and `suffix`.
+pub fn joined(prefix: &[u8], suffix: &[u8]) -> KeyBuffer {
+    let mut key = KeyBuffer::with_capacity(prefix.len() + suffix.len());
+    key.extend_from_slice(prefix);
+    key.extend_from_slice(suffix);
+    key
 }
 
 /// The exclusive upper bound of all keys with `prefix`. Empty if there is no such bound.

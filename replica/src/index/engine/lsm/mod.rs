@@ -43,7 +43,7 @@ use self::seeks::SeekCache;
 use self::throttle::MergeThrottle;
 use super::{
     Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeySpace, Mutation,
-    SeekResult,
+    SeekResult, joined,
 };
 
 /// Values of at least this many bytes are stored separately from their keys.
@@ -205,7 +205,7 @@ impl Drop for Lsm {
 impl EngineView for Lsm {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         // Read the newest value, regardless of its sequence number.
-        Ok(self.shared.tree.get(whole(space, key), u64::MAX)?.map(Bytes::from))
+        Ok(self.shared.tree.get(joined(&[space as u8], key), u64::MAX)?.map(Bytes::from))
     }
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
@@ -291,7 +291,7 @@ struct LsmView {
 
 impl EngineView for LsmView {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.shared.tree.get(whole(space, key), self.pin.number())?.map(Bytes::from))
+        Ok(self.shared.tree.get(joined(&[space as u8], key), self.pin.number())?.map(Bytes::from))
     }
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
@@ -305,10 +305,7 @@ impl EngineView for LsmView {
 
 /// Builds a tree key by prefixing `key` with the byte of its key space.
 fn whole(space: KeySpace, key: &[u8]) -> Vec<u8> {
-    let mut whole = Vec::with_capacity(1 + key.len());
-    whole.push(space as u8);
-    whole.extend_from_slice(key);
-    whole
+    [&[space as u8], key].concat()
 }
 
 fn rows<'a>(
