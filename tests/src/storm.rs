@@ -95,6 +95,11 @@ impl Storm {
         self.probes.gaps(from)
     }
 
+    /// The longest of the [`gaps`](Self::gaps).
+    pub fn longest_gap(&self, from: Instant) -> Duration {
+        self.gaps(from).into_values().max().unwrap_or_default()
+    }
+
     /// The time that the longest request of the workload has taken so far, answered or not.
     pub fn longest(&self) -> Duration {
         self.workload.longest()

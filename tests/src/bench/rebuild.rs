@@ -116,8 +116,7 @@ async fn measure(cluster: &mut Cluster, disks: &[Disk], throttles: &[DiskThrottl
 /// Stores the objects as fragments, evenly over all shards.
 async fn fill(cluster: &Cluster) -> Measured<Subject> {
     run(cluster, &["rebalance", "pause"]).await?;
-    run(cluster, &["erasure", "on", "--yes"]).await?;
-    cluster.settled(Some("2+1"), WITHIN).await?;
+    cluster.turn_erasure_on("2+1", WITHIN).await?;
     let subject = Subject::of(cluster, OBJECT);
     let create = Call::bucket(Method::PUT, &subject.target.bucket).header("x-holdfast-placement", "key");
     let created = Raw::new(&subject.target.gateways[0], cluster.keys().clone(), WITHIN).call(create).await?;

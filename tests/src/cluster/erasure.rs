@@ -73,6 +73,16 @@ impl Cluster {
         }
     }
 
+    /// Turns erasure coding on as soon as the cluster accepts that, and waits until it has settled at `code`.
+    pub async fn turn_erasure_on(&self, code: &str, limit: Duration) -> Result<ReportedStorage, ClusterError> {
+        let switch = async || match self.holdfast(0, &["cluster", "erasure", "on", "--yes"]).await {
+            Ok((Some(0), _)) => Ok(()),
+            refused => Err(format!("{refused:?}")),
+        };
+        wait::until("erasure coding to be turned on", limit, switch).await?;
+        self.settled(Some(code), limit).await
+    }
+
     /// Waits until the first node reports that nothing is left to do for `code`, such as `2+1`. `None` means copies.
     pub async fn settled(&self, code: Option<&str>, limit: Duration) -> Result<ReportedStorage, ClusterError> {
         let probe = || async {

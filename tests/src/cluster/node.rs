@@ -153,6 +153,15 @@ impl Node {
         std::fs::remove_dir_all(&self.data)
     }
 
+    /// The name and data directory of each storage node that this process runs. A machine has one for each disk.
+    pub fn stores(&self) -> Vec<(String, PathBuf)> {
+        let Some((_, disks)) = self.env.iter().rfind(|(name, _)| name == "HOLDFAST_DISKS") else {
+            return vec![(self.name.clone(), self.data.clone())];
+        };
+        let named = |path: &str| format!("{}-{}", self.name, path.rsplit('/').next().unwrap_or(path));
+        disks.split(',').map(|path| (named(path), path.into())).collect()
+    }
+
     /// Every file under its data directory, with its size.
     pub fn files(&self) -> Vec<(PathBuf, u64)> {
         let mut found = Vec::new();

@@ -1,6 +1,7 @@
 //! Inspects the stored state of a cluster's nodes with `holdfast verify`.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use futures::future::try_join_all;
 use holdfast_replica::verify::ReplicaDigest;
@@ -8,6 +9,7 @@ use holdfast_wire::id::GroupId;
 use serde::Deserialize;
 use tokio::process::Command;
 
+use super::node::Node;
 use super::{Cluster, ClusterError, READY_WITHIN};
 use crate::check::CheckResult;
 use crate::check::replicas::{Replica, agreement, sound};
@@ -56,7 +58,9 @@ impl Cluster {
             self.converge().await?;
             let ends = self.nodes.iter_mut().enumerate().filter(|(at, _)| running.contains(at));
             try_join_all(ends.map(|(_, node)| node.terminate(READY_WITHIN))).await?;
-            let replicas = try_join_all(running.iter().map(|&at| self.verify(at))).await?;
+            let nodes = running.iter().map(|&at| &self.nodes[at]);
+            let stores = nodes.flat_map(|node| node.stores().into_iter().map(move |store| (node, store)));
+            let replicas = try_join_all(stores.map(|(node, (name, data))| self.verify(node, name, data))).await?;
             let result = agreement(&replicas);
             if matches!(result, CheckResult::Violated(_)) || !sound(&replicas).passed() {
                 return Ok(replicas);
@@ -95,19 +99,18 @@ impl Cluster {
         Ok(wait::until("replicas at the same applied index", READY_WITHIN, probe).await?)
     }
 
-    async fn verify(&self, at: usize) -> Result<Replica, ClusterError> {
-        let node = &self.nodes[at];
+    async fn verify(&self, node: &Node, name: String, data: PathBuf) -> Result<Replica, ClusterError> {
         // The location of its index, if that is not the data directory.
         let index = node.env.iter().filter(|(name, _)| name.starts_with("HOLDFAST_INDEX"));
         let output = Command::new(&self.binary)
             .args(["verify", "-o", "json", "--data"])
-            .arg(&node.data)
+            .arg(data)
             .env_clear()
             .envs(index.map(|(name, value)| (name, value)))
             .kill_on_drop(true)
             .output()
             .await?;
-        let unchecked = |said: String| ClusterError::Unchecked { node: node.name.clone(), said };
+        let unchecked = |said: String| ClusterError::Unchecked { node: name.clone(), said };
         let printed: Printed = serde_json::from_slice(&output.stdout)
             .map_err(|_| unchecked(String::from_utf8_lossy(&output.stderr).into_owned()))?;
         let states = printed.states.iter().map(|state| {
@@ -115,7 +118,7 @@ impl Cluster {
             Ok(ReplicaDigest { group: GroupId(state.group), applied: state.applied, hash })
         });
         let states = states.collect::<Result<_, ClusterError>>()?;
-        Ok(Replica { node: node.name.clone(), problems: printed.problems, states })
+        Ok(Replica { node: name, problems: printed.problems, states })
     }
 }
 

@@ -34,7 +34,7 @@ const fn once(what: &'static str, module: &'static str, kinds: &'static [&'stati
     Suite { once: true, ..suite(what, module, kinds) }
 }
 
-pub const SUITES: [Suite; 17] = [
+pub const SUITES: [Suite; 20] = [
     suite("kills and pauses", "faults", &["leader-kill", "follower-kill", "pause", "cluster-kill"]),
     Suite {
         scale: 0.5,
@@ -61,6 +61,15 @@ pub const SUITES: [Suite; 17] = [
     suite("failing and slow clients or gateways", "clients", &["gateway-kill", "client-disconnect", "slow-client"]),
     once("membership changes", "members", &["disk-loss", "membership"]),
     Suite { scale: 0.5, ..suite("drains, removals and splits", "decommission", &["membership", "split"]) },
+    Suite {
+        scale: 0.5,
+        ..suite("erasure coding", "erasure", &["power-cut", "cluster-power-cut", "disk-loss", "blob-rot", "membership"])
+    },
+    Suite { scale: 0.5, ..suite("machines with several disks", "machines", &["disk-loss", "power-cut"]) },
+    Suite {
+        scale: 0.5,
+        ..suite("replication to a second site", "replication", &["leader-kill", "cluster-kill", "partition"])
+    },
     once("scrub and repair", "scrub", &["blob-rot"]),
     once("fault injection API", "fault_api", &["slow-disk", "partition"]),
     once("thousands of connections", "crowd", &["low-resources", "slow-client"]),

@@ -298,7 +298,7 @@ async fn one_full_disk_stops_nobody() {
             led(cluster, "n1, whose disk is full, to lead nothing", |count| count == 0).await?;
             println!("FIGURE one full disk: leads nothing {} ms after that began", began.elapsed().as_millis());
             storm.goes_on(began + Duration::from_secs(3), 300).await?;
-            gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
+            gaps.push(storm.longest_gap(began));
             assert_eq!(cluster.running().len(), 3, "a full disk is no reason to end");
             std::fs::remove_file(&ballast)?;
             let freed = Instant::now();

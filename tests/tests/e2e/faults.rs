@@ -155,7 +155,7 @@ async fn all_nodes_are_killed_at_once_under_load() {
             }
             cluster.ready().await?;
             storm.goes_on(killed + Duration::from_millis(100), 100).await?;
-            gaps.push(storm.gaps(killed).into_values().max().unwrap_or_default());
+            gaps.push(storm.longest_gap(killed));
         }
         fault::counted(
             "leader-kill, follower-kill, cluster-kill",
@@ -199,7 +199,7 @@ async fn a_paused_leader_serves_nothing_stale_when_it_wakes() {
             cluster.node(leader).resume()?;
             elected??;
             storm.goes_on(paused + Duration::from_secs(1), 200).await?;
-            gaps.push(storm.gaps(paused).into_values().max().unwrap_or_default());
+            gaps.push(storm.longest_gap(paused));
             cluster.ready().await?;
         }
         fault::counted("pause", "leaders paused", gaps.len() as u64, "nodes paused")?;

@@ -98,7 +98,7 @@ async fn clock_jumps_do_not_affect_correctness() {
                 clock.jump(jump)?;
                 cluster.transfer(group, if jump % 3600 == 0 { "n1" } else { "n2" }, 1).await?;
                 storm.goes_on(began + Duration::from_millis(100), 100).await?;
-                gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
+                gaps.push(storm.longest_gap(began));
                 let off = skewed(cluster).await?;
                 skews += u64::from(off);
                 assert_eq!(off, jump.abs() == 3600, "a clock that is {jump} s off");

@@ -71,7 +71,7 @@ async fn spell(
     let began = Instant::now();
     install(proxy);
     storm.goes_on(began + Duration::from_secs(1), 50).await?;
-    let gap = storm.gaps(began).into_values().max().unwrap_or_default();
+    let gap = storm.longest_gap(began);
     let (terms, lasted) = (terms(cluster, through).await? - before, began.elapsed());
     proxy.heal();
     let heals = Instant::now();
@@ -154,7 +154,7 @@ async fn requests_to_a_silently_dead_node_do_not_hang() {
             others.iter().for_each(|&other| proxy.set_both(NODES[victim], NODES[other], LinkConditions::SHUT));
             cluster.node(victim).kill();
             storm.goes_on(began + Duration::from_millis(100), 60).await?;
-            let gap = storm.gaps(began).into_values().max().unwrap_or_default();
+            let gap = storm.longest_gap(began);
             let heals = Instant::now();
             proxy.heal();
             cluster.node(victim).start()?;
@@ -195,7 +195,7 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
                 let (before, began) = (count(proxy.counts()), Instant::now());
                 proxy.set_all(&NODES, weather);
                 storm.goes_on(began + Duration::from_secs(2), operations).await?;
-                gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
+                gaps.push(storm.longest_gap(began));
                 fault::counted("lossy-network", what, count(proxy.counts()) - before, unit)?;
                 proxy.heal();
             }
@@ -209,7 +209,7 @@ async fn slow_narrow_and_torn_connections_lose_and_double_nothing() {
                 tokio::time::sleep(Duration::from_millis(200)).await;
             }
             storm.goes_on(began + Duration::from_secs(2), 100).await?;
-            gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
+            gaps.push(storm.longest_gap(began));
             fault::counted(
                 "lossy-network, duplicate",
                 "connection resets",

@@ -39,7 +39,7 @@ async fn spell(
     let began = Instant::now();
     install(network)?;
     storm.goes_on(began + Duration::from_secs(1), OPERATIONS).await?;
-    let gap = storm.gaps(began).into_values().max().unwrap_or_default();
+    let gap = storm.longest_gap(began);
     let dropped = network.dropped()?;
     network.heal()?;
     let heals = Instant::now();
@@ -103,7 +103,7 @@ async fn lost_packets_and_pulled_cables_lose_nothing_else() {
             let (went_on, asked) = meanwhile(&gateways, cluster.keys(), "asked", goes_on).await;
             went_on?;
             gone = asked.took.into_iter().fold(gone, Duration::max);
-            pulled.push(storm.gaps(began).into_values().max().unwrap_or_default());
+            pulled.push(storm.longest_gap(began));
             network.plug(victim, true)?;
             cluster.node(victim).start()?;
             cluster.ready().await?;

@@ -64,7 +64,7 @@ async fn a_node_whose_sync_fails_exits_and_loses_no_acknowledged_write() {
             let said = cluster.node(victim).log_tail(20).to_lowercase();
             assert!(said.contains("input/output error"), "it does not say why: {said}");
             storm.goes_on(began + Duration::from_millis(100), 100).await?;
-            gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
+            gaps.push(storm.longest_gap(began));
             cluster.node(victim).start()?;
             cluster.ready().await?;
         }
@@ -122,7 +122,7 @@ async fn a_node_killed_at_any_step_of_storing_starts_again_by_itself() {
                 cluster.node(victim).start()?;
                 cluster.ready().await?;
                 storm.goes_on(began + Duration::from_millis(100), 30).await?;
-                gaps.push(storm.gaps(began).into_values().max().unwrap_or_default());
+                gaps.push(storm.longest_gap(began));
             }
             storm.judge(cluster).await
         })

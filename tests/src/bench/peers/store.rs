@@ -72,12 +72,7 @@ impl Store {
             None => Cluster::start_with(options).await?,
         };
         if is_coded {
-            let switch = async || match cluster.holdfast(0, &["cluster", "erasure", "on", "--yes"]).await {
-                Ok((Some(0), _)) => Ok(()),
-                refused => Err(format!("{refused:?}")),
-            };
-            wait::until("erasure coding to be turned on", CHANGE_WITHIN, switch).await?;
-            cluster.settled(Some("2+1"), CHANGE_WITHIN).await?;
+            cluster.turn_erasure_on("2+1", CHANGE_WITHIN).await?;
         }
         let coded = cluster.nodes().filter(|_| is_coded).map(|node| node.data.clone()).collect();
         let subject = Subject::of(&cluster, LARGEST);

@@ -1,9 +1,10 @@
 //! Erasure coding on real processes: the life of a cluster of three ([`story`]), changes of its nodes ([`nodes`]),
-//! uploads of fragments ([`put`]), and what a single node refuses.
+//! uploads of fragments ([`put`]), faults under load ([`storm`]), and what a single node refuses.
 
 mod load;
 mod nodes;
 mod put;
+mod storm;
 mod story;
 
 use std::time::Duration;

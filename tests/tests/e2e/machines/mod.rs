@@ -1,6 +1,7 @@
 //! Machines with `disks`: the documented configuration with real mounts, failing disks, and invalid layouts.
 
 mod membership;
+mod storm;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -18,6 +18,7 @@ mod rollback_standby;
 pub mod snapshot;
 mod standby;
 mod store;
+mod storm;
 
 use bytes::Bytes;
 use holdfast_tests::client::checked;
