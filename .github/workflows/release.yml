@@ -23,7 +23,7 @@ jobs:
           - {architecture: amd64, runner: ubuntu-24.04}
           - {architecture: arm64, runner: ubuntu-24.04-arm}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 240
+    timeout-minutes: 330
     permissions:
       contents: read
       packages: write
@@ -40,6 +40,10 @@ jobs:
         env:
           PULL: "yes"
         run: .ci/run
+      - name: Build the binary with profile-guided optimization
+        run: |
+          program=$(CARGO_TARGET_DIR="$HOME/.cache/holdfast-target" packaging/optimize)
+          echo "PROGRAM=$program" >>"$GITHUB_ENV"
       - name: Packages
         run: PACKAGES="$PWD/packages" make package
       - name: What is in them

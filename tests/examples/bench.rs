@@ -13,7 +13,9 @@ use holdfast_tests::bench::floor;
 use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
-use holdfast_tests::bench::{blobs, erasure, events, identities, kms, meter, peers, rebuild, replication, scale, used};
+use holdfast_tests::bench::{
+    blobs, erasure, events, identities, kms, meter, peers, rebuild, replication, scale, training, used,
+};
 use holdfast_tests::cluster::{Cluster, Options, binary};
 
 const KIB: u64 = 1 << 10;
@@ -123,6 +125,8 @@ enum Figure {
     Replication,
     /// Compare the cost of requests and of routine work with a cluster that holds far more data. Requires `strace`.
     Scale,
+    /// Send the fixed load that `packaging/optimize` records for profile-guided optimization.
+    Training,
 }
 
 fn cases(span: Duration) -> Vec<Case> {
@@ -267,6 +271,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         Some(Figure::Rebuild) => return rebuild::table(&options, asked).await,
         Some(Figure::Replication) => return replication::table(&options, asked).await,
+        Some(Figure::Training) => return training::run(options).await,
         Some(Figure::Scale) => {
             let schedule =
                 scale::Schedule { span, turns: arguments.turns, settle: Duration::from_secs(arguments.settle) };

@@ -2,7 +2,7 @@
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
 //! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`], [`identities`]), caches ([`cache`]),
 //! notifications ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
-//! [`rebuild`] compares clusters of several sizes that have lost a disk.
+//! [`rebuild`] compares clusters of several sizes that have lost a disk. [`training`] measures nothing.
 
 pub mod blobs;
 pub mod cache;
@@ -22,6 +22,7 @@ pub mod replication;
 pub mod report;
 pub mod scale;
 pub mod subject;
+pub mod training;
 pub mod used;
 
 pub type Measured<T> = Result<T, Box<dyn std::error::Error>>;
