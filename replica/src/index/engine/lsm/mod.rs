@@ -70,7 +70,17 @@ pub struct Lsm {
     upkeep: Compactor,
     buffer_bytes: u64,
     /// Held for as long as the tree is open.
-    _lock: std::fs::File,
+    _lock: DirectoryLock,
+}
+
+/// A locked file. Closing it would not release the lock while a child that was just forked still has the descriptor.
+struct DirectoryLock(std::fs::File);
+
+impl Drop for DirectoryLock {
+    fn drop(&mut self) {
+        // If this fails, closing the file releases the lock.
+        let _ = self.0.unlock();
+    }
 }
 
 /// State shared between the engine and its background threads.
@@ -169,7 +179,7 @@ impl Lsm {
         });
         pace.follow(&shared);
         let upkeep = Compactor::start(shared.clone())?;
-        Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
+        Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: DirectoryLock(lock) })
     }
 
     /// Whether there is a tree in `directory`.
