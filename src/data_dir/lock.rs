@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use holdfast_replica::file::Files;
+use holdfast_replica::file::{FileLock, Files};
 use holdfast_replica::node::blob_dir::{self, BlobDirError};
 
 use crate::data_dir::unusable;
@@ -61,11 +61,7 @@ fn check_unused(directory: &Path) -> Result<(), LockError> {
 
 /// Holds the lock on a data directory until it is dropped.
 #[derive(Debug)]
-#[expect(
-    clippy::disallowed_types,
-    reason = "the file seam knows no locks, and a simulation has one process a directory"
-)]
-pub struct DataLock(Vec<std::fs::File>);
+pub struct DataLock(Vec<FileLock>);
 
 impl DataLock {
     /// Locks the directories of a node that is to run or to be restored. Writes nothing unless they belong together.
@@ -92,21 +88,21 @@ impl DataLock {
     }
 
     /// Locks the directory itself, if it exists: a lock file would be a write to a disk that may be the wrong one.
-    #[expect(clippy::disallowed_types, reason = "as above")]
+    #[expect(clippy::disallowed_types, reason = "the file seam knows no locks")]
     fn of_blobs(dir: &Path) -> Result<DataLock, LockError> {
         let file = match std::fs::File::open(dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(DataLock(Vec::new())),
             opened => opened.map_err(|error| blobs_unusable(dir, &error))?,
         };
-        match file.try_lock() {
-            Ok(()) => Ok(DataLock(vec![file])),
+        match FileLock::take(file) {
+            Ok(lock) => Ok(DataLock(vec![lock])),
             Err(std::fs::TryLockError::WouldBlock) => Err(LockError::BlobsTaken { path: dir.to_owned() }),
             Err(std::fs::TryLockError::Error(error)) => Err(blobs_unusable(dir, &error)),
         }
     }
 
     /// Creates the directory if necessary and locks it. Writes nothing to a directory that MinIO has used.
-    #[expect(clippy::disallowed_types, reason = "as above")]
+    #[expect(clippy::disallowed_types, reason = "the file seam knows no locks")]
     pub fn take(files: &dyn Files, directory: &Path) -> Result<DataLock, LockError> {
         let unusable = |path: &Path, error: io::Error| LockError::Unusable {
             path: directory.to_owned(),
@@ -117,8 +113,8 @@ impl DataLock {
         let path = directory.join("lock");
         let file = std::fs::File::options().create(true).append(true).open(&path);
         let file = file.map_err(|error| unusable(&path, error))?;
-        match file.try_lock() {
-            Ok(()) => Ok(DataLock(vec![file])),
+        match FileLock::take(file) {
+            Ok(lock) => Ok(DataLock(vec![lock])),
             Err(std::fs::TryLockError::WouldBlock) => Err(LockError::Taken { path: directory.to_owned() }),
             Err(std::fs::TryLockError::Error(error)) => Err(unusable(&path, error)),
         }

@@ -4,6 +4,7 @@
 //! in a simulation. The embedded index engine opens its files itself and is replaced in simulations.
 
 mod lane;
+mod lock;
 mod real;
 mod simulated;
 mod slow;
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use lane::{Lane, LaneJob};
+pub use lock::FileLock;
 pub use real::RealFiles;
 pub use simulated::{IoFault, PowerCut, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};

@@ -42,9 +42,10 @@ use self::scan::RangeScan;
 use self::seeks::SeekCache;
 use self::throttle::MergeThrottle;
 use super::{
-    Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeySpace, Mutation,
-    SeekResult, joined,
+    Durability, Engine, EngineError, EngineFile, EngineOutage, EngineRow, EngineStats, EngineView, KeyBuffer, KeySpace,
+    Mutation, SeekResult, joined,
 };
+use crate::file::FileLock;
 
 /// Values of at least this many bytes are stored separately from their keys.
 const SEPARATE_FROM: u32 = 1024;
@@ -70,17 +71,7 @@ pub struct Lsm {
     upkeep: Compactor,
     buffer_bytes: u64,
     /// Held for as long as the tree is open.
-    _lock: DirectoryLock,
-}
-
-/// A locked file. Closing it would not release the lock while a child that was just forked still has the descriptor.
-struct DirectoryLock(std::fs::File);
-
-impl Drop for DirectoryLock {
-    fn drop(&mut self) {
-        // If this fails, closing the file releases the lock.
-        let _ = self.0.unlock();
-    }
+    _lock: FileLock,
 }
 
 /// State shared between the engine and its background threads.
@@ -138,8 +129,7 @@ impl Lsm {
 
     fn with_gaps(directory: &Path, options: LsmOptions, gaps: Gaps) -> Result<Self, EngineError> {
         std::fs::create_dir_all(directory)?;
-        let lock = std::fs::File::create(directory.join("lock"))?;
-        lock.try_lock().map_err(|error| match error {
+        let lock = FileLock::take(std::fs::File::create(directory.join("lock"))?).map_err(|error| match error {
             TryLockError::WouldBlock => io::Error::new(io::ErrorKind::ResourceBusy, "the index is already in use"),
             TryLockError::Error(error) => error,
         })?;
@@ -179,7 +169,7 @@ impl Lsm {
         });
         pace.follow(&shared);
         let upkeep = Compactor::start(shared.clone())?;
-        Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: DirectoryLock(lock) })
+        Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
     }
 
     /// Whether there is a tree in `directory`.
@@ -215,7 +205,7 @@ impl Drop for Lsm {
 impl EngineView for Lsm {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         // Read the newest value, regardless of its sequence number.
-        Ok(self.shared.tree.get(joined(&[space as u8], key), u64::MAX)?.map(Bytes::from))
+        Ok(self.shared.tree.get(whole(space, key), u64::MAX)?.map(Bytes::from))
     }
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
@@ -237,11 +227,11 @@ impl Engine for Lsm {
                     Mutation::Put(space, key, value) => {
                         let key = whole(space, &key);
                         shared.gaps.fill(&key);
-                        InternalValue::from_components(key, value, number, ValueType::Value)
+                        InternalValue::from_components(&key[..], value, number, ValueType::Value)
                     }
                     Mutation::Remove(space, key) => {
                         removed += 1;
-                        InternalValue::new_tombstone(whole(space, &key), number)
+                        InternalValue::new_tombstone(&whole(space, &key)[..], number)
                     }
                 });
                 bytes += size;
@@ -301,7 +291,7 @@ struct LsmView {
 
 impl EngineView for LsmView {
     fn get(&self, space: KeySpace, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.shared.tree.get(joined(&[space as u8], key), self.pin.number())?.map(Bytes::from))
+        Ok(self.shared.tree.get(whole(space, key), self.pin.number())?.map(Bytes::from))
     }
 
     fn range<'a>(&'a self, space: KeySpace, from: &[u8], to: &[u8]) -> Box<dyn Iterator<Item = EngineRow> + Send + 'a> {
@@ -314,8 +304,8 @@ impl EngineView for LsmView {
 }
 
 /// Builds a tree key by prefixing `key` with the byte of its key space.
-fn whole(space: KeySpace, key: &[u8]) -> Vec<u8> {
-    [&[space as u8], key].concat()
+fn whole(space: KeySpace, key: &[u8]) -> KeyBuffer {
+    joined(&[space as u8], key)
 }
 
 fn rows<'a>(
@@ -328,8 +318,8 @@ fn rows<'a>(
     if !to.is_empty() && from >= to {
         return Box::new(std::iter::empty());
     }
-    let to = if to.is_empty() { vec![space as u8 + 1] } else { whole(space, to) };
-    Box::new(RangeScan::new(shared, pin, whole(space, from), to))
+    let to = if to.is_empty() { vec![space as u8 + 1] } else { whole(space, to).into_vec() };
+    Box::new(RangeScan::new(shared, pin, whole(space, from).into_vec(), to))
 }
 
 #[cfg(test)]
