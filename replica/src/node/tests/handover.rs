@@ -41,9 +41,13 @@ async fn a_removed_node_among_the_peers_is_asked_for_blobs_when_its_address_is_f
     assert_eq!(stand.cluster.ask(Request::Root(remove)).await, Response::Done);
     drop(stand.deprive(&[0, 1, 2], &[SHARD]).await);
     sleep(A_WHILE).await;
-    (0..3).for_each(|at| stand.cluster.host(at).member().peers().forget(stand.id(3)));
     stand.isolate(3, false);
-    stand.cluster.until("the voters have the blob again", || (0..3).all(|at| stand.has(at, SHARD))).await;
+    let have_blob = || {
+        // A removed node of an earlier release does not repeat its address.
+        (0..3).for_each(|at| stand.cluster.host(at).member().peers().forget(stand.id(3)));
+        (0..3).all(|at| stand.has(at, SHARD))
+    };
+    stand.cluster.until("the voters have the blob again", have_blob).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,9 @@
 
 use holdfast_wire::id::NodeId;
 
+use super::custody::{SHARD, body};
 use super::*;
+use crate::blob::BlobWriter;
 
 fn id(cluster: &Cluster, at: usize) -> NodeId {
     cluster.nodes[at].as_ref().expect("it runs").inner.host().expect("it knows who it is").id()
@@ -52,4 +54,52 @@ async fn a_leader_without_a_majority_lets_the_others_elect() {
     let term = cluster.group(old).unwrap().status().term;
     let newer = |at: &usize| leads(at) && cluster.group(*at).unwrap().status().term > term;
     cluster.until("one of the others leads", || others.iter().any(newer)).await;
+}
+
+/// Removes one of two nodes from the layout. It remains a voter of [`SHARD`] until the returned writer is dropped,
+/// because that keeps the other node from storing a blob.
+async fn removed_but_voting(leaver: usize) -> (Cluster, BlobWriter) {
+    let mut cluster = Cluster::start(1, NodeConfig::default()).await;
+    cluster.add_outside_peers().await;
+    cluster.whole_again(2).await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    let mut keys = (0..).map(|number| format!("d{number}/k"));
+    let key = keys.find(|key| cluster.shard_of(bucket, &key.parse().unwrap()) == SHARD).unwrap();
+    let blob = cluster.put_blob(bucket, &key, body()).await;
+    sleep(Duration::from_secs(1)).await;
+    let staying = cluster.host(1 - leaver);
+    let writer = staying.blobs().create_copy(SHARD, blob, 0).unwrap();
+    staying.blobs().remove(SHARD, blob).await.unwrap();
+    staying.handler.custody.repair.rescan(SHARD);
+    let request = RootRequest::RemoveNode { request: RequestId(1), node: id(&cluster, leaver) };
+    assert_eq!(cluster.ask(Request::Root(request)).await, Response::Done);
+    cluster.until("it has left the root group", || cluster.host(leaver).group(GroupId::ROOT).is_err()).await;
+    assert_eq!(cluster.group(leaver).unwrap().status().voters.len(), 2);
+    (cluster, writer)
+}
+
+async fn until_removed(cluster: &Cluster, leaver: usize) {
+    let is_alone = |group: Arc<crate::group::RaftGroup>| group.leads() && group.status().voters.len() == 1;
+    cluster.until("the other node is the only voter", || cluster.group(1 - leaver).is_some_and(is_alone)).await;
+    cluster.until("the removed node runs no group", || cluster.host(leaver).groups().is_empty()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_node_gets_the_vote_of_a_node_that_the_layout_no_longer_lists() {
+    let (mut cluster, writer) = removed_but_voting(0).await;
+    drop(writer);
+    cluster.kill(1);
+    cluster.start_node(1).await;
+    until_removed(&cluster, 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_voter_that_restarts_without_a_member_in_its_peers_finds_the_cluster() {
+    let (mut cluster, writer) = removed_but_voting(1).await;
+    cluster.kill(1);
+    cluster.config.peers = vec![(name(1), format!("{}:1", name(1)))];
+    cluster.start_node(1).await;
+    cluster.wait_ready().await;
+    drop(writer);
+    until_removed(&cluster, 1).await;
 }
