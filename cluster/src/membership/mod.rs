@@ -1,8 +1,9 @@
 //! Subscribes to the heartbeats of every node and maintains the latest view of the cluster.
 //!
 //! Subscriptions to seeds are permanent: an address that does not resolve or respond is retried at least twice a
-//! second. Subscriptions to other nodes last as long as the layout lists them. The replica in this process, if there is
-//! one, is subscribed to and called directly.
+//! second. Subscriptions to other nodes last as long as the layout lists them. That to a removed node which still votes
+//! lasts until it has left its groups or its stream ends. The replica in this process, if there is one, is subscribed to
+//! and called directly.
 
 mod link;
 mod shards;
@@ -212,12 +213,12 @@ impl MembershipShared {
             }
         };
         let mut heartbeats = service.heartbeats();
-        let mut heard = None;
+        let (mut heard, mut is_removed) = (None, false);
         while let Some(heartbeat) = heartbeats.next().await {
             if is_misdirected(&heartbeat, source) {
                 break;
             }
-            let node = heartbeat.node.id;
+            let (node, runs_groups) = (heartbeat.node.id, !heartbeat.groups.is_empty());
             match self.apply_heartbeat(heartbeat, source.clone(), Instant::now()) {
                 Ok(()) => heard = Some(BACKOFF.delay()),
                 // A replica that has just started sends its identity later on the same stream.
@@ -227,9 +228,17 @@ impl MembershipShared {
                     return None;
                 }
             }
-            if *source != HeartbeatSource::Local && self.view.load().link(node).is_some_and(|link| link.local) {
+            let view = self.view.load();
+            if *source != HeartbeatSource::Local && view.link(node).is_some_and(|link| link.local) {
                 return Some(OWN_ADDRESS);
             }
+            is_removed = view.layout().version > 0 && view.node(node).is_some_and(|known| !known.listed);
+            if is_removed && !runs_groups {
+                self.unsubscribe(source);
+            }
+        }
+        if is_removed {
+            self.unsubscribe(source);
         }
         if heard.is_some() {
             self.mark_source_lost(source);
@@ -280,9 +289,25 @@ impl MembershipShared {
         Arc::new(NodeLink::new(node, *source == HeartbeatSource::Local, address, service))
     }
 
-    /// Subscribes to the nodes that the layout lists, and unsubscribes from the others.
+    /// Ends the subscription to a removed node, unless its address is a seed or that of a listed node.
+    fn unsubscribe(&self, source: &HeartbeatSource) {
+        let HeartbeatSource::Address(address) = source else { return };
+        let mut listening = self.listening.lock();
+        if self.view.load().layout().nodes.iter().all(|info| *info.address != **address)
+            && let Some(Some(stop)) = listening.get(address)
+        {
+            stop.cancel();
+            listening.remove(address);
+        }
+    }
+
+    /// Subscribes to the nodes that the layout lists, and unsubscribes from the others unless they still vote.
     fn follow(self: &Arc<Self>, view: &MembershipView, listening: &mut BTreeMap<Arc<str>, Option<CancellationToken>>) {
-        let wanted = |address: &str| view.layout().nodes.iter().any(|info| info.address == address);
+        let removed_voters = || view.nodes().filter(|node| !node.listed && view.belongs(node, Instant::now()));
+        let wanted = |address: &str| {
+            view.layout().nodes.iter().any(|info| info.address == address)
+                || removed_voters().any(|node| node.link.address == address)
+        };
         listening.retain(|address, stop| match stop {
             Some(stop) if !wanted(address) => {
                 stop.cancel();

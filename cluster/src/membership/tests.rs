@@ -136,12 +136,39 @@ async fn nodes_come_and_go_with_the_newest_layout() {
     assert!(membership.view().node(NodeId(3)).is_none());
 
     let old = fleet.node(2).heartbeat();
-    fleet.relayout(|layout| layout.nodes = vec![info(NodeId(1)), info(NodeId(3))]);
+    fleet.relayout(|layout| {
+        layout.nodes = vec![info(NodeId(1)), info(NodeId(3))];
+        layout.map.groups.iter_mut().for_each(|place| place.voters = vec![NodeId(1), NodeId(3)]);
+    });
     fleet.node(2).say(old);
     membership.until(|view| view.node(NodeId(3)).is_some_and(|node| node.heard.is_some())).await;
     sleep(Duration::from_secs(3)).await;
     assert!(membership.view().node(NodeId(2)).is_none(), "a removed node is forgotten, whatever it says");
     assert_eq!(membership.view().layout().nodes.len(), 2, "an older layout does not come back");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_counts_for_as_long_as_a_listed_node_reports_it_as_a_voter() {
+    let fleet = FakeCluster::new(2, 1);
+    let membership = start(&fleet, None, &["n1"]);
+    membership.until(|view| heard(view, 2)).await;
+    let members = || membership.view().members(GroupId(1), Instant::now()).count();
+    let counts = || membership.view().alive(NodeId(2), Instant::now()).is_some();
+
+    fleet.relayout(|layout| layout.nodes.truncate(1));
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!((counts(), members()), (true, 2));
+
+    let unaware = fleet.node(2).heartbeat();
+    let mut changed = fleet.node(1).heartbeat();
+    changed.groups.iter_mut().for_each(|status| status.voters = vec![NodeId(1)]);
+    fleet.node(1).say(changed);
+    sleep(Duration::from_secs(3)).await;
+    assert_eq!((alive(&membership, 2), counts(), members()), (true, false, 1), "its own word is not enough");
+
+    fleet.node(2).say(Heartbeat { groups: Default::default(), ..unaware });
+    sleep(Duration::from_secs(3)).await;
+    assert!(membership.view().node(NodeId(2)).is_none(), "it has left its groups");
 }
 
 #[tokio::test(start_paused = true)]

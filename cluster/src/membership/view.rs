@@ -58,7 +58,7 @@ pub struct KnownNode {
     /// Whether heartbeats over the link's own address have ended.
     link_lost: bool,
     /// Whether the layout lists the node.
-    listed: bool,
+    pub(super) listed: bool,
 }
 
 impl KnownNode {
@@ -120,15 +120,28 @@ impl MembershipView {
         nodes.filter(|node| !node.link.local).filter_map(|node| node.heard.as_ref())
     }
 
-    /// The newest heartbeat of a node of the layout, if it is alive.
+    /// Whether a node belongs to the cluster. A removal can take it out of the layout before its groups have changed
+    /// their voters, and it belongs until they have. Only a listed node can vouch for that, because a node that returns
+    /// after its removal still believes that it votes.
+    pub(super) fn belongs(&self, node: &KnownNode, now: Instant) -> bool {
+        let has_vote_in = |group: GroupId| {
+            let witnesses = self.nodes().filter(|other| other.listed && other.alive(now));
+            witnesses.filter_map(|other| other.status(group)).any(|status| status.voters.contains(&node.link.node))
+        };
+        let mut groups = node.heard.iter().flat_map(|heard| heard.heartbeat.groups.iter());
+        node.listed || groups.any(|status| has_vote_in(status.group))
+    }
+
+    /// The newest heartbeat of a node, if it is alive and in the layout or still a voter.
     pub fn alive(&self, node: NodeId, now: Instant) -> Option<&Arc<Heartbeat>> {
-        let node = self.node(node).filter(|node| node.listed && node.alive(now))?;
+        let node = self.node(node).filter(|node| node.alive(now) && self.belongs(node, now))?;
         node.heard.as_ref().map(|heard| &heard.heartbeat)
     }
 
-    /// The live nodes of the layout that report being members of `group`, as voters or learners.
+    /// The [live](Self::alive) nodes that report being members of `group`, as voters or learners.
     pub fn members(&self, group: GroupId, now: Instant) -> impl Iterator<Item = &Arc<NodeLink>> {
-        let within = move |node: &&KnownNode| node.listed && node.alive(now) && node.status(group).is_some();
+        let within =
+            move |node: &&KnownNode| node.alive(now) && node.status(group).is_some() && self.belongs(node, now);
         self.nodes().filter(within).map(|node| &node.link)
     }
 

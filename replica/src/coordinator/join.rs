@@ -48,9 +48,13 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
     // This confirms root's own quorum and makes the list of names current.
     root.wait_applied(root.read_index(deadline).await?, deadline).await?;
     let layout = root.index().layout();
-    let Some(old) = layout.nodes.iter().find(|known| known.name == node.name) else { return Ok(()) };
-    if let Some(needed) = without_quorum(&member.view(), old, Instant::now()) {
+    let old = layout.nodes.iter().find(|known| known.name == node.name);
+    if let Some(needed) = old.and_then(|old| without_quorum(&member.view(), old, Instant::now())) {
         return Err(CallError::unavailable(needed));
+    }
+    // The layout no longer has the name of a removed voter, so any new node may be that one without its volume.
+    if old.is_none() && removed_voters(&member.view(), Instant::now()).next().is_none() {
+        return Ok(());
     }
     // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A
     // strong read is answered only after a quorum of the actual voters has responded.
@@ -59,6 +63,23 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
     confirmed
         .map(drop)
         .map_err(|(shard, error)| CallError::unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
+}
+
+/// The voters that listed nodes report and the layout does not list, with their groups.
+fn removed_voters(view: &MembershipView, now: Instant) -> impl Iterator<Item = (GroupId, NodeId)> {
+    let listed = &view.layout().nodes;
+    let heartbeats = listed.iter().filter_map(move |node| view.alive(node.id, now));
+    let statuses = heartbeats.flat_map(|heartbeat| heartbeat.groups.iter());
+    let voters = statuses.flat_map(|status| status.voters.iter().map(|voter| (status.group, *voter)));
+    voters.filter(|(_, voter)| listed.iter().all(|node| node.id != *voter))
+}
+
+/// A removed node without which a group has no live majority, if there is one.
+pub fn needed_removed_voter(view: &MembershipView, now: Instant) -> Option<NodeId> {
+    let is_needed = |(group, voter): &(GroupId, NodeId)| {
+        view.layout().map.group(*group).is_some_and(|place| !has_quorum(view, place, *voter, now))
+    };
+    removed_voters(view, now).find(is_needed).map(|(_, voter)| voter)
 }
 
 /// Lists the groups that have no live majority without `old` according to their heartbeats, if there are any.

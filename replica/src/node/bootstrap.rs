@@ -27,7 +27,7 @@ use tokio::time::{Instant, timeout};
 use super::NodeConfig;
 use super::identity::{IdentityError, InitialLayout, NodeIdentity};
 use super::stamp::{Hello, IdentityStamp};
-use crate::coordinator::join::without_quorum;
+use crate::coordinator::join::{needed_removed_voter, without_quorum};
 use crate::file::Files;
 use crate::plan::first;
 
@@ -322,7 +322,13 @@ async fn join(
             let old = view.layout().nodes.iter().find(|node| node.name == config.name);
             stamp.wait(match old.and_then(|old| without_quorum(&view, old, Instant::now())) {
                 Some(needed) => needed.to_string(),
-                None => format!("waiting to join through {through} ({error})"),
+                None => match needed_removed_voter(&view, Instant::now()) {
+                    Some(node) => format!(
+                        "waiting to join through {through} ({error}). Node {node} is being removed, and a group needs \
+                         its vote: keep it running on its old volume until the removal has ended"
+                    ),
+                    None => format!("waiting to join through {through} ({error})"),
+                },
             });
             tracing::info!(through, %error, "failed to join the cluster; will retry");
             Ok(())

@@ -42,7 +42,6 @@ use crate::raft::message::{
     APPEND, Append, Appended, LeadershipTransfer, ROUND, RoundRequest, RoundResponse, SNAPSHOT, TRANSFER, VOTE,
     VoteQuery, VoteReply,
 };
-use crate::task::invite::REMOVED_ADDRESS;
 
 /// The maximum size of a batch of entries, in bytes.
 const ENTRIES_MAX: usize = 64 << 20;
@@ -69,11 +68,6 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         .boxed(),
         ROUND => round(handler, head).boxed(),
         MARKS => async move { Ok((encode(&handler.marks.of(&handler.member, decode(&head)?)), Body::empty())) }.boxed(),
-        REMOVED_ADDRESS => async move {
-            handler.member.peers().learn_one(&decode(&head)?);
-            Ok((Bytes::new(), Body::empty()))
-        }
-        .boxed(),
         SHARD => shard(handler, head).boxed(),
         INVENTORY => async move { Ok((encode(&inventory(&handler.member, decode(&head)?)?), Body::empty())) }.boxed(),
         ABORT_BATCH => async move {

@@ -38,8 +38,9 @@ impl Worker for LayoutSync {
     async fn work(&mut self, _: &Activity) -> Next {
         let view = self.member.view();
         self.member.adopt_layout(view.layout());
-        for heartbeat in view.layout().nodes.iter().filter_map(|node| view.alive(node.id, Instant::now())) {
-            self.member.peers().learn_one(&heartbeat.node);
+        // This includes removed nodes, whose votes a group may still need.
+        for heard in view.nodes().filter(|node| node.alive(Instant::now())).filter_map(|node| node.heard.as_ref()) {
+            self.member.peers().learn_one(&heard.heartbeat.node);
         }
         Next::Interval
     }

@@ -7,6 +7,8 @@ mod ordinal;
 pub mod routes;
 mod safety;
 
+use std::time::Duration;
+
 use holdfast_replica::plan::change::PlacementChange;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::balance::PlacementObstacle;
@@ -15,10 +17,15 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{RootRefusal, RootRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
 
 use crate::cluster::status::drain::DrainProgress;
-use crate::cluster::status::{ClusterStatus, NodeView, drain};
+use crate::cluster::status::{ClusterStatus, NodeView, RaftGroupView, drain};
 use crate::cluster::{Cluster, OperationError, RemovalRisk};
+
+/// How long a removal with `lose_data` waits for the groups that need the node's vote, and how often it looks.
+const VOTER_CHANGE_WAIT: Duration = Duration::from_secs(5);
+const VOTER_CHANGE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A request to start or cancel a drain.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -121,7 +128,8 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
     let id = node.id;
     let remove = || cluster.place(PlacementChange::Remove(NodeId(id)), accepted.shared_zones);
     if accepted.lose_data {
-        return remove().await.map(|()| DrainProgress::Removed { id });
+        remove().await?;
+        return Ok(wait_for_quorums(cluster, id, &safety::needed_for_quorum(&status, id)).await);
     }
     let start_drain = || cluster.place(PlacementChange::Drain(vec![NodeId(id)]), accepted.shared_zones);
     // A drain gets its votes back if its target stays down. The planner waits out every obstacle, but only the operator
@@ -149,6 +157,24 @@ pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> 
         return Ok(DrainProgress::Unconfirmed { name: node.name, waits });
     }
     remove().await.map(|()| DrainProgress::Leaving { id, waits })
+}
+
+/// Waits briefly until `groups`, which have no quorum without the removed node `id`, have changed their voters.
+async fn wait_for_quorums(cluster: &Cluster, id: u64, groups: &[u32]) -> DrainProgress {
+    let deadline = Instant::now() + VOTER_CHANGE_WAIT;
+    let has_changed = |group: &RaftGroupView| group.leader.is_some() && !group.voters.contains(&id);
+    let have_changed =
+        |status: ClusterStatus| status.groups.iter().filter(|group| groups.contains(&group.id)).all(has_changed);
+    while !(groups.is_empty() || cluster.view().is_some_and(|view| have_changed(ClusterStatus::of(&view)))) {
+        if Instant::now() >= deadline {
+            return DrainProgress::Leaving {
+                id,
+                waits: vec!["some groups have no quorum without its vote".to_owned()],
+            };
+        }
+        sleep(VOTER_CHANGE_INTERVAL).await;
+    }
+    DrainProgress::Removed { id }
 }
 
 /// Checks whether any group still needs a node that is [`DrainProgress::Leaving`].
@@ -199,6 +225,22 @@ mod tests {
             let Ok(DrainProgress::Unconfirmed { waits, .. }) = &progress else { panic!("{progress:?}") };
             assert!(waits[0].contains("cannot confirm its copies"), "{waits:?}");
         }
+    }
+
+    /// The view of this cluster never changes.
+    #[tokio::test(start_paused = true)]
+    async fn giving_up_data_does_not_give_up_a_vote_that_a_quorum_needs() {
+        let mut view = healthy();
+        assert!(safety::needed_for_quorum(&ClusterStatus::of(&view), 2).is_empty());
+        for (heartbeat, _) in &mut view.heartbeats {
+            heartbeat.groups.iter_mut().for_each(|group| group.voters.retain(|voter| voter.0 != 3));
+        }
+        let status = ClusterStatus::of(&view);
+        let groups = safety::needed_for_quorum(&status, 2);
+        assert_eq!(groups.len(), status.groups.len());
+        let cluster = cluster(Some(view));
+        assert!(matches!(wait_for_quorums(&cluster, 2, &groups).await, DrainProgress::Leaving { id: 2, .. }));
+        assert_eq!(wait_for_quorums(&cluster, 3, &groups).await, DrainProgress::Removed { id: 3 });
     }
 
     #[tokio::test(start_paused = true)]

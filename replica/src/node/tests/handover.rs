@@ -43,7 +43,7 @@ async fn a_removed_node_among_the_peers_is_asked_for_blobs_when_its_address_is_f
     sleep(A_WHILE).await;
     stand.isolate(3, false);
     let have_blob = || {
-        // A removed node of an earlier release does not repeat its address.
+        // A removed node of an earlier release sends no invitations.
         (0..3).for_each(|at| stand.cluster.host(at).member().peers().forget(stand.id(3)));
         (0..3).all(|at| stand.has(at, SHARD))
     };

@@ -3,6 +3,7 @@
 use holdfast_wire::id::NodeId;
 
 use super::custody::{SHARD, body};
+use super::volumes::Volume;
 use super::*;
 use crate::blob::BlobWriter;
 
@@ -100,6 +101,24 @@ async fn a_removed_voter_that_restarts_without_a_member_in_its_peers_finds_the_c
     cluster.config.peers = vec![(name(1), format!("{}:1", name(1)))];
     cluster.start_node(1).await;
     cluster.wait_ready().await;
+    drop(writer);
+    until_removed(&cluster, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_voter_still_receives_uploads_and_is_not_replaced_by_an_empty_volume() {
+    let (mut cluster, writer) = removed_but_voting(1).await;
+    let len = TrailingField(Some(body().len() as u64));
+    let upload = Request::UploadBlob { group: SHARD, blob: BlobId(1), len };
+    let uploaded = cluster.running_node(0).service().call(upload, body().into()).await.map(|(response, _)| response);
+    assert!(matches!(&uploaded, Ok(Response::Uploaded { holders }) if holders.len() == 2), "{uploaded:?}");
+
+    let old = cluster.mount(1, Volume::empty());
+    cluster.start_node(1).await;
+    cluster.until("it waits", || cluster.reason(1).contains("keep it running on its old volume")).await;
+    assert_eq!(cluster.cluster_of(1), None);
+    cluster.mount(1, old);
+    cluster.start_node(1).await;
     drop(writer);
     until_removed(&cluster, 1).await;
 }

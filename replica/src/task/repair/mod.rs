@@ -153,7 +153,9 @@ impl RepairWorker {
 fn is_spare(custody: &Custody, group: GroupId) -> bool {
     let Ok(group) = custody.member.group(group) else { return false };
     let (voters, layout) = (group.status().voters, custody.member.layout());
-    let stays = |voter: &&NodeId| custody.member.peer(**voter).is_some() && !layout.draining.contains(voter);
+    let is_open =
+        |voter: &NodeId| layout.nodes.iter().any(|node| node.id == *voter) && !layout.draining.contains(voter);
+    let stays = |voter: &&NodeId| custody.member.peer(**voter).is_some() && is_open(voter);
     // A shard that has not yet grown to the replication factor lacks no copy.
     let wanted = layout.map.group(group.id()).map_or(usize::from(layout.copies), |place| place.voters.len());
     !voters.contains(&custody.member.id()) && voters.iter().filter(stays).count() >= wanted
