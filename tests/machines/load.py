@@ -3,6 +3,7 @@
 import collections
 import random
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import boto3
@@ -35,6 +36,8 @@ class Objects:
         # For each key, its last acknowledged version and those of later writes that failed. None is a deletion.
         self.possible = {}
         self.counts, self.violations = collections.Counter(), []
+        # A description of each request that found the service unavailable.
+        self.unavailable = []
 
     def client(self):
         """The gateway of a running machine, as a load balancer would choose it."""
@@ -93,7 +96,7 @@ class Load:
     def work(self, number):
         objects = self.objects
         while not self.over.wait(PAUSE_SECONDS):
-            key, draw = f"d{random.randrange(100)}/client-{number}", random.random()
+            key, draw, began = f"d{random.randrange(100)}/client-{number}", random.random(), time.monotonic()
             try:
                 if draw < 0.25:
                     objects.read(random.choice(self.old))
@@ -104,7 +107,9 @@ class Load:
                 objects.counts["succeeded"] += 1
             except (BotoCoreError, ClientError) as error:
                 objects.counts["failed"] += 1
-                if not is_unavailable(error):
+                if is_unavailable(error):
+                    objects.unavailable.append(f"{time.strftime('%X')}, after {time.monotonic() - began:.1f} s: {error}")
+                else:
                     objects.violations.append(f"{key}: {error}")
             except Exception as error:
                 objects.violations.append(f"{key}: {error!r}")

@@ -131,6 +131,8 @@ def prove(binary, folder, mebibytes):
     report("back up", time.monotonic() - began, objects)
     read_without(cluster, objects, machines[3], "read everything without another machine")
     restore(binary, machines, objects, folder / "backup")
+    for failure in objects.unavailable:
+        print(f"A request failed at {failure}")
 
 
 def main():
