@@ -121,10 +121,10 @@ prove: toolchain tools
 	cargo build --profile test --workspace --locked --features holdfast-tests/planted-faults --all-targets
 	program=$$(.ci/fuzz build) && FUZZ_PROGRAM="$$program" .ci/prove $(ARGS)
 
-# Runs two targets at a time. Requires the tools that `make tools` installs.
+# Runs two targets at a time. Requires the tools that `make tools` installs. `prove` does not start without the simulator.
 SECONDS ?= 20
 fuzz: toolchain
-	cargo build --workspace --locked --example prove
+	cargo build --workspace --locked --example prove --example sim
 	program=$$(.ci/fuzz build) && "$$CARGO_TARGET_DIR/debug/examples/prove" fuzz --fuzz-program "$$program" --fuzz-seconds $(SECONDS)
 
 fuzz-corpus: toolchain
