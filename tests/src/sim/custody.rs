@@ -8,6 +8,9 @@
 //! fragment is written or `ack=all` is acknowledged. A file counts if it would survive a power cut and its node would
 //! serve it for that shard. A disk that the simulator removed counts with the files that it had; one that a command
 //! declared safe to remove does not.
+//!
+//! A blob whose files the simulator has damaged unnoticed has too few copies for that. At the same moments it is checked
+//! for *last copy*: the intact files on all disks together must still rebuild it.
 
 mod shares;
 
@@ -24,6 +27,7 @@ use super::coding::contents::UploadedBlobs;
 use super::coding::file::SimBlobFile;
 use super::coding::history::CodingHistory;
 use super::coding::rules::{self, FormerShares};
+use super::status::{intact_files, rebuilds};
 
 /// How many copies of each blob there must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,6 +147,10 @@ impl Custody {
     }
 
     fn check_blob(&self, cluster: &Cluster, group: GroupId, blob: BlobId, when: &str) -> Result<(), String> {
+        if cluster.decayed.contains(&blob) {
+            return check_readable(cluster, group, blob, when);
+        }
+
         let shard = &self.groups[&group];
         let form = |node: NodeId| {
             let file = SimBlobFile::on(cluster, node, group, blob);
@@ -177,6 +185,14 @@ impl Custody {
             text(&shard.voters)
         ))
     }
+}
+
+fn check_readable(cluster: &Cluster, group: GroupId, blob: BlobId, when: &str) -> Result<(), String> {
+    let files: Vec<_> = cluster.machines.iter().flat_map(|machine| intact_files(machine, group, blob)).collect();
+    if rebuilds(files.clone()) {
+        return Ok(());
+    }
+    Err(format!("last copy: {when}, blob {blob} of group {group} became unreadable; its intact files are {files:?}"))
 }
 
 /// Reads a group's state from the machine `at`, which has just applied the entry `applied`.

@@ -74,7 +74,8 @@ fn check_member(cluster: &Cluster, at: usize, status: &GroupStatus, horizon: u64
         let seat = node.coding_of(group).and_then(|coding| coding.seats.get(&id).copied());
         (id, seat, node.settled_blobs(group).map_err(unreadable)?, reported)
     };
-    for (blob, BlobRow { k, len, .. }) in settled {
+    let is_undamaged = |(blob, _): &(BlobId, BlobRow)| !cluster.decayed.contains(blob);
+    for (blob, BlobRow { k, len, .. }) in settled.into_iter().filter(is_undamaged) {
         let found = SimBlobFile::on(cluster, id, group, blob).filter(|file| file.len == len).map(|file| file.form);
         let fragment = seat.map(|seat| BlobForm::Fragment(FragmentKind { k, seat }));
         if found.is_none() || found != Some(BlobForm::Copy) && found != fragment {
@@ -83,7 +84,7 @@ fn check_member(cluster: &Cluster, at: usize, status: &GroupStatus, horizon: u64
     }
     let has_file =
         |blob: BlobId| directories(group).any(|under| machine.disk.len_of(&SimBlobFile::path(under, blob)).is_some());
-    match reported.into_iter().find(|(blob, _)| !has_file(*blob)) {
+    match reported.into_iter().filter(is_undamaged).find(|(blob, _)| !has_file(*blob)) {
         Some((blob, _)) => Err(format!("reports that it is whole, but has no file of blob {blob}")),
         None => Ok(()),
     }

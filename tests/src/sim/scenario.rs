@@ -77,6 +77,8 @@ pub enum Scenario {
     Zones,
     /// Nodes have their blobs on a second disk, and either disk is lost, rolled back, swapped or unmounted.
     Disks,
+    /// Files vanish or rot unnoticed while an operator drains and removes nodes, splits, recodes and makes backups.
+    Decay,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -94,7 +96,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -129,6 +131,7 @@ impl Scenario {
         Self::Recode,
         Self::Zones,
         Self::Disks,
+        Self::Decay,
     ];
 
     /// Parses a scenario's name.
@@ -178,6 +181,7 @@ impl Scenario {
             // Every node stays up, so that the checker knows which homes there were to choose from.
             Self::Zones => vec![Self::Calm, Self::Transfer],
             Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
+            Self::Decay => vec![Self::Calm, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             one => vec![one],
         }
     }
@@ -216,7 +220,10 @@ impl Scenario {
 
     /// Whether an operator runs commands; the cluster's size and settings are then drawn from the seed.
     pub fn has_operator(self) -> bool {
-        matches!(self, Self::Operator | Self::Turnover | Self::Volumes | Self::Absence | Self::Recode | Self::Zones)
+        matches!(
+            self,
+            Self::Operator | Self::Turnover | Self::Volumes | Self::Absence | Self::Recode | Self::Zones | Self::Decay
+        )
     }
 
     /// Whether blob copies are corrupted.
@@ -242,7 +249,7 @@ impl Scenario {
 
     /// The length of a tick in milliseconds. Idle ticks would dominate the cost of runs that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
-        if matches!(self, Self::Sites | Self::Recode | Self::Zones) { 4 } else { 1 }
+        if matches!(self, Self::Sites | Self::Recode | Self::Zones | Self::Decay) { 4 } else { 1 }
     }
 
     /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.

@@ -104,6 +104,11 @@ impl Setup {
             // Its script adds the nodes and shards that it needs.
             return Self { nodes: 3, peers: 3, gateways: 1, shards: 1, backlog: 6, slowest_ms: 5, ..fixed };
         }
+        if scenario == Scenario::Decay {
+            // A node that leaves has a successor only among four.
+            let nodes = 3 + rng.below(2) as usize;
+            return Self { nodes, peers: 3, gateways: 1, shards: 1, settles: true, backlog: 20, ..fixed };
+        }
         if !scenario.has_operator() {
             return fixed;
         }

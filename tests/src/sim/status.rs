@@ -109,6 +109,10 @@ fn false_claims(
         |blob| directories(group).any(|under| machine.disk.len_of(&SimBlobFile::path(under, blob)).is_some());
     let can_know = view.leader.is_some() && status.has_majority(view);
     for blob in blobs().filter(|blob| !has_file(*blob)) {
+        // The node cannot know of a file that has vanished until it looks for it.
+        if cluster.decayed.contains(&blob) {
+            continue;
+        }
         if member.missing_blobs == 0 {
             claims.push((format!("is said to lack nothing, but has no file of blob {blob}"), STALE_MS));
         } else if member.fetching_blobs() == member.missing_blobs && can_know && !rebuilt_by(blob, true) {
@@ -123,13 +127,13 @@ pub fn directories(group: GroupId) -> impl Iterator<Item = GroupId> {
     (1..=group.0).rev().map(GroupId)
 }
 
-fn intact_files(machine: &Machine, group: GroupId, blob: BlobId) -> Vec<BlobForm> {
+pub fn intact_files(machine: &Machine, group: GroupId, blob: BlobId) -> Vec<BlobForm> {
     let paths = directories(group).map(|under| SimBlobFile::path(under, blob));
     let intact = paths.filter(|path| !machine.disk.is_damaged(path));
     intact.filter_map(|path| Some(SimBlobFile::parse(machine.disk.bytes_of(&path)?)?.form)).collect()
 }
 
-fn rebuilds(files: Vec<BlobForm>) -> bool {
+pub fn rebuilds(files: Vec<BlobForm>) -> bool {
     let mut seats: BTreeMap<u8, BTreeSet<u8>> = BTreeMap::new();
     for file in files {
         let BlobForm::Fragment(kind) = file else { return true };

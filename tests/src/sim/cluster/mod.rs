@@ -3,7 +3,7 @@
 mod machine;
 mod seams;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,7 +19,7 @@ use holdfast_replica::plan::Cooldowns;
 use holdfast_wire::erasure::VOTERS_MIN;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::heartbeat::{GroupStatus, RaftRole};
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::seam::{Net, Seams};
 use holdfast_wire::transport::Client;
@@ -49,6 +49,8 @@ pub struct Cluster {
     /// Snapshots of disks from before the simulator removed or damaged them. Each counts as long as its node is a
     /// voter.
     pub lost: BTreeMap<NodeId, SimulatedFiles>,
+    /// The blobs that have lost files unnoticed. Only the invariant *last copy* holds for them.
+    pub decayed: BTreeSet<BlobId>,
     /// Machines whose two disks do not belong together, with the id under which their node must not run.
     pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
@@ -173,6 +175,7 @@ impl Cluster {
             net: SimNet::new(seed ^ 0x6e65_7477_6f72_6b00),
             machines: Vec::new(),
             lost: BTreeMap::new(),
+            decayed: BTreeSet::new(),
             unpaired: BTreeMap::new(),
             swapped: Vec::new(),
             setup,

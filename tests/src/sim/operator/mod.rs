@@ -4,6 +4,7 @@
 //! Each job is a task on the clients' host. What it does to machines it hands to the simulation, which does it between
 //! two ticks.
 
+mod decay;
 mod nodes;
 mod recode;
 mod shards;
@@ -51,14 +52,17 @@ enum Job {
     Backup,
     /// Start a node with an empty volume.
     SwapVolume,
+    /// Turn erasure coding off and on again.
+    ToggleErasure,
 }
 
 /// The first job of a scenario, and those that later ones are drawn from.
 fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
-    use Job::{Backup, Grow, Reconsider, Shrink, Split, SwapVolume, Turnover};
+    use Job::{Backup, Grow, Reconsider, Shrink, Split, SwapVolume, ToggleErasure, Turnover};
     match scenario {
         Scenario::Turnover => (Turnover, &[Split]),
         Scenario::Volumes => (SwapVolume, &[SwapVolume, SwapVolume, Grow, Split, Shrink]),
+        Scenario::Decay => (Shrink, &[Grow, Shrink, Shrink, Reconsider, Split, Backup, ToggleErasure]),
         Scenario::Absence => (Split, &[Split]),
         _ => (Grow, &[Grow, Shrink, Shrink, Shrink, Reconsider, Reconsider, Split, Split, Backup, SwapVolume]),
     }
@@ -161,6 +165,7 @@ impl JobContext {
                 Job::Turnover => self.turn_over(rng).await,
                 Job::Reconsider => self.reconsider(rng).await,
                 Job::Split => self.split(rng).await,
+                Job::ToggleErasure => return self.toggle_erasure(rng).await,
                 Job::Backup => return self.back_up().await,
                 Job::SwapVolume => return self.swap_volume(rng).await,
             }
@@ -177,6 +182,10 @@ impl JobContext {
         } else if options.scenario == Scenario::Zones {
             let outcome = self.rearrange(options.seed).await;
             self.shared.lock().report(outcome);
+        } else if options.scenario == Scenario::Decay {
+            futures::join!(self.decay(options.seed, span), self.draw_jobs(options, span));
+            self.await_moves().await;
+            self.scrub().await;
         } else {
             self.draw_jobs(options, span).await;
         }
