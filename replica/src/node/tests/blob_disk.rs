@@ -214,3 +214,27 @@ async fn a_blob_that_a_brief_rollback_takes_is_fetched_again_unless_the_disk_is_
     }
     assert!(refused.contains(&true) && refused.contains(&false), "{refused:?}");
 }
+
+/// A start trusts a blob that is no longer pending, so it must refuse a blob disk from before that.
+#[tokio::test(start_paused = true)]
+async fn a_blob_stops_being_pending_only_after_a_checkpoint() {
+    let (mut cluster, bucket) = with_blob_disks(1).await;
+    let custody = cluster.host(0).handler.custody.clone();
+    let shard = cluster.host(0).group(cluster.shard_of(bucket, &"large".parse().unwrap())).unwrap();
+    let is_pending = || !shard.index().journal(1).unwrap().is_empty();
+    cluster.until("the first blob is settled", || !is_pending()).await;
+
+    // The queue has just been saved, so its worker will not do so again for half a second.
+    cluster.put_blob(bucket, "large", large()).await;
+    cluster.until("repair has seen the blob", || custody.repair.missing(shard.id()) == 0).await;
+    assert!(is_pending());
+
+    // No time passes from here on, so no other worker takes a checkpoint.
+    let earlier = cluster.disks[0].fork();
+    assert!(crate::custody::pending::save(&custody).await.is_empty());
+    assert!(!is_pending());
+    cluster.kill(0);
+    cluster.disks[0].mount_from(hdd(), &earlier);
+    let verdict = crate::node::blob_dir::inspect(&cluster.disks[0], Path::new("/data"), Some(hdd()));
+    assert!(verdict.is_err(), "a blob disk from before the save is accepted");
+}
