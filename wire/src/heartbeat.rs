@@ -122,9 +122,22 @@ pub struct Heartbeat {
     /// Sent next, so it is `None` for older releases.
     #[serde(skip)]
     pub build: Option<NodeBuild>,
-    /// Whether the node accepts blobs in [unhashed frames](crate::frame). Sent last, so it is false for older releases.
+    /// Whether the node accepts blobs in [unhashed frames](crate::frame). Sent next, so it is false for older releases.
     #[serde(skip)]
     pub takes_unhashed: bool,
+    /// Sent next, so it is empty for older releases.
+    #[serde(skip)]
+    pub files: BlobFiles,
+}
+
+/// What a node knows about its blob files beyond the status of its groups.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BlobFiles {
+    /// The shards that it compares with its disk because files have vanished, each with the number of its missing blobs
+    /// that are only unchecked.
+    pub doubted: Vec<(GroupId, u64)>,
+    /// The shards that do not run on it, and of which it still keeps a directory.
+    pub kept: Vec<GroupId>,
 }
 
 /// What identifies a node's program and data beyond its version.
@@ -194,6 +207,9 @@ pub const DIVERGED: &str = "diverged from the leader";
 
 /// The start of [`Heartbeat::not_ready`] on a node that is only unready because some of its groups have no leader.
 pub const LEADERLESS: &str = "no leader known for groups";
+
+/// [`Heartbeat::not_ready`] of a node that is shutting down.
+pub const STOPPING: &str = "stopping";
 
 /// A running hash of all changes that a replica has applied up to a log index. Two replicas of a group with different
 /// hashes at the same index have diverged.

@@ -170,11 +170,15 @@ pub enum PlantedBug {
     ObjectOvertakes,
     /// A gateway of a standby site authorizes reads with its cached rules.
     StandbyCached,
+    /// The handover test trusts the voters' repair queues, and has no file read.
+    HandoverUnread,
+    /// A copy is reduced to a fragment however long ago the other voters verified their files.
+    ReducedUnchecked,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 83] = [
+    pub const ALL: [(&'static str, Self); 85] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -258,6 +262,8 @@ impl PlantedBug {
         ("standby-changes", Self::StandbyChanges),
         ("object-overtakes", Self::ObjectOvertakes),
         ("standby-cached", Self::StandbyCached),
+        ("handover-unread", Self::HandoverUnread),
+        ("reduced-unchecked", Self::ReducedUnchecked),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
-use holdfast_wire::handover::{Handover, HandoverRequest};
+use holdfast_wire::handover::{Evidence, Handover, HandoverRequest, Requester};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Request, Response};
 use tokio::time::Instant;
@@ -21,7 +21,7 @@ impl Router {
     /// Runs the test for one group.
     ///
     /// # Errors
-    /// Fails if no leader responds in time, or if the leader runs a release without the test.
+    /// Fails if no leader responds in time, or if the leader runs a release without the test or its verification.
     pub async fn handover(&self, request: HandoverRequest) -> Result<Handover, CallError> {
         let view = self.core.view();
         let leader = view.leader(request.group).and_then(|leader| view.alive(leader.node, Instant::now()));
@@ -29,7 +29,12 @@ impl Router {
             let reason = format!("its leader {} has to be upgraded first", older.node.name);
             return Err(CallError::Unavailable { reason });
         }
+        let needs_verification = request.evidence.0 != Some(Evidence::Queues);
         match self.ask_leader(request.group, &Request::Handover(request), Instant::now() + TIMEOUT).await? {
+            Response::Handover(handover) if needs_verification && handover.unverified.0.is_none() => {
+                let reason = "its leader has to be upgraded first, because its release does not verify copies";
+                Err(CallError::Unavailable { reason: reason.to_owned() })
+            }
             Response::Handover(handover) => Ok(*handover),
             _ => Err(CallError::Malformed { reason: "unexpected response to a handover test".to_owned() }),
         }
@@ -37,17 +42,33 @@ impl Router {
 
     /// Runs the test for the root group and for shards that together cover the whole hash space, including shards that
     /// the map does not show yet. Returns groups that have not passed; the result is empty only if all have.
+    ///
+    /// The groups of which the node `may_hold` data must also be verified. That begins when nothing else is pending, so
+    /// that its results do not age during another wait.
     pub async fn pending_handovers(
         &self,
         node: NodeId,
         while_member: bool,
+        may_hold: &(dyn Fn(GroupId) -> bool + Sync),
+    ) -> Vec<(GroupId, Result<Handover, CallError>)> {
+        let pending = self.test_all(&|group| HandoverRequest::new(group, node, while_member, Evidence::Queues)).await;
+        if !pending.is_empty() {
+            return pending;
+        }
+
+        let evidence = |group| if may_hold(group) { Evidence::Verified(Requester::Command) } else { Evidence::Queues };
+        self.test_all(&|group| HandoverRequest::new(group, node, while_member, evidence(group))).await
+    }
+
+    async fn test_all(
+        &self,
+        request_for: &(dyn Fn(GroupId) -> HandoverRequest + Sync),
     ) -> Vec<(GroupId, Result<Handover, CallError>)> {
         let mut untested: Vec<GroupId> = self.core.view().map().groups.iter().map(|place| place.group).collect();
         let mut passed: BTreeMap<GroupId, Handover> = BTreeMap::new();
         while !untested.is_empty() {
             for groups in untested.chunks(CONCURRENCY) {
-                let test =
-                    |&group| async move { (group, self.handover(HandoverRequest { group, node, while_member }).await) };
+                let test = |&group| async move { (group, self.handover(request_for(group)).await) };
                 let mut pending = Vec::new();
                 for (group, result) in join_all(groups.iter().map(test)).await {
                     match result {
@@ -89,7 +110,7 @@ mod tests {
     fn covers(ranges: &[(u64, u64)]) -> bool {
         let handover = |&(first, last)| {
             let range = Some(HashRange { first, last });
-            Handover { range, parent: None, last_split: None, pending: None }
+            Handover { range, parent: None, last_split: None, pending: None, unverified: Default::default() }
         };
         covers_everything(ranges.iter().map(handover).collect::<Vec<_>>().iter())
     }

@@ -21,6 +21,7 @@ pub(crate) mod content;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
+mod directories;
 mod encode;
 mod error;
 pub mod fanout;

@@ -179,7 +179,7 @@ impl BlobReader {
         numbers.chunks(BLOCKS_PER_TRIP).then(trip).flatten().boxed()
     }
 
-    /// As [`verify`](Self::verify), but from the device and at low priority. No clone may read at the same time.
+    /// As [`verify`](Self::verify), but at low priority.
     pub async fn verify_for_coding(&self, speed: CodingSpeed) -> Result<(), BlobError> {
         self.read_column(0, 1, speed).try_for_each(|_| futures::future::ready(Ok(()))).await
     }
@@ -190,9 +190,10 @@ impl BlobReader {
         shared.syncing.run(move || on_lane.pace.counting(|| drop(self))).await;
     }
 
-    /// Reads and checks every block.
+    /// Reads and checks every block on the device, since the page cache may hide damage. No clone may read at the
+    /// same time.
     pub async fn verify(&self) -> Result<(), BlobError> {
-        self.read(0..self.len()).try_for_each(|_| futures::future::ready(Ok(()))).await
+        self.0.verify_on_device().await
     }
 }
 
@@ -296,6 +297,18 @@ impl<F: BlockSums> BlockFile<F> {
             Some((chunk, ahead))
         })
         .boxed()
+    }
+
+    /// Reads and checks every block, bypassing the page cache. Nothing else may read from the file at the same time.
+    pub async fn verify_on_device(self: &Arc<Self>) -> Result<(), BlobError> {
+        let count = format::blocks(self.footer.blocks_len());
+        for first in (0..count).step_by(BLOCKS_PER_TRIP) {
+            let numbers: Vec<u64> = (first..count).take(BLOCKS_PER_TRIP).collect();
+            let file = self.clone();
+            let read = move || numbers.chunks(READ / BLOCK).try_for_each(|run| file.read_direct(run).map(drop));
+            self.shared.reading.run(read).await?;
+        }
+        Ok(())
     }
 
     /// Marks the file as damaged.

@@ -108,7 +108,8 @@ impl StagedFile {
 
         synced(shared, shared.prepare(group))?;
         let path = shared.path(group, id);
-        shared.files.rename(&self.part, &path).map_err(|e| BlobError::write("renaming a staged blob", e))?;
+        let renamed = shared.in_directories(Some(group), || shared.files.rename(&self.part, &path));
+        renamed.map_err(|e| BlobError::write("renaming a staged blob", e))?;
         let named = match PlantedBug::NameUnsynced.is_planted() {
             true => Ok(()),
             false => shared.sync_dir(path.parent().expect("blobs lie in directories")),
@@ -158,8 +159,8 @@ impl StagedFile {
         if self.purpose == StagingPurpose::New && self.is_name_taken()? {
             return Err(BlobError::Exists { group, id });
         }
-        let file =
-            shared.files.open(&self.part, OpenMode::Create).map_err(|e| BlobError::write("creating a blob file", e))?;
+        let created = shared.in_directories(None, || shared.files.open(&self.part, OpenMode::Create));
+        let file = created.map_err(|e| BlobError::write("creating a blob file", e))?;
         Ok(self.file.insert(file).clone())
     }
 }

@@ -83,6 +83,8 @@ pub(super) struct BlobStoreShared {
     pub dir: PathBuf,
     /// Set if `dir` is separate from the data directory.
     pub pair: Option<Arc<DiskPair>>,
+    /// Where the file system of `dir` was mounted when the store was opened, if that is known.
+    pub mount: Option<PathBuf>,
     pub options: BlobOptions,
     pub reading: Lanes,
     pub writing: Lanes,
@@ -294,6 +296,7 @@ impl BlobStoreShared {
             coding: Lanes::background(&*files, "blob-code"),
             pace: CodingPace::default(),
             buffers: Buffers::new(),
+            mount: files.mount_point(&dir).ok(),
             files,
             clock,
             dir,
@@ -318,7 +321,7 @@ impl BlobStoreShared {
         self.dir.join(group.to_string())
     }
 
-    fn staging(&self) -> PathBuf {
+    pub fn staging(&self) -> PathBuf {
         self.dir.join("staging")
     }
 
@@ -403,7 +406,7 @@ impl BlobStoreShared {
                     continue;
                 }
                 self.prepare(group)?;
-                match self.files.link(&self.path(source, id), &path) {
+                match self.in_directories(Some(group), || self.files.link(&self.path(source, id), &path)) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                     Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
                     _ => {}
@@ -426,29 +429,11 @@ impl BlobStoreShared {
     }
 
     fn check_free(&self, reserve_divisor: u64) -> Result<(), BlobError> {
-        let space = self.files.space(&self.dir).map_err(|e| BlobError::write("checking free space", e))?;
+        let space = self.in_directories(None, || self.files.space(&self.dir));
+        let space = space.map_err(|e| BlobError::write("checking free space", e))?;
         if space.free < self.options.reserve_of(space.total) / reserve_divisor {
             return Err(BlobError::NoSpace);
         }
-        Ok(())
-    }
-
-    /// Creates and syncs a group's directories, once. They may exist from a process that crashed before syncing them.
-    pub fn prepare(&self, group: GroupId) -> io::Result<()> {
-        let mut prepared = self.prepared.lock();
-        if prepared.contains(&group) {
-            return Ok(());
-        }
-        let dir = self.group_dir(group);
-        self.files.create_dir_all(&dir)?;
-        self.directories.lock().insert(group);
-        for prefix in 0..=u8::MAX {
-            self.files.create_dir(&dir.join(format!("{prefix:02x}")))?;
-        }
-        for dir in [&*dir, &*self.dir] {
-            self.sync_dir(dir)?;
-        }
-        prepared.insert(group);
         Ok(())
     }
 

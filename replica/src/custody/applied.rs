@@ -24,6 +24,7 @@ impl Custody {
     pub fn forget(&self, group: GroupId) {
         self.repair.forget(group);
         self.unreduced.forget(group);
+        self.verifications.forget(group);
     }
 
     /// Updates the queues while the entry at `index` is being applied.

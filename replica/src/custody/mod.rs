@@ -1,13 +1,15 @@
 //! Blob custody: every blob that a committed entry references is always on the disks of a majority of its shard's
 //! voters, and on all of them after `ack=all`.
 //!
-//! Raft guarantees this for the log. Blobs are replicated outside the log, so three rules guarantee it for them:
+//! Raft guarantees this for the log. Blobs are replicated outside the log, so four rules guarantee it for them:
 //!
 //! 1. Voters change only behind a barrier (`group/barrier.rs`). [`holders`] counts the copies of a new blob for it
 //!    (`service/admission.rs`), and [`report`] asks members how far they have all blobs.
 //! 2. A node deletes a file only with a [`proof`]. [`descendants`] finds the younger shards that may own a file.
 //! 3. Commands wait for bytes: [`ack_all`] for every voter's copy. [`handover`] tests whether a group can do without a
 //!    node, and [`missing`] names the objects that it waits for.
+//! 4. An empty repair queue says nothing about files that have vanished or rotted. Before a node gives up a referenced
+//!    file, the others therefore read theirs: a whole shard in a [`verification`], or single blobs in [`intact`].
 //!
 //! [`wanted`] tracks the blobs that this node lacks, and [`pending`] keeps that knowledge across restarts. [`fetch`] gets
 //! them from other nodes. If that fails, a
@@ -24,6 +26,7 @@ pub(crate) mod descendants;
 pub(crate) mod fetch;
 pub(crate) mod handover;
 pub(crate) mod holders;
+pub(crate) mod intact;
 pub(crate) mod missing;
 pub(crate) mod pending;
 pub(crate) mod proof;
@@ -31,11 +34,13 @@ pub(crate) mod report;
 pub(crate) mod share;
 pub(crate) mod survey;
 pub(crate) mod unreduced;
+pub(crate) mod verification;
 pub(crate) mod wanted;
 
 use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
+use holdfast_wire::handover::Requester;
 use holdfast_wire::id::GroupId;
 
 use crate::blob::{BlobError, BlobStore};
@@ -49,6 +54,9 @@ pub(crate) struct Custody {
     pub blobs: BlobStore,
     pub repair: Arc<wanted::Repair>,
     pub unreduced: Arc<unreduced::UnreducedCopies>,
+    pub verifications: verification::Verifications,
+    /// Identifies this process in handover tests.
+    requester: Requester,
     /// Runs long scans of the index.
     lane: Lane,
     /// Held while the queues are saved.
@@ -61,10 +69,12 @@ pub(crate) struct Custody {
 impl Custody {
     pub fn new(member: Arc<Member>, blobs: BlobStore, lane: Lane, limits: wanted::RepairLimits) -> Self {
         Self {
+            requester: Requester::Node { started_ms: member.now_ms() },
             member,
             blobs,
             repair: Arc::new(wanted::Repair::new(limits)),
             unreduced: Arc::default(),
+            verifications: Default::default(),
             lane,
             saving: Default::default(),
             handovers: Default::default(),
@@ -80,6 +90,9 @@ pub enum ProofError {
     /// The shard has not passed the handover test for this node.
     #[error("shard {0} may still need this node's copies")]
     Needed(GroupId),
+    /// Nothing is wrong so far.
+    #[error("the voters of shard {0} are verifying their data")]
+    Verifying(GroupId),
     /// The shard's leader did not run the test.
     #[error("shard {0} cannot confirm a handover: {1}")]
     Unconfirmed(GroupId, CallError),

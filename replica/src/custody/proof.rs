@@ -1,6 +1,7 @@
 //! The proofs that a node needs to delete blob files.
 #![expect(clippy::disallowed_methods, reason = "this module makes the proofs")]
 
+use holdfast_wire::handover::{Evidence, Handover, Unverified};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::Split;
@@ -11,7 +12,7 @@ use crate::blob::DeletionProof;
 use crate::group::RaftGroup;
 
 /// *Unreferenced*: covers those of `candidates` that the shard's applied state does not reference and that no write
-/// is about to reference. Younger shards that reference one have their own link on return.
+/// is about to reference. Younger shards that reference one have their own link on return, or have verified it.
 ///
 /// The caller makes sure that the applied state is recent enough: it has the blobs in its trash, or is at a read
 /// index.
@@ -50,21 +51,37 @@ pub fn split_abandoned(custody: &Custody, parent: &RaftGroup, split: Split) -> O
     (abandoned && parent.index().covers(&[split.at])).then(|| DeletionProof::directory(split.child))
 }
 
-/// *Handed over*: the group and every shard that was split off it have passed the handover test, except those that
-/// run here, which have their own links on return. The caller makes sure that the node has not rejoined the group
-/// since.
+/// *Handed over*: the group's voters have verified their data in the handover test. The shards that were split off it
+/// have their own links on return. The caller makes sure that the node has not rejoined the group since.
 pub async fn handed_over(custody: &Custody, group: GroupId) -> Result<DeletionProof, ProofError> {
-    let handover = descendants::handover(custody, group).await?;
-    if handover.pending.is_some() {
-        return Err(ProofError::Needed(group));
+    let split = pass_handover(custody, group, Evidence::Queues).await?.last_split;
+    let heirs = match split.filter(|_| !PlantedBug::ParentOnly.is_planted()) {
+        Some(split) => Some(Descendants::search(custody, split).await?),
+        None => None,
+    };
+
+    // The verification comes after all other waits, during which its result would age.
+    if pass_handover(custody, group, Evidence::Verified(custody.requester)).await?.last_split != split {
+        return Err(ProofError::Changed);
     }
-    if let Some(split) = handover.last_split.filter(|_| !PlantedBug::ParentOnly.is_planted()) {
-        Descendants::search(custody, split).await?.link_all(custody).await?;
+    if let Some(heirs) = heirs {
+        heirs.link_all(custody).await?;
     }
     Ok(DeletionProof::directory(group))
 }
 
-/// *Handed over* before a restart: the node's identity file records that it has left the group.
-pub fn left_earlier(group: GroupId) -> DeletionProof {
+async fn pass_handover(custody: &Custody, group: GroupId, evidence: Evidence) -> Result<Handover, ProofError> {
+    let handover = descendants::handover(custody, group, evidence).await?;
+    if handover.pending.is_none() {
+        return Ok(handover);
+    }
+
+    let is_reading = handover.unverified.0.iter().flatten().any(|(_, reason)| matches!(reason, Unverified::Reading(_)));
+    Err(if is_reading { ProofError::Verifying(group) } else { ProofError::Needed(group) })
+}
+
+/// A proof without evidence, for tests of the deletion itself.
+#[cfg(test)]
+pub fn assumed(group: GroupId) -> DeletionProof {
     DeletionProof::directory(group)
 }

@@ -9,8 +9,8 @@ use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::id::{BlobId, GroupId};
 use tokio::time::Instant;
 
-use super::Erasure;
 use super::replace::{self, ClaimedShare};
+use super::{Erasure, reducible};
 use crate::blob::{BlobError, BlobForm, CODING_REST, CodingSpeed};
 use crate::custody::Custody;
 use crate::custody::unreduced::UnreducedCopy;
@@ -53,7 +53,7 @@ impl Worker for EncodingWorker {
             next = Next::Now;
             activity.progress(format!("group {id}: {} MiB left", queue.bytes(id) >> 20));
             let speed = self.erasure.coding_speed(CodingSpeed::Paced);
-            if let Err(error) = encode_batch(custody, &group, &batch, speed, activity).await {
+            if let Err(error) = encode_batch(&self.erasure, &group, &batch, speed, activity).await {
                 tracing::debug!(group = %id, error, "cannot replace a shard's files at present; will retry");
                 activity.failed_in(id, error);
                 self.paused.insert(id, Instant::now() + RETRY_DELAY);
@@ -75,12 +75,13 @@ impl EncodingWorker {
 
 /// Fails if no file of the group may be replaced. The failures of single blobs are recorded in the queue.
 async fn encode_batch(
-    custody: &Custody,
+    erasure: &Erasure,
     group: &RaftGroup,
     batch: &[UnreducedCopy],
     speed: CodingSpeed,
     activity: &Activity,
 ) -> Result<(), String> {
+    let custody = &*erasure.custody;
     let (id, mut claims) = (group.id(), Vec::new());
     let mut failed: Vec<BlobId> = Vec::new();
     for copy in batch {
@@ -90,9 +91,14 @@ async fn encode_batch(
             Err(_) => failed.push(copy.blob),
         }
     }
-    let (shares, _) = replace::look_up(custody, group, claims).await.map_err(|error| error.to_string())?;
+    let (mut shares, seats) = replace::look_up(custody, group, claims).await.map_err(|error| error.to_string())?;
     if !shares.is_empty() {
         replace::keep_for_descendants(custody, group, &shares).await.map_err(|error| error.to_string())?;
+    }
+    for blob in reducible::held_back(erasure, id, &shares, &seats).await {
+        activity.failed_in(id, format_args!("blob {blob} stays a copy until more voters have verified their files"));
+        shares.retain(|share| share.claim.id() != blob);
+        failed.push(blob);
     }
     for share in shares {
         if let Err(error) = reduce(custody, &share, speed).await {

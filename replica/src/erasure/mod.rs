@@ -6,7 +6,8 @@
 //! - Reads: [`read`] finds the holders of a blob, and [`assemble`] reads it from their files.
 //! - Uploads: [`direct`] stores an upload as fragments at once. Unless all voters get theirs, a majority has to
 //!   [`restore`] copies.
-//! - Recoding: a leader codes and decodes stored blobs in [`recode`], and each voter then [`encode`]s its own copies.
+//! - Recoding: a leader codes and decodes stored blobs in [`recode`], and each voter then [`encode`]s its own copies
+//!   that are [`reducible`].
 //! - Repair: [`refill`] rebuilds a missing or damaged fragment. Like `encode`, it must [`replace`] a file in one fixed
 //!   order.
 //!
@@ -18,6 +19,7 @@ pub mod direct;
 pub mod encode;
 pub mod read;
 pub mod recode;
+mod reducible;
 pub mod refill;
 mod replace;
 pub mod restore;
@@ -44,13 +46,20 @@ const CROWDED_PERCENT: u64 = 70;
 pub struct Erasure {
     pub custody: Arc<Custody>,
     pub coding: Arc<CodingState>,
+    confirmations: reducible::RecentConfirmations,
     fallbacks: direct::Fallbacks,
     restorations: restore::Restorations,
 }
 
 impl Erasure {
     pub fn new(custody: Arc<Custody>) -> Self {
-        Self { custody, coding: Arc::default(), fallbacks: Default::default(), restorations: Default::default() }
+        Self {
+            custody,
+            coding: Arc::default(),
+            confirmations: Default::default(),
+            fallbacks: Default::default(),
+            restorations: Default::default(),
+        }
     }
 
     /// Adds the new copies of an entry that is being applied to the shard's backlog, if it has one.

@@ -65,11 +65,16 @@ pub async fn refill(
         store.clear_damage_mark(id, blob);
         return Ok(());
     }
-    let form = form.ok_or(RefillError::NoSeat)?;
+    let mut form = form.ok_or(RefillError::NoSeat)?;
     // Neither a new name nor a file of the same form takes anything away, so they need not wait for descendants.
-    let keeps_form = stored.is_some_and(|stored| stored.held().form == form);
+    let keeps_form = stored.as_ref().is_some_and(|stored| stored.held().form == form);
     if !keeps_form && store.holds(id, blob).await.map_err(RefillError::Store)? {
         replace::keep_for_descendants(custody, group, &shares).await?;
+    }
+    // A damaged copy or another fragment may have blocks that the new fragment lacks. A copy has them all, and is
+    // reduced only when the other voters have verified their files.
+    if stored.is_some() && !keeps_form {
+        form = BlobForm::Copy;
     }
     write(custody, claim, form, &seats, sources).await?;
     tracing::debug!(group = %id, %blob, %form, "rebuilt this node's share of a blob");

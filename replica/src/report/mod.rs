@@ -9,7 +9,9 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_cluster::worker::Grid;
 use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
-use holdfast_wire::heartbeat::{ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, UnreadableBlobs};
+use holdfast_wire::heartbeat::{
+    BlobFiles, ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING, UnreadableBlobs,
+};
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::{Clock, split_disk};
 use parking_lot::Mutex;
@@ -86,7 +88,7 @@ impl Reporter {
     /// Why the node is not ready to serve requests; `None` if it is ready.
     pub fn not_ready(&self) -> Option<String> {
         if self.health.is_stopping() {
-            return Some("stopping".to_owned());
+            return Some(STOPPING.to_owned());
         }
         if let Some(reason) = self.divergence.reason() {
             return Some(reason);
@@ -118,6 +120,8 @@ impl Reporter {
         let layout = self.member.layout();
         let groups = self.member.groups();
         let (statuses, unreadable): (Vec<_>, Vec<_>) = groups.iter().map(|group| self.group_status(group)).unzip();
+        let mut kept = self.blobs.directories();
+        kept.retain(|shard| groups.binary_search_by_key(shard, |group| group.id()).is_err());
         Heartbeat {
             cluster: self.member.cluster(),
             node: self.member.info().clone(),
@@ -133,6 +137,7 @@ impl Reporter {
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
             takes_unhashed: true,
+            files: BlobFiles { doubted: self.repair.doubted(), kept },
             unreadable: unreadable.into_iter().flatten().collect(),
             build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),
             layout,

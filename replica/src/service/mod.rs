@@ -8,7 +8,7 @@ mod join;
 mod peer;
 mod place;
 mod read;
-mod readable;
+pub(crate) mod readable;
 mod repeat;
 mod snapshot;
 mod upload;

@@ -29,10 +29,13 @@ use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::fetch::{self, BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
 use crate::custody::holders::{self, HOLDS, HOLDS_FORM, PULL};
+use crate::custody::intact::{self, CHECK_FILES};
 use crate::custody::missing;
+use crate::custody::pending::spot_check;
 use crate::custody::report::{self, REPORT};
 use crate::custody::share::{self, HOLDS_SHARE};
 use crate::custody::survey::{self, EXAMINE};
+use crate::custody::verification::{self, VERIFY};
 use crate::erasure::assemble;
 use crate::erasure::recode::confirm::{self, CONFIRM_COPIES};
 use crate::erasure::restore::{self, RESTORE};
@@ -171,6 +174,14 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             async move { Ok((encode(&confirm::respond(&handler.erasure, &decode(&head)?).await?), Body::empty())) }
                 .boxed()
         }
+        CHECK_FILES => {
+            async move { Ok((encode(&intact::respond(&handler.custody, decode(&head)?).await?), Body::empty())) }
+                .boxed()
+        }
+        VERIFY => {
+            async move { Ok((encode(&verification::respond(&handler.custody, decode(&head)?).await?), Body::empty())) }
+                .boxed()
+        }
         REPORT => async move { Ok((encode(&report::own(&handler.custody, decode(&head)?)?), Body::empty())) }.boxed(),
         blob_peer::DROP => async move { blob_peer::serve_drop(&handler.custody.blobs, head).await }.boxed(),
         RECLAIM => async move {
@@ -183,14 +194,33 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         blob_peer::WRITE_FRAGMENT => {
             async move { blob_peer::serve_write_fragment(&handler.custody.blobs, head, payload).await }.boxed()
         }
-        blob_peer::READ => async move { blob_peer::serve_read(&handler.custody.blobs, head).await }.boxed(),
+        blob_peer::READ => async move {
+            let response = blob_peer::serve_read(&handler.custody.blobs, head.clone()).await;
+            noticing_miss(&handler, &head, response).await
+        }
+        .boxed(),
         verbatim::READ_VERBATIM => async move { verbatim::serve(&handler.custody.blobs, head).await }.boxed(),
-        assemble::FRAGMENT => async move { assemble::serve_fragment(&handler.custody.blobs, head).await }.boxed(),
+        assemble::FRAGMENT => async move {
+            let response = assemble::serve_fragment(&handler.custody.blobs, head.clone()).await;
+            noticing_miss(&handler, &head, response).await
+        }
+        .boxed(),
         other => {
             let reason = format!("no such path: {other}");
             futures::future::ready(Err(CallError::Malformed { reason })).boxed()
         }
     }
+}
+
+/// Passes on the response to a read of a blob, and tells repair if the file has vanished. The `head` of every such read
+/// begins with the fields of a [`BlobQuery`].
+async fn noticing_miss(handler: &Handler, head: &Bytes, response: PeerResult) -> PeerResult {
+    if matches!(response, Err(CallError::NotHeld))
+        && let Err(error) = spot_check::report_unserved(&handler.custody, decode(head)?).await
+    {
+        tracing::warn!(%error, "failed to queue a missing blob for repair");
+    }
+    response
 }
 
 async fn append(handler: Arc<Handler>, head: Bytes, payload: Body) -> PeerResult {

@@ -11,8 +11,10 @@ use holdfast_wire::id::{BlobId, GroupId};
 
 use crate::blob::{BlobContent, BlobError, BlobReader, FragmentReader, StoredBlob};
 use crate::custody::Custody;
+use crate::custody::pending::spot_check;
 use crate::erasure::assemble;
 use crate::erasure::read::holders;
+use crate::index::IndexError;
 use crate::member::Member;
 
 /// A blob whose local file is open. Other nodes are not contacted until it is read.
@@ -37,9 +39,8 @@ pub async fn open(custody: &Custody, group: GroupId, blob: BlobId) -> Result<Rea
         Ok(Some(StoredBlob::Copy(copy))) => return Ok(ReadableBlob { group, blob, access: BlobAccess::Copy(copy) }),
         Ok(Some(StoredBlob::Fragment(fragment))) => Some(fragment),
         Ok(None) => {
-            // A backup may ask for a blob that this replica does not know yet, or no longer.
-            if custody.member.group(group).is_ok_and(|shard| shard.index().references(blob).is_ok_and(|n| n > 0)) {
-                custody.repair.want(group, blob);
+            if let Err(error) = report_miss(custody, group, blob) {
+                tracing::warn!(%group, %blob, %error, "failed to queue a missing blob for repair");
             }
             None
         }
@@ -53,6 +54,16 @@ pub async fn open(custody: &Custody, group: GroupId, blob: BlobId) -> Result<Rea
         return Err(CallError::NotHeld);
     }
     Ok(ReadableBlob { group, blob, access: BlobAccess::Assembled(fragment, Arc::downgrade(&custody.member)) })
+}
+
+fn report_miss(custody: &Custody, group: GroupId, blob: BlobId) -> Result<(), IndexError> {
+    let Ok(shard) = custody.member.group(group) else { return Ok(()) };
+    // A backup may ask for a blob that this replica does not know yet, or no longer.
+    if shard.index().references(blob)? > 0 && spot_check::is_queued(custody, &shard, blob)? {
+        // A blob that clients read does not wait for its turn.
+        custody.repair.want(group, blob);
+    }
+    spot_check::suspect(custody, &shard, blob)
 }
 
 impl ReadableBlob {

@@ -1,9 +1,10 @@
 //! The progress of a drain or a removal, computed from the status.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::handover::Handover;
+use holdfast_wire::handover::{Handover, Unverified};
 use holdfast_wire::id::GroupId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -68,7 +69,8 @@ pub fn of_draining(status: &ClusterStatus, node: &NodeView, waits: Option<Vec<St
         |holds: &dyn Fn(&super::RaftGroupView) -> bool| status.groups.iter().filter(|group| holds(group)).count();
     let leads = count(&|group| group.leader == Some(node.id));
     let votes = count(&|group| group.voters.contains(&node.id));
-    let hosts = count(&|group| node.alive && group.members.iter().any(|member| member.node == node.id));
+    let stored = stored_groups(status, node);
+    let hosts = count(&|group| node.alive && stored.contains(&GroupId(group.id)));
     // A node that has just started reports no groups yet, regardless of what is on its disk.
     let starting = node.alive && node.not_ready.as_ref().is_some_and(|reason| reason.starts_with("starting"));
     match ((leads, votes, hosts), waits) {
@@ -81,25 +83,44 @@ pub fn of_draining(status: &ClusterStatus, node: &NodeView, waits: Option<Vec<St
     }
 }
 
+/// The groups of which a node has data according to its last heartbeat.
+pub fn stored_groups(status: &ClusterStatus, node: &NodeView) -> BTreeSet<GroupId> {
+    let running = status.groups.iter().filter(|group| group.members.iter().any(|member| member.node == node.id));
+    running.map(|group| group.id).chain(node.kept_shards.iter().copied()).map(GroupId).collect()
+}
+
+fn describe_unverified(name: &str, reason: &Unverified) -> String {
+    match reason {
+        Unverified::Reading(blobs) => format!("{name} is reading and verifying its data, with {blobs} blobs left"),
+        Unverified::Failed(error) => {
+            format!("{name} cannot verify its data, because {error} (add a node, and then replace the disk of {name})")
+        }
+        Unverified::OlderRelease => format!("{name} has to be upgraded before it can verify its data"),
+    }
+}
+
 /// Describes the groups that have not passed the handover test: at least one sentence if there are any.
 pub fn describe(status: &ClusterStatus, pending: Vec<(GroupId, Result<Handover, CallError>)>) -> Vec<String> {
     let mut waits = Vec::new();
     for (group, result) in pending {
         let title = if group == GroupId::ROOT { "the root group".to_owned() } else { format!("shard {group}") };
-        let pending = match result {
-            Ok(handover) => handover.pending.unwrap_or_default(),
+        let handover = match result {
+            Ok(handover) => handover,
             Err(error) => {
                 waits.push((1, format!("{title} cannot confirm its copies: {error}")));
                 continue;
             }
         };
+        let pending = handover.pending.unwrap_or_default();
+        let unverified = handover.unverified.0.iter().flatten();
+        let unverified = unverified.map(|(node, reason)| describe_unverified(&status.short(node.0), reason));
         let lacking =
             pending.lacking.iter().map(|(node, blobs)| format!("{} is missing {blobs} blobs", status.short(node.0)));
         let silent = pending.silent.iter().map(|node| match status.is_alive(node.0) {
             true => format!("{} has not reported yet", status.short(node.0)),
             false => format!("{} is down (start it, or remove it if it is permanently gone)", status.short(node.0)),
         });
-        let mut reasons: Vec<String> = lacking.chain(silent).collect();
+        let mut reasons: Vec<String> = lacking.chain(silent).chain(unverified).collect();
         let mut rank = 2;
         if reasons.is_empty() {
             rank = 3;

@@ -56,6 +56,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 commit: build.and_then(|build| build.commit.clone()),
                 format: build.map(|build| build.format),
                 custody: said.is_some_and(|said| said.custody),
+                kept_shards: said.iter().flat_map(|said| &said.files.kept).map(|shard| shard.0).collect(),
                 clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
                 load: said.map(|said| said.load.into()),
             }
@@ -135,6 +136,7 @@ fn group(view: &ClusterView, place: &GroupPlacement, reports: &[Report<'_>]) -> 
 
 fn member(by: &Heartbeat, status: &GroupStatus) -> MemberView {
     let unreadable = by.unreadable_in(status.group).filter(|_| !PlantedBug::LostAsFetching.is_planted());
+    let doubted = by.files.doubted.iter().find(|(group, _)| *group == status.group);
     let role = match status.role {
         RaftRole::Leader => "leader",
         RaftRole::Follower => "follower",
@@ -151,6 +153,7 @@ fn member(by: &Heartbeat, status: &GroupStatus) -> MemberView {
         missing_blobs: status.missing_blobs,
         lost_blobs: unreadable.map_or(0, |blobs| blobs.lost),
         unreachable_blobs: unreadable.map_or(0, |blobs| blobs.unreachable),
+        unchecked_blobs: doubted.map_or(0, |(_, unchecked)| *unchecked),
         whole_to: status.whole_to,
         obtainable_to: unreadable.map_or(status.whole_to, |blobs| blobs.obtainable_to),
     }

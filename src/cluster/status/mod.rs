@@ -144,6 +144,9 @@ pub struct NodeView {
     /// Whether it has reported that it follows the rules that keep objects safe during drains, removals and splits.
     #[serde(default)]
     pub custody: bool,
+    /// The shards that do not run on the node, and of which it still keeps files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept_shards: Vec<u32>,
     /// How far its clock is ahead of the median of all nodes, or absent if it is down.
     pub clock_ahead_ms: Option<i64>,
     /// The load in its last heartbeat.
@@ -216,6 +219,9 @@ pub struct MemberView {
     /// The missing blobs that only a node that is down may still save.
     #[serde(default)]
     pub unreachable_blobs: u64,
+    /// The blobs that count as missing only because other files have vanished, until it has looked for them.
+    #[serde(default)]
+    pub unchecked_blobs: u64,
     /// The log index up to which it has all blobs.
     #[serde(default)]
     pub whole_to: u64,
@@ -232,7 +238,7 @@ impl MemberView {
 
     /// The missing blobs that it is fetching from other nodes.
     pub fn fetching_blobs(&self) -> u64 {
-        self.obtainable_blobs().saturating_sub(self.unreachable_blobs)
+        self.obtainable_blobs().saturating_sub(self.unreachable_blobs + self.unchecked_blobs)
     }
 }
 

@@ -62,6 +62,7 @@ pub fn healthy() -> ClusterView {
         quiescent: Default::default(),
         takes_fragments: false,
         takes_unhashed: false,
+        files: Default::default(),
         unreadable: Vec::new(),
         build: None,
     };
@@ -371,4 +372,21 @@ fn a_full_index_disk_is_told_from_a_full_blob_disk() {
         ClusterStatus::of(&view).problems,
         ["node n1 (id 1) has only 100 MiB of index disk left", "node n2 (id 2) has only 1024 MiB of blob disk left"]
     );
+}
+
+#[test]
+fn a_node_that_doubts_its_files_is_no_copy_and_is_not_said_to_lack_the_unchecked_ones() {
+    let mut view = healthy();
+    let heartbeat = &mut view.heartbeats[1].0;
+    heartbeat.groups[1].missing_blobs = 60;
+    heartbeat.groups[1].whole_to = 0;
+    heartbeat.files.doubted.push((GroupId(1), 45));
+
+    let status = ClusterStatus::of(&view);
+    assert_eq!(status.health, Health::Degraded);
+    assert_eq!(status.groups[1].copies, 2);
+    let text = format!("{:?} {:?}", status.problems, status.doing);
+    for expected in ["files have vanished from the disk of node n2", "is missing 15 blobs", "45 blobs are left"] {
+        assert!(text.contains(expected), "{text}");
+    }
 }

@@ -7,12 +7,14 @@ mod ordinal;
 pub mod routes;
 mod safety;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_replica::plan::change::PlacementChange;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::balance::PlacementObstacle;
-use holdfast_wire::id::{NodeId, RequestId};
+use holdfast_wire::heartbeat::{ClusterView, STOPPING};
+use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{RootRefusal, RootRequest};
 use schemars::JsonSchema;
@@ -190,7 +192,26 @@ async fn handover(cluster: &Cluster, status: &ClusterStatus, node: u64, while_me
     if PlantedBug::VotesOnly.is_planted() {
         return Vec::new();
     }
-    drain::describe(status, cluster.router.pending_handovers(NodeId(node), while_member).await)
+    let stored = cluster.view().and_then(|view| known_groups(&view, status, node));
+    let may_hold = |group| stored.as_ref().is_none_or(|stored| stored.contains(&group));
+    drain::describe(status, cluster.router.pending_handovers(NodeId(node), while_member, &may_hold).await)
+}
+
+/// The only groups that a command has to have verified for a draining node; `None` if it may have data of any.
+///
+/// A running node has each group verified before it deletes it, and the command waits for that. A stopped one has done so
+/// if its last heartbeat shows that it knew of the drain and ran no group any more.
+fn known_groups(view: &ClusterView, status: &ClusterStatus, id: u64) -> Option<BTreeSet<GroupId>> {
+    let node = status.nodes.iter().find(|node| node.id == id && node.draining)?;
+    let stored = drain::stored_groups(status, node);
+    if node.alive && status.groups.iter().any(|group| stored.contains(&GroupId(group.id))) {
+        return Some(stored);
+    }
+
+    let (last, _) = view.heartbeats.iter().find(|(heartbeat, _)| heartbeat.node.id == NodeId(id))?;
+    let has_started = last.not_ready.as_deref().is_none_or(|reason| reason == STOPPING);
+    let is_drained = has_started && last.groups.is_empty() && last.layout.draining.contains(&NodeId(id));
+    is_drained.then(|| last.files.kept.iter().copied().collect())
 }
 
 /// Whether the shard map gives `node` a vote.
@@ -209,7 +230,6 @@ mod tests {
     use super::*;
     use crate::cluster::status::tests::healthy;
     use crate::cluster::tests::cluster;
-    use holdfast_wire::id::GroupId;
 
     /// Only the view of this cluster exists, so no leader ever runs the handover test.
     #[tokio::test(start_paused = true)]
@@ -225,6 +245,26 @@ mod tests {
             let Ok(DrainProgress::Unconfirmed { waits, .. }) = &progress else { panic!("{progress:?}") };
             assert!(waits[0].contains("cannot confirm its copies"), "{waits:?}");
         }
+    }
+
+    #[test]
+    fn every_group_is_verified_unless_it_is_known_what_the_node_has() {
+        let known = |view: &ClusterView| known_groups(view, &ClusterStatus::of(view), 3).map(|groups| groups.len());
+        let mut view = healthy();
+        assert_eq!(known(&view), None, "it is not being drained");
+
+        view.layout.draining.push(NodeId(3));
+        view.heartbeats[2].0.groups.truncate(1);
+        assert_eq!(known(&view), Some(1));
+        view.heartbeats[2].1 = 9000;
+        assert_eq!(known(&view), None, "it has died with data");
+
+        view.heartbeats[2].0.groups.clear();
+        assert_eq!(known(&view), None, "its last heartbeat is from before the drain");
+        view.heartbeats[2].0.layout = view.layout.clone().into();
+        assert_eq!(known(&view), Some(0));
+        view.heartbeats[2].0.files.kept.push(GroupId(1));
+        assert_eq!(known(&view), Some(1));
     }
 
     /// The view of this cluster never changes.

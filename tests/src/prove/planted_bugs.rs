@@ -67,6 +67,10 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::RangeWidened => Finder::Test("index::tests::split::an_old_map_gives_no_range_back"),
         PlantedBug::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
         PlantedBug::VoteEarly | PlantedBug::OldHeartbeat => Finder::Seeds(Scenario::Turnover),
+        PlantedBug::HandoverUnread => Finder::Seeds(Scenario::Decay),
+        PlantedBug::ReducedUnchecked => {
+            Finder::Test("node::tests::erasure::decay::a_late_voter_keeps_the_only_intact_copy")
+        }
         PlantedBug::NewcomersOnly => {
             Finder::Test("node::tests::barrier::a_voter_stays_while_the_others_that_stay_lack_a_blob")
         }

@@ -107,6 +107,20 @@ fn blobs_are_coded_moved_and_decoded_again() {
     assert!(trace.contains("the status names it as lost"), "no object was lost at the end");
 }
 
+/// This seed loses an object unless the voters that stay read their files.
+#[test]
+fn nodes_are_removed_while_files_vanish_and_rot() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    let (sound, text) = sim(&["decay", "--seed", "1", "--safety", "5", "--trace", &path.display().to_string()]);
+    assert!(sound, "{text}");
+
+    let trace = std::fs::read_to_string(path).expect("a trace was written");
+    for event in ["is Vanished on all disks but", "is BitFlipped on all disks but", "its disk is destroyed"] {
+        assert!(trace.contains(event), "the trace lacks `{event}`");
+    }
+}
+
 #[test]
 fn each_turn_begins_with_the_next_scenario() {
     // The budget ends in the first run.

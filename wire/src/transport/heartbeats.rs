@@ -86,6 +86,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             &heartbeat.build,
             heartbeat.load.index_disk,
             heartbeat.takes_unhashed,
+            &heartbeat.files,
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -148,7 +149,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (unreadable, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (build, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (index_disk, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let takes_unhashed = postcard::from_bytes(rest).unwrap_or_default();
+    let (takes_unhashed, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let files = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -161,6 +163,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         unreadable,
         build,
         takes_unhashed,
+        files,
         load: Load { index_disk, ..heartbeat.load },
         layout,
         ..heartbeat
@@ -170,7 +173,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::heartbeat::{IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs};
+    use crate::heartbeat::{BlobFiles, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
@@ -198,6 +201,7 @@ mod tests {
             quiescent: Default::default(),
             takes_fragments: false,
             takes_unhashed: false,
+            files: Default::default(),
             unreadable: Vec::new(),
             build: None,
         }
@@ -261,21 +265,25 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 7], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None).as_ref(), Some(&new));
         let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None).as_ref(), Some(&new));
         let new = Heartbeat { load: Load { index_disk: Some(IndexDisk { free: 1, total: 2 }), ..new.load }, ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&new));
         let newest = Heartbeat { takes_unhashed: true, ..new.clone() };
         let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 1], None), Some(new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None), Some(new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None).as_ref(), Some(&newest));
+        let newest =
+            Heartbeat { files: BlobFiles { doubted: vec![(GroupId(1), 5)], kept: vec![GroupId(2)] }, ..newest };
+        let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(newest));
 
         let (_, trailer): (Heartbeat, HeartbeatTrailer) = postcard::from_bytes(&record[4..]).unwrap();

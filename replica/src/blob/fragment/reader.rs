@@ -59,16 +59,16 @@ impl FragmentReader {
         .boxed()
     }
 
-    /// Reads and checks every block, and a data seat's blocks also against the checksums of the upload.
+    /// Reads and checks every block on the device, and a data seat's blocks also against the checksums of the upload.
+    /// No clone may read at the same time.
     pub async fn verify(&self) -> Result<(), BlobError> {
-        let (mut blocks, mut stripe) = (self.read(0..u64::MAX), 0);
-        while blocks.try_next().await?.is_some() {
-            if self.footer().agrees_with_original(stripe) == Some(false) {
-                return Err(self.0.corrupt(Damage::Block(stripe)));
-            }
-            stripe += 1;
+        self.0.verify_on_device().await?;
+
+        let differs = |stripe: &u64| self.footer().agrees_with_original(*stripe) == Some(false);
+        match (0..self.footer().stripes()).find(differs) {
+            Some(stripe) => Err(self.0.corrupt(Damage::Block(stripe))),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Reports damage that the fragment's own checksums do not show.

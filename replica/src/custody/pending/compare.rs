@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::planted::PlantedBug;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{PendingError, with_queue};
 use crate::custody::Custody;
@@ -16,6 +16,8 @@ use crate::index::ComparisonCursor;
 const PAGE: usize = 256;
 /// A step ends after this time, so that a slow disk delays neither other groups nor saves.
 const STEP_TIME: Duration = Duration::from_millis(100);
+/// A comparison that vanished files have begun rests for as long as it has worked while it finds nothing, up to this.
+const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// Takes the next step, if a comparison is under way and there is room for its findings. Returns the number of blobs
 /// that it has compared, or `None` if it took no step.
@@ -31,12 +33,14 @@ pub async fn compare(custody: &Custody, group: &Arc<RaftGroup>) -> Result<Option
         custody.blobs.sync_earlier_names().await?;
     }
     let (page, seat) = (index.reader().blob_rows(step.cursor.after, PAGE)?, custody.seat_in(group));
-    let (mut cursor, mut found, end) = (step.cursor, Vec::new(), Instant::now() + STEP_TIME);
+    let began = Instant::now();
+    let mut cursor = step.cursor;
+    let mut found = Vec::new();
     for &(blob, row) in &page {
         let state = share::inspect(custody, id, blob, row, seat).await;
         found.extend((state != ShareState::Held).then_some((blob, state)));
         cursor = ComparisonCursor { after: Some(blob), compared: cursor.compared + 1 };
-        if found.len() >= step.room || Instant::now() >= end {
+        if found.len() >= step.room || began.elapsed() >= STEP_TIME {
             break;
         }
     }
@@ -46,6 +50,8 @@ pub async fn compare(custody: &Custody, group: &Arc<RaftGroup>) -> Result<Option
     with_queue(custody, group, |queue| queue.compared(step, &found, (!is_done).then_some(cursor)))?;
     if !found.is_empty() {
         custody.repair.work.notify_one();
+    } else if !is_done && with_queue(custody, group, |queue| queue.is_doubted())? {
+        sleep(began.elapsed().min(PAUSE_MAX)).await;
     }
     Ok(Some(compared))
 }

@@ -1,23 +1,32 @@
-//! Notices at a start that the blob directory was emptied or copied incompletely, by looking up the names of a bounded
-//! sample of blobs. If one has vanished, every group is compared with the disk, because the others' samples are too
-//! small to clear them.
+//! Notices that files have vanished. A start looks up the names of a bounded sample of blobs, a running node looks up a
+//! few more at intervals, and every read reports the files that it misses. If one has vanished, every group is compared
+//! with the disk, because whatever took it may have taken others.
 //!
 //! After a crash the index may be older than the files, and so reference a blob that was deleted for good reason. The
 //! verdict therefore waits until the group has applied its log again. Until then the group is not reported as whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
+use tokio::time::Instant;
 
 use super::{PendingError, with_queue};
 use crate::custody::Custody;
-use crate::custody::wanted::Lack;
+use crate::custody::fetch::BlobQuery;
+use crate::custody::wanted::{GroupQueue, Lack};
 use crate::group::RaftGroup;
 use crate::index::{Index, IndexError};
 
 /// The sample consists of runs of this many adjacent blobs, which share their directory and their blocks of the index.
 const RUN: u64 = 16;
+/// The number of blobs that one [`patrol`] looks up, and the most groups among which it divides them.
+const PATROL_BLOBS: usize = 16;
+const PATROL_RUNS: usize = 4;
+/// 2⁶⁴ divided by the golden ratio. Any number of its successive multiples is spread evenly.
+const GOLDEN_STRIDE: u64 = 0x9e37_79b9_7f4a_7c15;
+const APPLY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Divides a sample of about `limit` blobs among `groups`, by their sizes.
 pub fn sample_sizes(groups: &[Arc<RaftGroup>], limit: u64) -> BTreeMap<GroupId, u64> {
@@ -31,15 +40,86 @@ pub(super) async fn run(custody: &Custody, group: &Arc<RaftGroup>, size: u64) ->
     if size == 0 {
         return Ok(());
     }
-    let sample = unqueued(custody, group, sample(group.index(), size)?)?;
-    // An entry is visible in the index a moment before its blobs are queued, so the queue is asked again.
-    let vanished = unqueued(custody, group, custody.blobs.absent(group.id(), &sample).await?)?;
-    if !vanished.is_empty() {
-        vanished.iter().for_each(|blob| custody.repair.want(group.id(), *blob));
-        let logged = last_logged(group);
-        with_queue(custody, group, |queue| queue.vanished = Some((vanished, logged)))?;
+    look_up(custody, group, sample(group.index(), size)?).await
+}
+
+/// Looks up the next few blobs of a running node, in the groups whose turn it is. `turn` counts the runs so far.
+pub async fn patrol(custody: &Custody, turn: &mut u64) -> Result<(), PendingError> {
+    let mut groups = custody.member.groups();
+    groups.retain(|group| group.index().blob_totals().is_some_and(|totals| totals.blobs > 0));
+    if groups.is_empty() || custody.repair.limits.spot_check == 0 {
+        return Ok(());
+    }
+
+    let runs = groups.len().min(PATROL_RUNS);
+    for _ in 0..runs {
+        *turn += 1;
+        let group = &groups[(*turn % groups.len() as u64) as usize];
+        let point = (*turn / groups.len() as u64).wrapping_mul(GOLDEN_STRIDE);
+        let blobs = run_after(group.index(), Some(BlobId(u128::from(point) << 64)), PATROL_BLOBS / runs)?;
+        for blob in custody.blobs.absent(group.id(), &blobs).await? {
+            suspect(custody, group, blob)?;
+        }
     }
     Ok(())
+}
+
+/// Reports that the file of a blob was missed. Unless there is a known reason, the group is not whole until the file has
+/// been looked up again.
+pub fn suspect(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<(), IndexError> {
+    if group.index().references(blob)? > 0 && !is_queued(custody, group, blob)? {
+        custody.repair.with(group.id(), |queue| queue.suspect(blob));
+        custody.repair.room.notify_one();
+    }
+    Ok(())
+}
+
+/// Reports the file of a blob if it is missing, after another node could not be served from it.
+pub async fn report_unserved(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<(), PendingError> {
+    let Ok(group) = custody.member.group(group) else { return Ok(()) };
+    if !is_queued(custody, &group, blob)? && !custody.blobs.absent(group.id(), &[blob]).await?.is_empty() {
+        suspect(custody, &group, blob)?;
+    }
+    Ok(())
+}
+
+/// Whether repair knows of a blob, or a comparison has yet to reach it.
+pub fn is_queued(custody: &Custody, group: &RaftGroup, blob: BlobId) -> Result<bool, IndexError> {
+    if custody.repair.with(group.id(), |queue| queue.covers(blob)) {
+        return Ok(true);
+    }
+    let may_be_parked = custody.repair.with(group.id(), |queue| queue.may_be_parked(blob));
+    Ok(may_be_parked && group.index().backlog_row::<Lack>(blob)?.is_some())
+}
+
+/// Looks up the suspects again. A miss alone proves nothing, because the file may have been on its way.
+pub async fn review_suspects(custody: &Custody, group: &Arc<RaftGroup>) -> Result<(), PendingError> {
+    let suspects = with_queue(custody, group, |queue| queue.suspects.clone())?;
+    if suspects.is_empty() {
+        return Ok(());
+    }
+
+    // An entry is visible in the index a moment before its blobs are queued.
+    let visible = group.index().applied().position.map_or(0, |position| position.index);
+    if group.wait_applied(visible, Instant::now() + APPLY_TIMEOUT).await.is_err() {
+        return Ok(());
+    }
+    look_up(custody, group, suspects.iter().copied().collect()).await?;
+    with_queue(custody, group, |queue| queue.suspects.retain(|blob| !suspects.contains(blob)))
+}
+
+/// Queues those of `blobs` that have no file although they are not pending, and keeps them for [`judge`].
+async fn look_up(custody: &Custody, group: &Arc<RaftGroup>, blobs: Vec<BlobId>) -> Result<(), PendingError> {
+    let settled = unqueued(custody, group, blobs)?;
+    // An entry may have queued one meanwhile, so the queue is asked again.
+    let vanished = unqueued(custody, group, custody.blobs.absent(group.id(), &settled).await?)?;
+    if vanished.is_empty() {
+        return Ok(());
+    }
+
+    vanished.iter().for_each(|blob| custody.repair.want(group.id(), *blob));
+    let logged = last_logged(group);
+    with_queue(custody, group, |queue| queue.vanished.get_or_insert((Vec::new(), logged)).0.extend(vanished))
 }
 
 /// Starts a comparison if a blob whose name was missing is still referenced once the log has been applied.
@@ -55,7 +135,7 @@ pub async fn judge(custody: &Custody, group: &Arc<RaftGroup>) -> Result<(), Pend
     if count > 0 {
         tracing::warn!(group = %group.id(), count, "blob files have vanished; comparing all shards with the disk");
         for group in custody.member.groups() {
-            custody.repair.rescan(group.id());
+            custody.repair.with(group.id(), GroupQueue::doubt);
             group.index().demand_comparison()?;
         }
         // Repair removes the evidence, so the next start would not notice again.
@@ -70,28 +150,33 @@ pub async fn judge(custody: &Custody, group: &Arc<RaftGroup>) -> Result<(), Pend
 
 /// Runs of blobs that are spread evenly over the IDs, and thus over the directories. They shift with the state hash.
 fn sample(index: &Index, size: u64) -> Result<Vec<BlobId>, IndexError> {
-    let (reader, mut sample) = (index.reader(), BTreeSet::new());
+    let mut sample = BTreeSet::new();
     let is_all = index.blob_totals().is_some_and(|totals| totals.blobs <= size);
     let runs = if is_all { 1 } else { size.div_ceil(RUN) };
     let (stride, len) = (u64::MAX / runs, size.div_ceil(runs) as usize);
     let shift = index.applied().hash % stride;
     for run in 0..runs {
         let after = (!is_all).then_some(BlobId(u128::from(run * stride + shift) << 64));
-        let mut blobs = reader.blobs(after, len)?;
-        if blobs.len() < len && after.is_some() {
-            blobs.extend(reader.blobs(None, len - blobs.len())?);
-        }
-        sample.extend(blobs.into_iter().map(|(blob, _)| blob));
+        sample.extend(run_after(index, after, len)?);
     }
     Ok(sample.into_iter().collect())
 }
 
+/// Up to `len` adjacent blobs. After the last blob, the run continues with the first.
+fn run_after(index: &Index, after: Option<BlobId>, len: usize) -> Result<Vec<BlobId>, IndexError> {
+    let mut blobs = index.blobs(after, len)?;
+    if blobs.len() < len && after.is_some() {
+        blobs.extend(index.blobs(None, len - blobs.len())?);
+    }
+    let distinct: BTreeSet<BlobId> = blobs.into_iter().map(|(blob, _)| blob).collect();
+    Ok(distinct.into_iter().collect())
+}
+
 /// Those of `blobs` that repair does not know of.
-fn unqueued(custody: &Custody, group: &Arc<RaftGroup>, mut blobs: Vec<BlobId>) -> Result<Vec<BlobId>, PendingError> {
-    with_queue(custody, group, |queue| blobs.retain(|blob| !queue.covers(*blob)))?;
-    let (index, mut left) = (group.index(), Vec::new());
+fn unqueued(custody: &Custody, group: &RaftGroup, blobs: Vec<BlobId>) -> Result<Vec<BlobId>, IndexError> {
+    let mut left = Vec::new();
     for blob in blobs {
-        left.extend((index.backlog_len() == 0 || index.backlog_row::<Lack>(blob)?.is_none()).then_some(blob));
+        left.extend((!is_queued(custody, group, blob)?).then_some(blob));
     }
     Ok(left)
 }

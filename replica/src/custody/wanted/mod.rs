@@ -35,7 +35,7 @@ use crate::index::Effects;
 pub struct RepairLimits {
     /// The number of a group's older missing blobs that are in memory at once. At least 4.
     pub window: usize,
-    /// The number of blobs, over all groups, whose names a start looks up.
+    /// The number of blobs, over all groups, whose names a start looks up. With 0, a running node takes no samples either.
     pub spot_check: u64,
 }
 
@@ -108,9 +108,14 @@ impl Repair {
         self.with(group, |queue| queue.is_loading())
     }
 
-    /// Whether repair may be going to look at a blob.
-    pub fn is_pending(&self, group: GroupId, blob: BlobId) -> bool {
-        self.with(group, |queue| queue.is_loading() || queue.has_parked() || queue.covers(blob))
+    /// The groups that are being compared because files have vanished, each with the number of its unchecked blobs.
+    pub fn doubted(&self) -> Vec<(GroupId, u64)> {
+        let groups = self.groups.lock();
+        groups
+            .iter()
+            .filter(|(_, queue)| queue.is_doubted())
+            .map(|(group, queue)| (*group, queue.unchecked()))
+            .collect()
     }
 
     /// Up to `limit` of the blobs in a group's window whose last attempt had this outcome.
@@ -187,7 +192,12 @@ impl Repair {
 
     /// Queues a blob that failed verification.
     pub fn corrupted(&self, group: GroupId, blob: BlobId) {
-        self.with(group, |queue| queue.want(blob).lack.corrupt = true);
+        self.with(group, |queue| {
+            // An attempt that is under way looks only at the footer, and must not settle the blob.
+            if !queue.want(blob).lack.corrupt {
+                queue.renew(blob, Lack::UNKNOWN).lack.corrupt = true;
+            }
+        });
     }
 
     /// Records an attempt.

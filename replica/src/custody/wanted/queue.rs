@@ -1,6 +1,6 @@
 //! One group's queue: the blobs in memory, the account of the parked ones, and the comparison.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_wire::id::{BlobId, GroupId};
@@ -37,10 +37,23 @@ pub struct GroupQueue {
     pub(super) is_loading: bool,
     /// The blobs whose names the spot check has missed, and the end of the log at that time.
     pub(in crate::custody) vanished: Option<(Vec<BlobId>, u64)>,
+    /// The blobs whose files a read or the sample has missed, and that have yet to be looked up again.
+    pub(in crate::custody) suspects: BTreeSet<BlobId>,
+    /// Set until the comparison ends that vanished files have called for.
+    pub(super) doubt: Option<Doubt>,
     pub(super) is_seated: bool,
     /// The next batch continues after this blob, so that unavailable blobs do not block the rest.
     pub(super) last_tried: Option<(Instant, BlobId)>,
     serial: u64,
+}
+
+/// Which comparison ends the doubt about a group's files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Doubt {
+    Current,
+    /// The current one was under way already. It is not restarted, or a disk that keeps losing files would never let it
+    /// reach the last blobs.
+    Next,
 }
 
 /// A blob that is missing or corrupt.
@@ -86,16 +99,23 @@ impl GroupQueue {
         self.parked.count() > 0
     }
 
-    /// Whether a blob is in memory, or the comparison has yet to reach it.
+    /// Whether a row in the backlog would mean that a blob is parked. Settled blobs and unreduced copies have rows too.
+    pub fn may_be_parked(&self, blob: BlobId) -> bool {
+        self.has_parked() && !self.stored.contains_key(&blob)
+    }
+
+    /// Whether a blob is in memory, or a comparison has yet to reach it.
     pub fn covers(&self, blob: BlobId) -> bool {
-        self.wanted.contains_key(&blob) || self.comparison.is_some_and(|(cursor, _)| !cursor.has_passed(blob))
+        self.wanted.contains_key(&blob)
+            || self.doubt == Some(Doubt::Next)
+            || self.comparison.is_some_and(|(cursor, _)| !cursor.has_passed(blob))
     }
 
     /// The number of blobs that have yet to be checked. It is not exact, but at least 1 while there may be any.
-    fn unchecked(&self) -> u64 {
+    pub(super) fn unchecked(&self) -> u64 {
         match self.comparison {
             Some((cursor, _)) => self.total.saturating_sub(cursor.compared).max(1),
-            None => u64::from(self.is_loading || self.vanished.is_some()),
+            None => u64::from(self.is_loading || self.vanished.is_some() || !self.suspects.is_empty()),
         }
     }
 
@@ -157,6 +177,29 @@ impl GroupQueue {
                 }
                 (wanted.lack.last, wanted.until) = (outcome, now + LOST_RETRY_DELAY + wanted.read_time);
             }
+        }
+    }
+
+    /// Has every blob compared with the disk after this moment.
+    pub fn doubt(&mut self) {
+        if self.comparison.is_some_and(|(cursor, _)| cursor.compared > 0) {
+            self.doubt = Some(Doubt::Next);
+        } else {
+            self.restart_comparison();
+            self.doubt = Some(Doubt::Current);
+        }
+    }
+
+    pub fn is_doubted(&self) -> bool {
+        self.doubt.is_some()
+    }
+
+    /// Notes that the file of a blob that is not queued was missed.
+    pub fn suspect(&mut self, blob: BlobId) {
+        if self.suspects.len() < self.window {
+            self.suspects.insert(blob);
+        } else {
+            self.doubt();
         }
     }
 

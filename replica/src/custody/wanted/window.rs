@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use holdfast_wire::id::BlobId;
 
 use super::parked::Parked;
-use super::queue::{GroupQueue, WantedBlob};
+use super::queue::{Doubt, GroupQueue, WantedBlob};
 use super::shortfall::Lack;
 use crate::custody::share::ShareState;
 use crate::index::{ComparisonCursor, Settlement};
@@ -87,6 +87,9 @@ impl GroupQueue {
         if self.comparison.is_some_and(|(_, serial)| serial == step.serial) {
             self.comparison = next.map(|cursor| (cursor, step.serial));
         }
+        if self.comparison.is_none() && self.doubt.take() == Some(Doubt::Next) {
+            self.doubt();
+        }
     }
 
     /// After which row to read the backlog, and how many rows; `None` if nothing is parked or there is no room. They
@@ -143,7 +146,8 @@ impl GroupQueue {
         }
         let is_settled = |blob: &BlobId| !self.wanted.contains_key(blob) && unreduced.binary_search(blob).is_err();
         let removed = self.stored.keys().copied().filter(is_settled).collect();
-        let comparison = self.comparison.map(|(cursor, _)| cursor);
+        let is_repeated = self.doubt == Some(Doubt::Next);
+        let comparison = self.comparison.map(|(cursor, _)| if is_repeated { Default::default() } else { cursor });
         SavePlan { rows: rows.into_iter().collect(), settlement: Settlement { through, removed, comparison }, parking }
     }
 

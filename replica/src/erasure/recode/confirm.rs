@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::blob::{CodingSpeed, StoredBlob};
 use crate::custody::Custody;
+use crate::custody::pending::spot_check;
 use crate::custody::share::{self, ShareState};
 use crate::erasure::Erasure;
 use crate::group::RaftGroup;
@@ -88,6 +89,7 @@ pub async fn respond(erasure: &Erasure, query: &CopyQuery) -> Result<CopyConfirm
         sleep(POLL_INTERVAL).await;
     }
     custody.blobs.sync_earlier_names().await?;
+    let asked = Instant::now();
     let (mut intact, paced) = (Vec::new(), CodingSpeed::PacedUntil(Instant::now() + PACED_TIME));
     for &blob in &query.blobs {
         let speed = erasure.coding_speed(paced);
@@ -95,6 +97,7 @@ pub async fn respond(erasure: &Erasure, query: &CopyQuery) -> Result<CopyConfirm
             intact.push(blob);
         }
     }
+    erasure.confirmations.record(group.id(), &intact, asked);
     Ok(CopyConfirmation::Intact(intact))
 }
 
@@ -108,7 +111,7 @@ async fn has_intact_copy(
     match share::look_up(custody, group, blob).await? {
         Some((row, ShareState::Held)) if !row.k.is_coded() => {}
         Some((_, ShareState::Absent)) => {
-            custody.repair.want(group.id(), blob);
+            spot_check::suspect(custody, group, blob)?;
             return Ok(false);
         }
         Some(_) | None => return Ok(false),

@@ -195,7 +195,7 @@ async fn a_data_directory_from_before_a_move_is_not_paired_again() {
 async fn a_data_directory_from_before_a_deletion_is_refused() {
     let (disk, store) = node(Some(HDD)).await;
     let earlier = disk.fork();
-    store.delete(crate::custody::proof::left_earlier(GroupId(1))).await.unwrap();
+    store.delete(crate::custody::proof::assumed(GroupId(1))).await.unwrap();
     earlier.mount_from(HDD.as_ref(), &disk);
     assert!(matches!(verdict(&earlier, Some(HDD)), Err(BlobDirError::DataRolledBack { .. })));
 }

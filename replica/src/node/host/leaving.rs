@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::heartbeat::{Layout, RaftRole};
 use holdfast_wire::id::GroupId;
@@ -10,7 +11,7 @@ use holdfast_wire::planted::PlantedBug;
 
 use super::hosted::{HostedGroups, LeavingGroups};
 use crate::blob::DeletionProof;
-use crate::custody::{pending, proof};
+use crate::custody::{ProofError, pending, proof};
 use crate::group::{FormerGroup, RaftGroup};
 use crate::index::Index;
 use crate::position::{Ballot, Position};
@@ -36,6 +37,7 @@ impl GroupWorker for GroupLeaver {
         activity.progress(format!("group {}: waiting for the handover", group.id()));
         let proof = match proof::handed_over(&hosted.custody, group.id()).await {
             Ok(proof) => proof,
+            Err(reason @ ProofError::Verifying(_)) => return activity.progress(reason.to_string()),
             Err(reason) => {
                 tracing::debug!(group = %group.id(), %reason, "keeping the group's data for now");
                 return activity.failed_in(group.id(), reason);
@@ -45,13 +47,13 @@ impl GroupWorker for GroupLeaver {
         // To vote again, this node would have to pass a barrier, which is a new entry.
         let rejoined = group.log().state().last != last || hosted.dismissed_at(group).is_none();
         if (!rejoined || PlantedBug::ReturnUnnoticed.is_planted()) && hosted.remove_group(group, at).await {
-            hosted.sweep(proof, group.index().clone(), &mut leaving);
+            hosted.sweep(group.id(), Some(proof), group.index().clone(), &mut leaving);
         }
     }
 }
 
-/// Deletes the blob directories of shards that do not run on this node. A node has one if it made links for a split,
-/// and left the parent before it applied the split.
+/// Deletes the blob directories of shards that do not run on this node. A node has one if it made links for a shard
+/// that was split off, or restarted while it was deleting a shard that it had left.
 pub(super) struct DirectoryCleaner(pub Arc<HostedGroups>);
 
 impl Worker for DirectoryCleaner {
@@ -62,22 +64,33 @@ impl Worker for DirectoryCleaner {
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
-        let hosted = &self.0;
-        for shard in hosted.custody.blobs.directories().into_iter().filter(|shard| hosted.is_elsewhere(*shard)) {
-            activity.progress(format!("group {shard}"));
-            let Ok(proof) = proof::handed_over(&hosted.custody, shard).await else { continue };
-            let mut leaving = hosted.changing.lock().await;
-            if !(hosted.is_elsewhere(shard) && leaving.swept.insert(shard)) {
-                continue;
-            }
-            drop(leaving);
-            if let Err(error) = hosted.custody.blobs.delete(proof).await {
-                tracing::warn!(%shard, %error, "failed to delete the files of a shard on other nodes; will retry");
-                activity.failed_in(shard, error);
-            }
-            hosted.changing.lock().await.swept.remove(&shard);
-        }
+        let shards = self.0.custody.blobs.directories().into_iter().filter(|shard| self.0.is_elsewhere(*shard));
+        // A verification expires unless it is asked for, so no shard may wait for all others.
+        join_all(shards.map(|shard| self.clean(shard, activity))).await;
         Next::Interval
+    }
+}
+
+impl DirectoryCleaner {
+    async fn clean(&self, shard: GroupId, activity: &Activity) {
+        let hosted = &self.0;
+        if hosted.changing.lock().await.swept.contains(&shard) {
+            return;
+        }
+
+        activity.progress(format!("group {shard}"));
+        let Ok(proof) = proof::handed_over(&hosted.custody, shard).await else { return };
+        let mut leaving = hosted.changing.lock().await;
+        if !(hosted.is_elsewhere(shard) && leaving.swept.insert(shard)) {
+            return;
+        }
+        drop(leaving);
+
+        if let Err(error) = hosted.custody.blobs.delete(proof).await {
+            tracing::warn!(%shard, %error, "failed to delete the files of a shard on other nodes; will retry");
+            activity.failed_in(shard, error);
+        }
+        hosted.changing.lock().await.swept.remove(&shard);
     }
 }
 
@@ -121,29 +134,38 @@ impl HostedGroups {
         (leader.layout.version == layout.version).then_some(at)
     }
 
-    /// Deletes what remains of the groups that this node left before its restart.
+    /// Deletes the remaining rows of the groups that this node left before its restart. It may have been down for any
+    /// time, so their files need a new proof, which [`DirectoryCleaner`] gets.
     pub(super) async fn sweep_left(self: &Arc<Self>) {
         let mut leaving = self.changing.lock().await;
         let left = self.stamp.identity().map(|identity| identity.left).unwrap_or_default();
         for group in left.into_keys().filter(|group| self.member.group(*group).is_err()) {
             match Index::open(self.engine.clone(), group).and_then(|index| index.clear().map(|()| index)) {
-                Ok(index) => self.sweep(proof::left_earlier(group), index, &mut leaving),
+                Ok(index) => self.sweep(group, None, index, &mut leaving),
                 Err(error) => return self.health.fail(format!("group {group}: failed to clear its index: {error}")),
             }
         }
     }
 
-    /// Deletes the rows and blobs of a group that this node has left. It runs in the background, so that other groups
-    /// can start and stop meanwhile.
-    fn sweep(self: &Arc<Self>, proof: DeletionProof, index: Index, leaving: &mut LeavingGroups) {
-        let (hosted, group) = (self.clone(), proof.group());
+    /// Deletes the rows of a group that this node has left, and with a `proof` its blobs. It runs in the background, so
+    /// that other groups can start and stop meanwhile.
+    fn sweep(
+        self: &Arc<Self>,
+        group: GroupId,
+        proof: Option<DeletionProof>,
+        index: Index,
+        leaving: &mut LeavingGroups,
+    ) {
+        let hosted = self.clone();
         leaving.swept.insert(group);
         self.spawn(&self.stop, async move {
             if let Err(error) = sweep::sweep(&index).await.and(pending::discard(&index).await) {
                 tracing::warn!(%group, %error, "failed to delete a former group's rows; will retry after a restart");
             }
-            if let Err(error) = hosted.custody.blobs.delete(proof).await {
-                tracing::warn!(%group, %error, "failed to delete a former group's blobs; will retry after a restart");
+            if let Some(proof) = proof
+                && let Err(error) = hosted.custody.blobs.delete(proof).await
+            {
+                tracing::warn!(%group, %error, "failed to delete a former group's blobs; will retry");
             }
             hosted.changing.lock().await.swept.remove(&group);
         });

@@ -21,6 +21,7 @@ use crate::task::repair::queue::{NameSync, RepairQueueKeeper};
 use crate::task::requests::RequestEvictor;
 use crate::task::root::RootWorker;
 use crate::task::scrub::ScrubWorker;
+use crate::task::scrub::handover::HandoverVerifier;
 use crate::task::slow_disk::SlowDiskMonitor;
 use crate::task::split::{SplitDriver, SplitPreparer};
 use crate::task::sweep::IndexSweeper;
@@ -104,11 +105,7 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), evictor));
         workers.spawn(ScrubWorker {
             scrub: handler.scrub.clone(),
-            node: handler.member.id(),
-            groups: groups(),
-            blobs: blobs(),
-            repair: handler.custody.repair.clone(),
-            unreduced: handler.custody.unreduced.clone(),
+            custody: custody(),
             engine: hosted.engine.clone(),
             lane: self.lane.clone(),
             files: self.files.clone(),
@@ -116,6 +113,7 @@ impl Host {
             every: config.scrub_every,
             bytes_per_second: config.scrub_bytes_per_second,
         });
+        workers.spawn(HandoverVerifier::new(custody(), hosted.engine.clone(), self.lane.clone()));
         let transfers = self.slow_disk_transfers.clone();
         workers.spawn(SlowDiskMonitor::new(member(), health(), handler.log.clone(), blobs(), transfers));
         workers.spawn(DiskFullMonitor::new(member(), health(), handler.log.clone(), blobs()));

@@ -82,7 +82,8 @@ async fn a_blob_that_no_responding_node_has_stops_only_the_handover_of_the_silen
     stand.order_voters(&[0, 1, 2]).await;
     stand.until_voters(&[0, 1, 2]).await;
     stand.cluster.until("the former voter has left", || stand.cluster.group(3).is_none()).await;
-    let pending = stand.cluster.host(1).member().router().pending_handovers(holdfast_wire::id::NodeId(5), false).await;
+    let pending =
+        stand.cluster.host(1).member().router().pending_handovers(holdfast_wire::id::NodeId(5), false, &|_| true).await;
     let (_, handover) = pending.into_iter().find(|(group, _)| *group == SHARD).expect("the silent node may have it");
     let pending = handover.unwrap().pending.expect("an object has no copy");
     assert_eq!((pending.member, pending.objects), (false, vec![format!("s3://photos/{}", stand.key)]));

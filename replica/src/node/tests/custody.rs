@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_wire::handover::{Handover, HandoverRequest};
+use holdfast_wire::handover::{Evidence, Handover, HandoverRequest, Requester};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::split::Split;
 
@@ -112,7 +112,7 @@ impl Stand {
 
     /// The handover test of [`SHARD`] for a node.
     pub async fn handover(&self, at: usize) -> Handover {
-        let request = HandoverRequest { group: SHARD, node: self.id(at), while_member: false };
+        let request = HandoverRequest::new(SHARD, self.id(at), false, Evidence::Verified(Requester::Command));
         self.cluster.host(1).member().router().handover(request).await.unwrap()
     }
 

@@ -12,6 +12,7 @@ use crate::blob::BlobForm;
 use crate::custody::fetch::BlobQuery;
 use crate::custody::share;
 
+mod decay;
 mod unreadable;
 
 const VOTERS: [usize; 3] = [1, 2, 3];

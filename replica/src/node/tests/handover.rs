@@ -25,12 +25,12 @@ async fn a_leaving_node_keeps_its_files_for_a_shard_that_no_map_shows() {
     sleep(2 * A_WHILE).await;
     assert_eq!(stand.handover(3).await.pending, None, "the parent lacks nothing any more");
     assert!(stand.has(3, SHARD), "it has the only copy");
-    let pending = stand.cluster.host(1).member().router().pending_handovers(stand.id(3), false).await;
+    let pending = stand.cluster.host(1).member().router().pending_handovers(stand.id(3), false, &|_| true).await;
     assert!(pending.iter().any(|(shard, _)| *shard == CHILD), "{pending:?}");
     drop(blocked);
     stand.cluster.until("the former voter is empty", || !stand.has(3, SHARD)).await;
     assert!((0..3).filter(|at| stand.has(*at, CHILD)).count() >= 2);
-    assert_eq!(stand.cluster.host(1).member().router().pending_handovers(stand.id(3), false).await, []);
+    assert_eq!(stand.cluster.host(1).member().router().pending_handovers(stand.id(3), false, &|_| true).await, []);
 }
 
 /// Earlier releases removed nodes that had the only copies, and the upgrade restarts the others.

@@ -66,7 +66,7 @@ async fn a_dead_node_is_replaced_unless_rebalancing_is_paused_and_can_then_be_re
     // These are the steps of `cluster remove`.
     let drain = RootRequest::DrainNode { request: RequestId(1), node: DEAD_ID, drain: true };
     assert_eq!(cluster.ask(Request::Root(drain)).await, Response::Done);
-    let pending = cluster.host(0).member().router().pending_handovers(DEAD_ID, false).await;
+    let pending = cluster.host(0).member().router().pending_handovers(DEAD_ID, false, &|_| true).await;
     assert!(pending.is_empty(), "{pending:?}");
     let remove = RootRequest::RemoveNode { request: RequestId(2), node: DEAD_ID };
     assert_eq!(cluster.ask(Request::Root(remove)).await, Response::Done);

@@ -8,6 +8,7 @@ mod bootstrap;
 mod catching_up;
 mod collecting;
 mod custody;
+mod decay;
 mod documents;
 mod erasure;
 mod formats;

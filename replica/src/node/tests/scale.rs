@@ -203,3 +203,45 @@ async fn an_empty_file_in_one_shard_has_every_shard_compared() {
     let other = crate::index::Index::open(cluster.engines[2].clone(), GroupId(2)).unwrap();
     assert!(other.comparison().is_some());
 }
+
+#[tokio::test(start_paused = true)]
+async fn one_miss_in_a_read_of_a_client_or_a_peer_has_all_files_compared() {
+    for by_peer in [false, true] {
+        let cluster = Cluster::with_blobs(3, 40, config(0)).await;
+        (0..40).for_each(|number| cluster.lose_file(2, blob(number)));
+        let host = cluster.host(2);
+
+        if by_peer {
+            let peer = cluster.host(0);
+            let target = peer.member().peers().target(host.id()).unwrap();
+            assert!(crate::blob::peer::read(peer.member().client(), &target, SHARD, blob(7), (0, 1)).await.is_err());
+        } else {
+            assert!(crate::service::readable::open(&host.handler.custody, SHARD, blob(7)).await.is_err());
+        }
+        cluster.until("it reports that it is whole", || host.handler.custody.repair.missing(SHARD) == 0).await;
+        assert!((0..40).all(|number| cluster.has_file(2, blob(number))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_node_notices_that_its_directories_are_gone_and_refills_them() {
+    fn remove_tree(disk: &SimulatedFiles, dir: &std::path::Path) {
+        for entry in disk.read_dir(dir).unwrap() {
+            let path = dir.join(entry.name);
+            if entry.is_dir { remove_tree(disk, &path) } else { disk.remove_file(&path).unwrap() }
+        }
+        disk.remove_dir(dir).unwrap();
+    }
+
+    let cluster = Cluster::with_blobs(3, 40, config(16)).await;
+    let doubted = || cluster.host(2).reporter().heartbeat().files.doubted;
+    // A full disk keeps the comparison from ending before the test has seen it.
+    remove_tree(&cluster.disks[2], "/data/blobs".as_ref());
+    cluster.disks[2].set_capacity(cluster.disks[2].used());
+    cluster.until("it reports its doubt", || doubted().iter().any(|(group, _)| *group == SHARD)).await;
+
+    cluster.disks[2].set_capacity(1 << 40);
+    cluster.whole_again(3).await;
+    assert!((0..40).all(|number| cluster.has_file(2, blob(number))));
+    assert_eq!(doubted(), []);
+}

@@ -19,6 +19,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_GAP: Duration = Duration::from_millis(500);
 /// How often a long comparison syncs the index, which an idle node otherwise does only when it stops.
 const PERSIST_INTERVAL: Duration = Duration::from_secs(600);
+/// The time between two samples of a running node's files.
+const PATROL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Keeps the repair queues of all groups in step with their indexes.
 pub struct RepairQueueKeeper {
@@ -34,6 +36,8 @@ pub struct RepairQueueKeeper {
     persisted: Instant,
     /// The number of blobs that were compared since `persisted`.
     compared: u64,
+    patrolled: Instant,
+    patrol_turn: u64,
 }
 
 impl Worker for RepairQueueKeeper {
@@ -52,6 +56,12 @@ impl Worker for RepairQueueKeeper {
             self.save(&groups, activity).await;
         }
         self.expire_verdicts(&groups);
+        if self.patrolled.elapsed() >= PATROL_INTERVAL {
+            if let Err(error) = spot_check::patrol(&self.custody, &mut self.patrol_turn).await {
+                activity.failed(error);
+            }
+            self.patrolled = Instant::now();
+        }
         for group in &groups {
             if let Err(error) = self.fill(group).await {
                 report(activity, group.id(), &error);
@@ -92,6 +102,8 @@ impl RepairQueueKeeper {
             saved: now,
             persisted: now,
             compared: 0,
+            patrolled: now,
+            patrol_turn: 0,
         }
     }
 
@@ -115,6 +127,7 @@ impl RepairQueueKeeper {
             pending::load(custody, group, samples.get(&group.id()).copied().unwrap_or(0)).await?;
             samples.remove(&group.id());
         }
+        spot_check::review_suspects(custody, group).await?;
         spot_check::judge(custody, group).await?;
         pending::reload(custody, group)
     }

@@ -4,9 +4,10 @@
 //! there is only reported: the node has to be replaced by emptying its data directory.
 //!
 //! A scrub runs on a schedule or on request, at a limited [`pace`]. It resumes from its checkpoint after a restart.
+//! [`handover`] makes the same checks of one group before another node gives up its data.
 
 mod checkpoint;
-mod form;
+pub mod handover;
 mod pace;
 mod stored;
 
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
-use holdfast_wire::id::{BlobId, GroupId, NodeId};
+use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::scrub::{ScrubCommand, ScrubReport, ScrubState};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
@@ -25,14 +26,12 @@ use tokio::time::Instant;
 
 use self::checkpoint::ScrubCheckpoint;
 use self::pace::ScrubPace;
-use crate::blob::{BlobForm, BlobStore};
-use crate::custody::unreduced::UnreducedCopies;
-use crate::custody::wanted::Repair;
+use crate::blob::BlobForm;
+use crate::custody::Custody;
+use crate::custody::intact::{self, FileVerdict};
 use crate::file::{self, Files, Lane};
 use crate::group::RaftGroup;
-use crate::index::BlobRow;
 use crate::index::engine::Engine;
-use crate::member::Groups;
 
 /// The checkpoint is saved after this many blobs.
 const SAVE_INTERVAL: u64 = 200;
@@ -92,11 +91,7 @@ impl Scrub {
 /// Runs scrubs when they are due or requested.
 pub struct ScrubWorker {
     pub scrub: Arc<Scrub>,
-    pub node: NodeId,
-    pub groups: Groups,
-    pub blobs: BlobStore,
-    pub repair: Arc<Repair>,
-    pub unreduced: Arc<UnreducedCopies>,
+    pub custody: Arc<Custody>,
     pub engine: Arc<dyn Engine>,
     /// Runs the blocking reads of the log and the index.
     pub lane: Lane,
@@ -145,11 +140,6 @@ impl ScrubWorker {
         Throttle::Bandwidth(self.bytes_per_second)
     }
 
-    /// A count that changes when clients read from this node or write blobs to it.
-    fn client_requests(&self) -> u64 {
-        self.groups.all().iter().map(|group| group.reads()).sum::<u64>() + self.blobs.stats().finished
-    }
-
     fn save(&self, activity: &Activity) {
         let checkpoint = *self.scrub.checkpoint.lock();
         if let Err(error) = file::replace(&*self.files, &self.path, &checkpoint.encode()) {
@@ -171,7 +161,7 @@ impl ScrubWorker {
     async fn scrub_all(&self, activity: &Activity) {
         let resume_at = self.scrub.checkpoint.lock().at;
         tracing::info!(resumed = resume_at.is_some(), "started a scrub");
-        let groups = self.groups.all();
+        let groups = self.custody.member.groups();
         if resume_at.is_none() {
             let mut total = 0;
             for group in &groups {
@@ -223,7 +213,7 @@ impl ScrubWorker {
 
     /// The number of blobs that were repaired or fetched since the node started.
     fn repaired(&self) -> u64 {
-        self.blobs.stats().repaired + self.repair.fetched()
+        self.custody.blobs.stats().repaired + self.custody.repair.fetched()
     }
 
     async fn scrub_blobs(
@@ -233,48 +223,34 @@ impl ScrubWorker {
         activity: &Activity,
     ) -> Result<(), String> {
         let mut saved = Instant::now();
-        let mut pace = ScrubPace::new(self.bytes_per_second, self.client_requests());
+        let mut pace = ScrubPace::new(self.bytes_per_second, client_requests(&self.custody));
         loop {
             let page = group.index().reader().blob_rows(after, PAGE).map_err(|error| error.to_string())?;
             let Some((last, _)) = page.last() else { return Ok(()) };
             after = Some(*last);
-            for (blob, BlobRow { len, k, .. }) in page {
+            for (blob, row) in page {
                 let began = Instant::now();
-                let at = (group.id(), blob);
-                let verified = self.blobs.verify_stored(group.id(), blob).await;
-                let (read, misfit) = match verified.as_ref().ok().and_then(|held| held.map(|held| held.form)) {
-                    Some(BlobForm::Fragment(kind)) => (len / u64::from(kind.k.0), self.is_misfit(group, blob).await?),
-                    Some(BlobForm::Copy) => {
-                        if k.is_coded() && !self.unreduced.is_full(group.id()) {
-                            self.unreduced.add(group.id(), blob, len);
-                        }
-                        (len, false)
-                    }
-                    // A file that has vanished costs only a lookup.
-                    None => (if matches!(verified, Ok(None)) { 0 } else { len }, false),
+                let verdict =
+                    intact::check(&self.custody, group, blob, row).await.map_err(|error| error.to_string())?;
+                let unreduced = &self.custody.unreduced;
+                if verdict == FileVerdict::Intact(BlobForm::Copy) && row.k.is_coded() && !unreduced.is_full(group.id())
+                {
+                    unreduced.add(group.id(), blob, row.len);
+                }
+
+                let read = match verdict {
+                    FileVerdict::Intact(BlobForm::Fragment(kind)) => row.len / u64::from(kind.k.0),
+                    FileVerdict::Intact(BlobForm::Copy) | FileVerdict::Corrupt => row.len,
+                    FileVerdict::Missing => 0,
                 };
-                let report = match verified {
-                    Ok(Some(_)) if misfit => {
-                        tracing::error!(group = %group.id(), %blob, "a fragment has the wrong code or seat; repairing it");
-                        self.repair.want(group.id(), blob);
-                        self.scrub.count(at, |report| report.corrupt += 1)
-                    }
-                    Ok(Some(held)) if held.len == len => self.scrub.count(at, |report| {
+                let report = self.scrub.count((group.id(), blob), |report| match verdict {
+                    FileVerdict::Intact(_) => {
                         report.blobs += 1;
-                        report.bytes += len;
-                    }),
-                    // The blob may have been deleted since the index was read. Repair checks that.
-                    Ok(None) => {
-                        self.repair.want(group.id(), blob);
-                        self.scrub.count(at, |report| report.missing += 1)
+                        report.bytes += row.len;
                     }
-                    Ok(Some(_)) => {
-                        self.repair.want(group.id(), blob);
-                        self.scrub.count(at, |report| report.corrupt += 1)
-                    }
-                    // The blob store has notified repair.
-                    Err(_) => self.scrub.count(at, |report| report.corrupt += 1),
-                };
+                    FileVerdict::Missing => report.missing += 1,
+                    FileVerdict::Corrupt => report.corrupt += 1,
+                });
                 if (report.blobs + report.missing + report.corrupt).is_multiple_of(SAVE_INTERVAL)
                     || saved.elapsed() >= SAVE_TIME
                 {
@@ -282,10 +258,15 @@ impl ScrubWorker {
                     saved = Instant::now();
                 }
                 activity.progress(format!("verified {} of {} MiB", report.bytes >> 20, report.total_bytes >> 20));
-                pace.pause_after(began, read, self.client_requests()).await;
+                pace.pause_after(began, read, client_requests(&self.custody)).await;
             }
         }
     }
+}
+
+/// A count that changes when clients read from this node or write blobs to it.
+fn client_requests(custody: &Custody) -> u64 {
+    custody.member.groups().iter().map(|group| group.reads()).sum::<u64>() + custody.blobs.stats().finished
 }
 
 /// The total size of the blobs that a group references; 0 if its index cannot be read.

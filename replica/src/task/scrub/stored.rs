@@ -9,7 +9,7 @@ use super::ScrubWorker;
 use crate::group::RaftGroup;
 
 /// The payload bytes that are read at once.
-const CHUNK: usize = 1 << 20;
+pub(super) const CHUNK: usize = 1 << 20;
 
 impl ScrubWorker {
     /// Verifies the checksum of every durable log entry that has not been purged.

@@ -174,6 +174,7 @@ fn heartbeat() -> Heartbeat {
         quiescent: Default::default(),
         takes_fragments: false,
         takes_unhashed: false,
+        files: Default::default(),
         unreadable: Vec::new(),
         build: None,
     }

@@ -26,7 +26,13 @@ impl CodedStand {
 
     async fn is_needed(&self, node: NodeId) -> bool {
         let leader = self.stand.cluster.host(self.stand.cluster.leading(SHARD).await);
-        leader.member().router().pending_handovers(node, false).await.iter().any(|(group, _)| *group == SHARD)
+        leader
+            .member()
+            .router()
+            .pending_handovers(node, false, &|_| true)
+            .await
+            .iter()
+            .any(|(group, _)| *group == SHARD)
     }
 }
 

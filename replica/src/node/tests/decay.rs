@@ -1,0 +1,114 @@
+//! Files that have vanished or rotted unnoticed are found before another node gives up its own.
+
+use std::path::{Path, PathBuf};
+
+use holdfast_wire::handover::Unverified;
+
+use super::custody::{A_WHILE, CHILD, SHARD, Stand, body, soon};
+use super::*;
+use crate::custody::proof;
+use crate::custody::wanted::RepairLimits;
+use crate::file::Files;
+
+/// Only a handover can find damage in this cluster.
+fn without_samples() -> NodeConfig {
+    NodeConfig { repair: RepairLimits { spot_check: 0, ..RepairLimits::default() }, ..NodeConfig::default() }
+}
+
+impl Stand {
+    fn file(&self, shard: GroupId) -> PathBuf {
+        let name = self.blob.to_string();
+        format!("/data/blobs/{shard}/{}/{name}", &name[..2]).into()
+    }
+
+    fn vanish(&self, at: usize, shard: GroupId) {
+        self.cluster.disks[at].remove_file(&self.file(shard)).unwrap();
+    }
+
+    pub fn rot(&self, at: usize, shard: GroupId) {
+        self.cluster.disks[at].corrupt(&self.file(shard), |bytes| bytes[100] ^= 1).unwrap();
+    }
+
+    pub fn is_intact(&self, at: usize, shard: GroupId) -> bool {
+        self.has(at, shard) && !self.cluster.disks[at].is_damaged(&self.file(shard))
+    }
+
+    async fn store_copy(&self, at: usize, shard: GroupId) {
+        let mut writer = self.cluster.host(at).blobs().create_copy(shard, self.blob, 0).unwrap();
+        writer.write(body()).await.unwrap();
+        writer.finish().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_voter_is_repaired_before_the_others_delete_their_copies() {
+    for damage in [Stand::vanish, Stand::rot] {
+        let stand = Stand::start(4, without_samples()).await;
+        stand.order_voters(&[1, 2]).await;
+        stand.cluster.until("the first has left", || !stand.has(3, SHARD)).await;
+
+        // The verification for the first node says nothing about this.
+        damage(&stand, 1, SHARD);
+        stand.order_voters(&[1]).await;
+        stand.cluster.until("the second has left", || !stand.has(2, SHARD)).await;
+        assert!(stand.is_intact(1, SHARD));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_restarts_with_files_of_a_shard_that_it_has_left_needs_a_new_proof() {
+    let mut stand = Stand::start(4, without_samples()).await;
+    stand.order_voters(&[0, 1, 2]).await;
+    stand.cluster.until("it has left", || stand.cluster.host(3).blobs().directories().is_empty()).await;
+    stand.store_copy(3, SHARD).await;
+    stand.cluster.kill(3);
+
+    (0..3).for_each(|at| stand.rot(at, SHARD));
+    stand.cluster.start_node(3).await;
+    stand.cluster.until("its file is gone", || !stand.has(3, SHARD)).await;
+    assert!((0..3).filter(|at| stand.is_intact(*at, SHARD)).count() >= 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_orphan_is_kept_while_a_shard_on_other_nodes_has_no_intact_file_of_it() {
+    let stand = Stand::start(4, without_samples()).await;
+    stand.split_unshown().await;
+    stand.order_voters(&[0, 1, 2]).await;
+    stand.until_voters(&[0, 1, 2]).await;
+    sleep(A_WHILE).await;
+    let host = stand.cluster.host(0);
+    let parent = host.group(SHARD).unwrap();
+    parent.confirm(soon()).await.unwrap();
+    assert!(host.group(CHILD).is_err());
+
+    for is_needed in [false, true] {
+        if !stand.has(0, SHARD) {
+            stand.store_copy(0, SHARD).await;
+        }
+        host.blobs().unpin(SHARD, stand.blob);
+        (1..=3).filter(|_| is_needed).for_each(|at| stand.rot(at, CHILD));
+
+        let proof = proof::unreferenced(&host.handler.custody, &parent, &[stand.blob]).await.unwrap();
+        host.blobs().delete(proof).await.unwrap();
+        assert!(!stand.has(0, SHARD));
+        assert_eq!(stand.has(0, CHILD), is_needed);
+    }
+    stand.cluster.until("the child is repaired", || (1..=3).all(|at| stand.is_intact(at, CHILD))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_with_a_rotten_log_is_not_handed_the_only_copy() {
+    let stand = Stand::start(4, without_samples()).await;
+    let log = Path::new("/data/log");
+    for file in stand.cluster.disks[1].read_dir(log).unwrap() {
+        let flip = |bytes: &mut Vec<u8>| bytes.iter_mut().take(1 << 20).step_by(7).for_each(|byte| *byte ^= 4);
+        stand.cluster.disks[1].corrupt(&log.join(&file.name), flip).unwrap();
+    }
+
+    stand.order_voters(&[1]).await;
+    stand.until_voters(&[1]).await;
+    sleep(A_WHILE).await;
+    let unverified = stand.handover(2).await.unverified.0.unwrap();
+    assert!(matches!(&unverified[..], [(_, Unverified::Failed(why))] if why.contains("log")), "{unverified:?}");
+    assert!(stand.has(2, SHARD) && stand.cluster.group(2).is_some());
+}
