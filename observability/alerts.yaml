@@ -131,6 +131,12 @@ groups:
         annotations:
           summary: 'The p99 log sync latency of node {{ $labels.node }} is above 100 ms, or its median blob sync above 1 s.'
           runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastslowdisk
+      - alert: HoldfastDiskHung
+        expr: max by (node) (holdfast_node_disk_hung) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: 'A disk of node {{ $labels.node }} is hung.'
+          runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskhung
       - alert: HoldfastDiskStalls
         expr: sum by (node) (increase(holdfast_disk_slow_handovers_total[1h])) > 0 or max by (node) (min_over_time(holdfast_disk_slow_microseconds[5m])) > 0
         labels: { severity: warning }

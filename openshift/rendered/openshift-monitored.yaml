@@ -2042,6 +2042,13 @@ spec:
       for: 10m
       labels:
         severity: warning
+    - alert: HoldfastDiskHung
+      annotations:
+        runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskhung
+        summary: A disk of node {{ $labels.node }} is hung.
+      expr: max by (node) (holdfast_node_disk_hung) == 1
+      labels:
+        severity: warning
     - alert: HoldfastDiskStalls
       annotations:
         runbook_url: https://github.com/holdfast-s3/holdfast/blob/main/docs/runbooks.md#holdfastdiskstalls

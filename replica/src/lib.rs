@@ -5,7 +5,7 @@
 //! `member` (this node's groups and its view of the cluster), `worker` (the runner of background work), [`custody`]
 //! (blob replication and deletion rules), `erasure` (erasure coding), `coordinator` (operations that span all shards),
 //! `report` (heartbeats), [`plan`] (group placement), `task` (the background workers), `service` (request handlers),
-//! [`node`] (the process).
+//! [`watchdog`] (hung disks), [`node`] (the process).
 
 pub mod blob;
 mod coordinator;
@@ -28,4 +28,5 @@ mod report;
 mod service;
 mod task;
 pub mod verify;
+pub mod watchdog;
 mod worker;

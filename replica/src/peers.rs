@@ -8,18 +8,21 @@ use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::transport::PeerTarget;
 use parking_lot::RwLock;
 
+use crate::watchdog::DiskWatchdog;
+
 /// The address book. Clones are cheap and share their state.
 #[derive(Clone)]
 pub struct Peers {
     cluster: ClusterId,
     book: Arc<RwLock<HashMap<NodeId, NodeInfo>>>,
+    watchdog: Arc<DiskWatchdog>,
 }
 
 impl Peers {
     /// The book of `cluster`, with `nodes` in it.
-    pub fn new(cluster: ClusterId, nodes: impl IntoIterator<Item = NodeInfo>) -> Self {
+    pub fn new(cluster: ClusterId, nodes: impl IntoIterator<Item = NodeInfo>, watchdog: Arc<DiskWatchdog>) -> Self {
         let book = nodes.into_iter().map(|node| (node.id, node)).collect();
-        Self { cluster, book: Arc::new(RwLock::new(book)) }
+        Self { cluster, book: Arc::new(RwLock::new(book)), watchdog }
     }
 
     /// Applies configured addresses, which override those recorded at bootstrap.
@@ -31,8 +34,12 @@ impl Peers {
         }
     }
 
-    /// How to reach `node`, if it is known.
+    /// How to reach `node`, if it is known. A node with a hung disk reaches no other, so that it neither keeps nor wins
+    /// a leadership.
     pub fn target(&self, node: NodeId) -> Option<PeerTarget> {
+        if self.watchdog.is_hung() {
+            return None;
+        }
         let book = self.book.read();
         let address = book.get(&node)?.address.clone();
         Some(PeerTarget { address, cluster: Some(self.cluster), node: Some(node) })

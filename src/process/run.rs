@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use holdfast_replica::file::{self, RealFiles};
+use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::{Net, Scheduler, Seams, TcpNet};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -30,8 +31,11 @@ use crate::process::traces::{self, Exporter};
 use crate::release::Release;
 use crate::tls::{self, Port, Tls, TlsNet};
 
-/// Threads for the few calls that block outside of lanes.
-const BLOCKING_MAX: usize = 16;
+/// Threads for the few calls that block outside of lanes. They are started on demand, and each index read that a hung
+/// disk has caught holds one.
+const BLOCKING_MAX: usize = 1024;
+/// The same with Redis, where every index call takes a thread.
+const BLOCKING_MAX_WITH_REDIS: usize = 16;
 /// How long to wait for blocking threads after shutdown.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -73,7 +77,7 @@ pub fn serve(config: Config, log: &LogConfig, nodes: usize, supervisor: Option<S
         config.threads.unwrap_or_else(|| std::thread::available_parallelism().map_or(2, std::num::NonZero::get).max(2));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads)
-        .max_blocking_threads(BLOCKING_MAX)
+        .max_blocking_threads(if config.index.is_some() { BLOCKING_MAX_WITH_REDIS } else { BLOCKING_MAX })
         .enable_all()
         .build();
     let runtime = match runtime {
@@ -268,7 +272,8 @@ async fn plan(mut config: Config, nodes: usize, supervisor: Option<&SupervisorLi
         dev::plan(config, nodes, sockets, certificates, &RealFiles, &*seams.random).await?
     } else if let Some(supervisor) = supervisor {
         sockets.adopt(&config.peer_listen, supervisor.listener(&config.peer_listen)?);
-        ProcessPlan { nodes: vec![node_config(&config)], config, machine: None, sockets, tls: certificates }
+        let node = NodeConfig { watchdog: supervisor.watchdog.clone(), ..node_config(&config) };
+        ProcessPlan { nodes: vec![node], config, machine: None, sockets, tls: certificates }
     } else {
         let machine = match config.disks.clone() {
             Some(disks) => Some(Machine::open(&mut config, disks, &sockets).await?),

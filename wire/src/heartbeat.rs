@@ -150,6 +150,11 @@ pub struct NodeBuild {
 }
 
 impl Heartbeat {
+    /// Whether the node asks to be treated as down.
+    pub fn has_hung_disk(&self) -> bool {
+        self.not_ready.as_ref().is_some_and(|reason| reason.starts_with(DISK_HUNG))
+    }
+
     pub fn status(&self, group: GroupId) -> Option<&GroupStatus> {
         self.groups.binary_search_by_key(&group, |status| status.group).ok().map(|at| &self.groups[at])
     }
@@ -204,6 +209,12 @@ pub struct DurableMark {
 
 /// The start of [`Heartbeat::not_ready`] on a node whose committed entries conflict with the log of a leader.
 pub const DIVERGED: &str = "diverged from the leader";
+
+/// The start of [`Heartbeat::not_ready`] on a node with a disk that does not respond. It then lists no groups.
+pub const DISK_HUNG: &str = "hung disk";
+
+/// The start of [`Heartbeat::not_ready`] on a node that refuses new objects because of an I/O error.
+pub const DISK_ERROR: &str = "disk error";
 
 /// The start of [`Heartbeat::not_ready`] on a node that is only unready because some of its groups have no leader.
 pub const LEADERLESS: &str = "no leader known for groups";

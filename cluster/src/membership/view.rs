@@ -42,7 +42,8 @@ pub enum HeartbeatSource {
 pub struct LastHeartbeat {
     /// Its groups are sorted by id.
     pub heartbeat: Arc<Heartbeat>,
-    /// When the heartbeat arrived.
+    /// When the heartbeat arrived. One that reports a hung disk is no sign of life: it keeps the time of the last
+    /// one that was, and is at least [`REPORT_AFTER`] old.
     pub at: Instant,
     /// Whether the stream that delivered the heartbeat has ended since.
     pub lost: bool,
@@ -195,10 +196,11 @@ impl MembershipView {
         alive(&node) && voters.iter().filter(|voter| alive(voter)).count() > voters.len() / 2
     }
 
-    /// The node of this process, if it votes in the group.
+    /// The node of this process, if it votes in the group and its disk is not hung.
     pub fn local_voter(&self, group: GroupId) -> Option<NodeId> {
         let voters = &self.map().group(group)?.voters;
-        voters.iter().copied().find(|voter| self.link(*voter).is_some_and(|link| link.local))
+        let local = voters.iter().filter_map(|voter| self.node(*voter)).find(|node| node.link.local)?;
+        local.heard.as_ref().is_none_or(|heard| !heard.heartbeat.has_hung_disk()).then_some(local.link.node)
     }
 
     /// The replicas of a group that could serve a read, without those in `except`.
@@ -300,7 +302,9 @@ impl MembershipView {
         }
         let same_node = said_before.is_some_and(|said| said.node == heartbeat.node);
         let listed = before.is_some_and(|node| node.listed);
-        let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at: now, lost: false, source };
+        let is_alive = !heartbeat.has_hung_disk();
+        let at = if is_alive { now } else { last_sign_of_life(before, now) };
+        let heard = LastHeartbeat { heartbeat: Arc::new(heartbeat), at, lost: false, source };
         next.nodes.insert(id, KnownNode { link: own, heard: Some(heard), link_lost, listed });
         if newer {
             next.nodes.values_mut().for_each(|node| node.listed = false);
@@ -317,7 +321,7 @@ impl MembershipView {
         }
         let count = next.nodes.len();
         next.nodes.retain(|_, node| node.listed || node.alive(now));
-        let mut material = newer || !was_known || !same_node || was_ready != Some(is_ready);
+        let mut material = newer || was_known != is_alive || !same_node || was_ready != Some(is_ready);
         if next.nodes.len() < count {
             disputed.extend(self.leaders.keys());
         }
@@ -366,6 +370,11 @@ impl MembershipView {
         }
         next
     }
+}
+
+fn last_sign_of_life(node: Option<&KnownNode>, now: Instant) -> Instant {
+    let overdue = now.checked_sub(REPORT_AFTER).unwrap_or(now);
+    node.and_then(|node| node.heard.as_ref()).map_or(overdue, |heard| heard.at.min(overdue))
 }
 
 /// The term and the leader of a group according to node `by`. A node's claim about itself sorts above those of others.

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::error::BlobError;
 use super::marker::{Marker, PairMismatch, PairSide};
 use super::store::BlobStore;
-use crate::file::{File, Files, Lane, OpenMode, is_full};
+use crate::file::{File, Files, Lane, OpenMode, is_full, is_shortage};
 
 /// A data directory and a blobs directory whose markers belong together.
 pub struct DiskPair {
@@ -149,7 +149,7 @@ impl BlobStore {
                 return Err(BlobError::SyncFailed);
             }
             work(&on_lane).map_err(|error| {
-                if is_transient(&error) {
+                if is_shortage(&error) {
                     return BlobError::write("updating the markers of the blobs directory", error);
                 }
                 *on_lane.failure.lock() = Some(on_lane.describe(&error));
@@ -159,11 +159,6 @@ impl BlobStore {
         };
         pair.lane.run(guarded).await
     }
-}
-
-/// Whether an error is a shortage, and says nothing about the disk's health.
-fn is_transient(error: &io::Error) -> bool {
-    is_full(error.kind()) || matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM))
 }
 
 #[cfg(test)]

@@ -223,6 +223,11 @@ impl BlobStore {
         self.0.check_space()
     }
 
+    /// Whether less than the reserve is known to be free. An I/O error is no evidence of that.
+    pub fn is_full(&self) -> bool {
+        matches!(self.check_space(), Err(BlobError::NoSpace))
+    }
+
     /// The space of the node's file systems.
     pub fn space(&self) -> io::Result<NodeSpace> {
         NodeSpace::measure(&*self.0.files, &self.0.dir, self.0.pair.as_ref().map(|pair| pair.data.as_path()))

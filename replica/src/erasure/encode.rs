@@ -45,7 +45,7 @@ impl Worker for EncodingWorker {
                 queue.forget(id);
                 continue;
             };
-            let batch = queue.batch(id, custody.blobs.check_space().is_err());
+            let batch = queue.batch(id, custody.blobs.is_full());
             if batch.is_empty() || self.paused.contains_key(&id) {
                 next = if next == Next::Now { next } else { Next::After(RETRY_DELAY) };
                 continue;

@@ -1,16 +1,37 @@
 //! Lanes: the executors for blocking file I/O.
 
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 
+use parking_lot::Mutex;
+use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
 /// One piece of work on a lane.
 pub type LaneJob = Box<dyn FnOnce() + Send>;
 
+/// The work that a simulated disk holds back while it hangs. `None` while it responds.
+pub(super) type HeldJobs = Arc<Mutex<Option<Vec<LaneJob>>>>;
+
+/// Whether the caller runs in a runtime with threads. Lanes and simulations do not.
+pub fn has_worker_threads() -> bool {
+    Handle::try_current().is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+/// Runs blocking work on the calling thread, without stalling the other tasks of that thread.
+pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
+    if has_worker_threads() { tokio::task::block_in_place(work) } else { work() }
+}
+
 /// Runs blocking work of one kind, in order: on a thread of its own, or inline. Cheap to clone; the thread ends when
 /// the last clone is dropped.
 #[derive(Clone)]
-pub struct Lane(Option<mpsc::Sender<LaneJob>>);
+pub struct Lane(LaneKind);
+
+#[derive(Clone)]
+enum LaneKind {
+    Queued(mpsc::Sender<LaneJob>),
+    Inline(HeldJobs),
+}
 
 impl Lane {
     /// A lane with a thread of its own.
@@ -18,25 +39,35 @@ impl Lane {
         let (jobs, queue) = mpsc::channel::<LaneJob>();
         let run = move || queue.into_iter().for_each(|job| job());
         std::thread::Builder::new().name(name.to_owned()).spawn(run).expect("the system must provide threads");
-        Self(Some(jobs))
+        Self::queued(jobs)
     }
 
     /// A lane that runs its work immediately on the calling thread, for single-threaded simulations.
     pub fn inline() -> Self {
-        Self(None)
+        Self::holdable(HeldJobs::default())
+    }
+
+    /// An inline lane whose work waits while `held` is set.
+    pub(super) fn holdable(held: HeldJobs) -> Self {
+        Self(LaneKind::Inline(held))
     }
 
     /// A lane whose work is run by the receiver of `jobs`: for simulations in which disks take time.
     pub fn queued(jobs: mpsc::Sender<LaneJob>) -> Self {
-        Self(Some(jobs))
+        Self(LaneKind::Queued(jobs))
     }
 
     /// Runs `work` after all previously submitted work. Dropping the future does not stop the work.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
-        let Some(jobs) = &self.0 else { return work() };
+        if matches!(&self.0, LaneKind::Inline(held) if held.lock().is_none()) {
+            return work();
+        }
         let (done, result) = oneshot::channel();
         let job = Box::new(move || drop(done.send(work())));
-        jobs.send(job).expect("the lane's thread lives as long as the lane");
+        match &self.0 {
+            LaneKind::Queued(jobs) => jobs.send(job).expect("the lane's thread lives as long as the lane"),
+            LaneKind::Inline(held) => held.lock().get_or_insert_default().push(job),
+        }
         result.await.expect("work on a lane does not panic")
     }
 }

@@ -15,10 +15,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use lane::{Lane, LaneJob};
+pub use lane::{Lane, LaneJob, blocking, has_worker_threads};
 pub use lock::FileLock;
 pub use real::RealFiles;
-pub use simulated::{IoFault, PowerCut, SECTOR, SimulatedFiles};
+pub use simulated::{DiskHang, IoFault, PowerCut, SECTOR, SimulatedFiles};
 pub use slow::{Delay, SlowFiles};
 pub use space::NodeSpace;
 pub use stream::{consumed_stream, is_stream};
@@ -29,6 +29,11 @@ pub const ALIGNED: usize = 4 << 10;
 /// Whether an error means that the disk is full or the disk quota is exceeded.
 pub fn is_full(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+/// Whether an error is a shortage, and says nothing about the disk's health.
+pub fn is_shortage(error: &io::Error) -> bool {
+    is_full(error.kind()) || matches!(error.raw_os_error(), Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM))
 }
 
 /// How a file is opened.

@@ -278,19 +278,20 @@ impl Log {
     /// Whether `bytes` of further entries fit without using the space that is reserved for votes, deletes and
     /// membership changes. Leaders check this before they propose. It holds for an append that follows soon, but
     /// reserves nothing.
-    pub fn has_room(&self, bytes: u64) -> bool {
+    pub fn has_room(&self, bytes: u64) -> io::Result<bool> {
         let shared = self.shared();
         let options = &shared.options;
         if shared.has_ample_space() {
-            return true;
+            return Ok(true);
         }
-        let Ok(space) = shared.files.space(&shared.dir) else { return false };
+        let space = shared.files.space(&shared.dir)?;
         if space.free < options.reserve_bytes {
-            return false;
+            return Ok(false);
         }
         let room = *shared.room.lock();
         let wanted = shared.queue.bytes() + bytes + (64 << 10).min(options.segment_bytes / 4);
-        (room.spare && room.left >= wanted) || space.free - options.reserve_bytes >= 2 * options.segment_bytes + wanted
+        Ok((room.spare && room.left >= wanted)
+            || space.free - options.reserve_bytes >= 2 * options.segment_bytes + wanted)
     }
 
     /// Resolves once a write or sync has failed, after which the process must exit. Otherwise it never resolves.

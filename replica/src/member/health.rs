@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The health of this node.
@@ -13,6 +14,7 @@ pub struct NodeHealth {
     started: AtomicBool,
     stopping: AtomicBool,
     disk_full: AtomicBool,
+    disk_error: Mutex<Option<String>>,
     slow_sync_us: AtomicU64,
 }
 
@@ -71,6 +73,15 @@ impl NodeHealth {
     pub fn set_disk_full(&self, full: bool) {
         self.disk_full.store(full, Ordering::Relaxed);
         self.notify_peers();
+    }
+
+    /// The I/O error that keeps the node from storing new objects, if there is one.
+    pub fn disk_error(&self) -> Option<String> {
+        self.disk_error.lock().clone()
+    }
+
+    pub fn set_disk_error(&self, error: Option<String>) {
+        *self.disk_error.lock() = error;
     }
 
     /// The 99th percentile of log sync times in microseconds while the disk is slow, and 0 otherwise.

@@ -23,6 +23,7 @@ use tokio::time::Instant;
 
 use crate::group::RaftGroup;
 use crate::peers::Peers;
+use crate::watchdog::DiskWatchdog;
 
 use clock::ClusterClock;
 pub use divergence::Divergence;
@@ -56,13 +57,14 @@ pub struct MemberParts {
     /// The node's own wall clock.
     pub clock: Arc<dyn Clock>,
     pub health: Arc<NodeHealth>,
+    pub watchdog: Arc<DiskWatchdog>,
 }
 
 impl Member {
     /// Creates a member that runs no groups yet.
     pub fn new(parts: MemberParts) -> Self {
-        let MemberParts { cluster, info, configured_peers, layout, router, client, clock, health } = parts;
-        let peers = Peers::new(cluster, layout.nodes.iter().cloned());
+        let MemberParts { cluster, info, configured_peers, layout, router, client, clock, health, watchdog } = parts;
+        let peers = Peers::new(cluster, layout.nodes.iter().cloned(), watchdog);
         peers.configure(&configured_peers);
         let clock = Arc::new(ClusterClock { own: clock, membership: router.membership().clone() });
         let (groups, layout) = (Groups::default(), watch::Sender::new(Arc::new(layout)));

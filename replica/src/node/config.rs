@@ -16,6 +16,7 @@ use crate::file::{Files, NodeSpace};
 use crate::group::{Guards, Timings};
 use crate::log::LogOptions;
 use crate::plan::Cooldowns;
+use crate::watchdog::{DiskWatchdog, HUNG_AFTER};
 
 /// Whether a node with an empty data directory may take part in creating a new cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,6 +105,10 @@ pub struct NodeConfig {
     pub split_rows: u64,
     /// The space for change feeds in bytes, over all groups. `None` selects a default for the disk and the index engine.
     pub changes_max: Option<u64>,
+    /// How long a disk may leave a call unanswered before the node counts as down.
+    pub disk_hung_after: Duration,
+    /// The watchdog of the node's disks, if the process has started it already.
+    pub watchdog: Option<Arc<DiskWatchdog>>,
     /// Enables fault injection, if set.
     pub faults: Option<Arc<FaultInjector>>,
 }
@@ -183,6 +188,8 @@ impl Default for NodeConfig {
             replace_after: Duration::from_secs(30 * 60),
             split_rows: 4_000_000,
             changes_max: None,
+            disk_hung_after: HUNG_AFTER,
+            watchdog: None,
             faults: None,
         }
     }

@@ -5,6 +5,7 @@ pub mod blob_dir;
 mod bootstrap;
 mod cluster_mismatch;
 mod config;
+mod disk_watch;
 pub mod faults;
 mod frozen;
 mod host;
@@ -45,11 +46,13 @@ use holdfast_wire::transport::{
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use crate::file::{self, Files};
 use crate::index::engine::Engine;
 use crate::log::{LogError, LogOptions};
+use crate::member::NodeHealth;
+use crate::watchdog::DiskWatchdog;
 
 pub use crate::custody::wanted::RepairLimits;
 pub use crate::format;
@@ -115,6 +118,7 @@ pub struct Node {
     stop: CancellationToken,
     serving: CancellationToken,
     local_address: String,
+    _watchdog_task: Option<AbortOnDropHandle<()>>,
 }
 
 /// Serves the peer port and the local gateway, also before the node has an identity.
@@ -123,6 +127,7 @@ struct NodeInner {
     addresses: Arc<AddressBook>,
     host: RwLock<Option<Arc<Host>>>,
     failed: watch::Sender<Option<String>>,
+    watchdog: Arc<DiskWatchdog>,
     faults: Option<Arc<FaultInjector>>,
     /// The heartbeat that the node repeats after an injected crash.
     last_heartbeat: RwLock<Option<Heartbeat>>,
@@ -158,6 +163,11 @@ impl Node {
         }
         let blob_dir = blob_dir::inspect(&*files, &config.data, config.blobs.as_deref())?;
         files.create_dir_all(&config.data).map_err(data_error)?;
+        let (failed, _) = watch::channel(None);
+        let (watchdog, _watchdog_task) =
+            disk_watch::start(&config, &files, NodeHealth::new(failed.clone())).map_err(data_error)?;
+        let files = watchdog.watch_files(files);
+        let engine = watchdog.watch_engine(engine);
         let format = Arc::new(Format::open(files.clone(), config.data.clone(), config.secret.clone())?);
         let stamp = Arc::new(IdentityStamp::load(files.clone(), &config)?);
         let replaced = stamp.identity().filter(|_| blob_dir == BlobDirState::Emptied);
@@ -183,12 +193,12 @@ impl Node {
             .map_err(|source| NodeError::Listen { address: config.listen.clone(), source })?;
         let local_address = listener.local_addr().map_or_else(|_| config.listen.clone(), |addr| addr.to_string());
 
-        let (failed, _) = watch::channel(None);
         let inner = Arc::new(NodeInner {
             stamp,
             addresses: seams.addresses.clone(),
             host: RwLock::new(None),
             failed,
+            watchdog,
             faults: config.faults.clone(),
             last_heartbeat: RwLock::default(),
         });
@@ -225,7 +235,7 @@ impl Node {
         };
         let (running, stopped) = (factory.run(storage, stop.clone()), stop.clone());
         tasks.spawn(async move { stopped.run_until_cancelled_owned(running).await });
-        Ok(Self { inner, membership, tasks, stop, serving, local_address })
+        Ok(Self { inner, membership, tasks, stop, serving, local_address, _watchdog_task })
     }
 
     /// The node as an in-process service.
@@ -268,7 +278,7 @@ impl Node {
     pub fn not_ready(&self) -> Option<String> {
         match self.inner.host() {
             Ok(host) => host.reporter().not_ready(),
-            Err(_) => self.waiting()().or_else(|| Some("starting".to_owned())),
+            Err(_) => self.inner.watchdog.hang().or_else(self.waiting()).or_else(|| Some("starting".to_owned())),
         }
     }
 
@@ -333,6 +343,14 @@ impl Node {
 
     /// Transfers the remaining leaderships, and stops the groups and the peer port.
     pub async fn stop(self) {
+        tokio::select! {
+            biased;
+            () = self.inner.watchdog.hung() => tracing::warn!("the disk is hung; stopping without a final sync"),
+            () = self.stop_gracefully() => {}
+        }
+    }
+
+    async fn stop_gracefully(&self) {
         self.hand_over().await;
         let host = self.inner.host().ok();
         self.stop.cancel();
@@ -381,8 +399,13 @@ impl NodeInner {
         self.host.read().clone().ok_or_else(starting)
     }
 
+    /// The host, unless a hung disk would keep a request waiting.
+    fn serving_host(&self) -> Result<Arc<Host>, CallError> {
+        self.watchdog.hang().map_or_else(|| self.host(), |reason| Err(CallError::Unavailable { reason }))
+    }
+
     fn answer(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse> {
-        match self.host() {
+        match self.serving_host() {
             Ok(host) => crate::service::call(host.handler.clone(), request, body).boxed(),
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }
@@ -410,7 +433,8 @@ impl NodeInner {
         if let Some(answer) = early {
             return futures::future::ready(answer.map(|head| (head, Body::empty()))).boxed();
         }
-        match self.host() {
+        let host = if path == HEARTBEATS { self.host() } else { self.serving_host() };
+        match host {
             Ok(host) => crate::service::handle_peer(host.handler.clone(), path, head, payload),
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }

@@ -10,7 +10,8 @@ use futures::stream::BoxStream;
 use holdfast_cluster::worker::Grid;
 use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{
-    BlobFiles, ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING, UnreadableBlobs,
+    BlobFiles, CLOCK_UNKNOWN, ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING,
+    UnreadableBlobs,
 };
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::seam::{Clock, split_disk};
@@ -29,6 +30,7 @@ use crate::index::engine::{Engine, EngineOutage};
 use crate::log::Log;
 use crate::member::marks::durable_mark;
 use crate::member::{Divergence, Member, NodeHealth};
+use crate::watchdog::DiskWatchdog;
 
 pub use load::LoadMeter;
 
@@ -43,6 +45,7 @@ const HEARTBEAT_GAP: Duration = Duration::from_millis(5);
 pub struct Reporter {
     pub member: Arc<Member>,
     pub health: Arc<NodeHealth>,
+    pub watchdog: Arc<DiskWatchdog>,
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
     pub unreduced: Arc<UnreducedCopies>,
@@ -87,10 +90,14 @@ pub struct ReportedSettings {
 impl Reporter {
     /// Why the node is not ready to serve requests; `None` if it is ready.
     pub fn not_ready(&self) -> Option<String> {
+        self.watchdog.hang().or_else(|| self.not_ready_besides_hang())
+    }
+
+    fn not_ready_besides_hang(&self) -> Option<String> {
         if self.health.is_stopping() {
             return Some(STOPPING.to_owned());
         }
-        if let Some(reason) = self.divergence.reason() {
+        if let Some(reason) = self.divergence.reason().or_else(|| self.health.disk_error()) {
             return Some(reason);
         }
         if !self.health.is_started() {
@@ -115,18 +122,19 @@ impl Reporter {
         u32::try_from(self.log.stats().sync_micros.max(self.health.slow_sync_us())).unwrap_or(u32::MAX)
     }
 
-    /// Builds a heartbeat from the current state.
+    /// Builds a heartbeat from the current state. With a hung disk, it has no state that other nodes could rely on.
     pub fn heartbeat(&self) -> Heartbeat {
         let layout = self.member.layout();
-        let groups = self.member.groups();
+        let hang = self.watchdog.hang();
+        let groups = if hang.is_some() { Vec::new() } else { self.member.groups() };
         let (statuses, unreadable): (Vec<_>, Vec<_>) = groups.iter().map(|group| self.group_status(group)).unzip();
         let mut kept = self.blobs.directories();
         kept.retain(|shard| groups.binary_search_by_key(shard, |group| group.id()).is_err());
         Heartbeat {
             cluster: self.member.cluster(),
             node: self.member.info().clone(),
-            clock_ms: self.clock.unix_millis(),
-            not_ready: self.not_ready(),
+            clock_ms: if hang.is_some() { CLOCK_UNKNOWN } else { self.clock.unix_millis() },
+            not_ready: hang.or_else(|| self.not_ready_besides_hang()),
             load: self.load.load(&*self.files, &self.blobs, self.sync_us()),
             groups: statuses.into(),
             full: self.health.is_disk_full(),

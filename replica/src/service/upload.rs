@@ -21,6 +21,7 @@ use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::{Holders, RaftGroup, quorum};
 use crate::task::members::keeps_up;
+use crate::task::slow_disk::STALLED_US;
 
 /// The path that takes a [`BlobQuery`] and deletes that blob unless an entry references it.
 pub const RECLAIM: &str = "/blob/reclaim";
@@ -105,6 +106,7 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
         votes: voters.contains(node),
         awaited: near && next.contains(node),
         needs_hash: !handler.member.peer(*node).is_some_and(|peer| peer.takes_unhashed),
+        stalls: handler.member.peer(*node).is_some_and(|peer| u64::from(peer.load.sync_us) >= STALLED_US),
     };
     let living = voters.iter().chain(learners).filter(|node| handler.member.peer(**node).is_some());
     living.filter_map(|node| Some((*node, handler.member.peers().target(*node)?, part(node)))).collect()
@@ -113,7 +115,9 @@ fn followers(handler: &Handler, group: &RaftGroup, sets: &[BTreeSet<u64>]) -> Ve
 /// Whether this node's disk has free space and is not slow. Otherwise a leader transfers its leaderships, and a
 /// follower redirects uploads to its leader.
 fn has_healthy_disk(handler: &Handler) -> bool {
-    handler.log.has_room(0) && handler.custody.blobs.check_space().is_ok() && handler.health.slow_sync_us() == 0
+    handler.log.has_room(0).unwrap_or(false)
+        && handler.custody.blobs.check_space().is_ok()
+        && handler.health.slow_sync_us() == 0
 }
 
 /// Deletes a blob on this node and the other voters, unless an entry references it.

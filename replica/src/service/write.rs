@@ -78,7 +78,9 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         Some(NewBody::Blob { .. }) if handler.custody.blobs.separate_dir().is_some() => Some(0),
         _ => None,
     };
-    if logged.is_some_and(|bytes| !handler.log.has_room(bytes + ENTRY_OVERHEAD)) {
+    if let Some(bytes) = logged
+        && !handler.log.has_room(bytes + ENTRY_OVERHEAD).map_err(CallError::unavailable)?
+    {
         return Err(CallError::NoSpace);
     }
     let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);

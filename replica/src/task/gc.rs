@@ -110,7 +110,7 @@ impl Worker for GarbageCollector {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let (full, member) = (self.was_recently_full(), self.custody.member.clone());
-        if self.holds.is_active() && self.custody.blobs.check_space().is_ok() || !member.knows_the_time() {
+        if self.holds.is_active() && !self.custody.blobs.is_full() || !member.knows_the_time() {
             return Next::Interval;
         }
         self.state.round += 1;

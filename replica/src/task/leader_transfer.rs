@@ -36,7 +36,8 @@ pub fn candidates(member: &Member, blobs: &BlobStore, group: &RaftGroup) -> Vec<
     let fit = others.filter_map(|voter| {
         let heartbeat = member.peer(*voter)?;
         let behind = facts.last.saturating_sub(facts.matched.get(voter).copied().unwrap_or(0));
-        let fit = heartbeat.not_ready.is_none() && behind < LAG_MAX && !is_full(blobs, &heartbeat.load);
+        let has_room = !heartbeat.full && !is_full(blobs, &heartbeat.load);
+        let fit = heartbeat.not_ready.is_none() && behind < LAG_MAX && has_room;
         fit.then_some(LeaderCandidate { node: *voter, load: heartbeat.load })
     });
     fit.collect()

@@ -4,7 +4,8 @@
 //! The node evaluates its log syncs of the last few seconds. While they are slow, `sync_us` in its heartbeats is the
 //! 99th percentile instead of the mean, and no leadership is transferred to it. That state lasts for a while, so that
 //! leaderships do not flap. If all disks are slow, nothing is transferred. A separate blob disk is evaluated in the same
-//! way, by the syncs of blob files and with a limit that a busy hard disk stays below.
+//! way, by the syncs of blob files and with a limit that a busy hard disk stays below. A call that has not returned for some
+//! seconds makes a disk slow too.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use super::leader_transfer::{LeadershipHandoff, candidates};
 use crate::blob::BlobStore;
 use crate::log::{Log, SLOW_P99_US};
 use crate::member::{Member, NodeHealth};
+use crate::watchdog::DiskWatchdog;
 
 const INTERVAL: Duration = Duration::from_millis(600);
 /// The number of intervals whose syncs are evaluated together.
@@ -28,6 +30,8 @@ const WINDOW_SAMPLES: usize = 5;
 const SYNCS_MIN: u64 = 5;
 /// A disk is slow if its mean sync time exceeds this many microseconds, and [`SLOW_P99_US`] is exceeded too.
 pub const SLOW_MEAN_US: u64 = 50_000;
+/// A disk that reports this many microseconds may be about to count as hung. Even a slow one is better.
+pub const STALLED_US: u64 = 3_000_000;
 /// A separate blob disk is slow if its mean sync time exceeds this many microseconds.
 const SLOW_BLOB_MEAN_US: u64 = 1_000_000;
 /// A disk is treated as slow for this long after it last was.
@@ -75,6 +79,7 @@ pub(crate) struct SlowDiskMonitor {
     health: Arc<NodeHealth>,
     log: Log,
     blobs: BlobStore,
+    watchdog: Arc<DiskWatchdog>,
     /// Counts the leaderships that were transferred.
     transfers: Arc<AtomicU64>,
     samples: VecDeque<SyncSample>,
@@ -88,10 +93,11 @@ impl SlowDiskMonitor {
         health: Arc<NodeHealth>,
         log: Log,
         blobs: BlobStore,
+        watchdog: Arc<DiskWatchdog>,
         transfers: Arc<AtomicU64>,
     ) -> Self {
         let handoff = LeadershipHandoff::new("this node's disk is slow", RETRY_DELAY);
-        Self { member, health, log, blobs, transfers, samples: VecDeque::new(), slow_until: None, handoff }
+        Self { member, health, log, blobs, watchdog, transfers, samples: VecDeque::new(), slow_until: None, handoff }
     }
 }
 
@@ -103,9 +109,10 @@ impl Worker for SlowDiskMonitor {
     }
 
     async fn work(&mut self, activity: &Activity) -> Next {
-        let Self { member, health, log, blobs, transfers, samples, slow_until, handoff } = self;
+        let Self { member, health, log, blobs, watchdog, transfers, samples, slow_until, handoff } = self;
         let sample = (log.stats().took, blobs.separate_dir().map(|_| blobs.sync_times()));
-        let found = samples.front().and_then(|before| slow_disk(before, &sample));
+        let stall = watchdog.stall().map(|(disk, time)| (disk, (time.as_micros() as u64, time.as_micros() as u64)));
+        let found = stall.or_else(|| slow_disk(samples.front()?, &sample));
         samples.push_back(sample);
         if samples.len() > WINDOW_SAMPLES {
             samples.pop_front();
@@ -138,7 +145,8 @@ impl Worker for SlowDiskMonitor {
 /// The fastest candidate, if it is fast enough to justify a transfer.
 fn fastest(candidates: impl Iterator<Item = (u64, NodeId)>, own_p99_us: u64) -> Option<NodeId> {
     let (sync_us, node) = candidates.min()?;
-    (sync_us < SLOW_MEAN_US && sync_us * SPEEDUP_MIN < own_p99_us).then_some(node)
+    let limit_us = if own_p99_us >= STALLED_US { STALLED_US } else { SLOW_MEAN_US };
+    (sync_us < limit_us && sync_us * SPEEDUP_MIN < own_p99_us).then_some(node)
 }
 
 #[cfg(test)]
@@ -172,6 +180,12 @@ mod tests {
             slow_disk(&start, &(counts(&[(9, log_us)]), Some(counts(&[(9, blob_us)])))).map(|(disk, _)| disk)
         };
         assert_eq!([slow(900, 240_000), slow(240_000, 900), slow(900, 2_000_000)], [None, Some("data"), Some("blobs")]);
+    }
+
+    #[test]
+    fn a_slow_disk_takes_over_from_a_stalled_one() {
+        let successor = |sync_us| fastest([(sync_us, NodeId(2))].into_iter(), 8 * STALLED_US);
+        assert_eq!([successor(250_000), successor(STALLED_US)], [Some(NodeId(2)), None]);
     }
 
     #[test]

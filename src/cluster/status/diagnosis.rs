@@ -61,7 +61,7 @@ impl ClusterStatus {
     }
 
     fn diagnose_node(&mut self, node: &NodeView) {
-        if self.has_failed_disk(&node.name) {
+        if self.has_failed_disk(&node.name) || self.diagnose_disk_fault(node) {
             return;
         }
         let name = self.name(node.id);

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod diagnosis;
+mod disk_faults;
 pub mod disks;
 pub mod drain;
 mod facts;
@@ -117,7 +118,7 @@ pub struct NodeView {
     /// Its machine, which is a failure domain within the zone: empty or absent in the same cases.
     #[serde(default)]
     pub machine: Option<String>,
-    /// Whether a heartbeat arrived in the last 1.5 seconds.
+    /// Whether a heartbeat arrived in the last 1.5 seconds, and did not report a hung disk.
     pub alive: bool,
     /// The age of its last heartbeat, or absent if there has been none.
     pub heartbeat_age_ms: Option<u64>,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_replica::watchdog::HUNG_AFTER;
 use holdfast_wire::backoff::Backoff;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -12,7 +13,6 @@ use super::Machine;
 use super::child::ChildProcess;
 use super::flapping::FailureHistory;
 use super::message::{Assignment, NodeMemory, NodeSpec, Report};
-use super::node::PROBE_INTERVAL;
 use super::peers::NodeList;
 use super::slot::{DiskSlot, PendingOrder};
 use crate::cluster::Cluster;
@@ -23,8 +23,8 @@ use crate::process::logging;
 const RESTART: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 /// A node that has run for this long is restarted without the delays of its earlier failures.
 const STABLE_AFTER: Duration = Duration::from_secs(60);
-/// A disk that takes this long to sync one block has failed.
-const HUNG_AFTER: Duration = Duration::from_secs(30);
+/// The silence of a node's process is counted in such steps, so that a machine that was paused does not blame its disks.
+const SILENCE_STEP: Duration = Duration::from_secs(5);
 /// The timeout of a node's graceful shutdown when the machine stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same when only this node stops.
@@ -36,8 +36,8 @@ pub struct DiskKeeper {
     cluster: Cluster,
     /// The errors and hangs that have ended a running node on the present mount.
     failures: FailureHistory,
-    /// A killed process that is blocked in the kernel, and the mount that blocks it.
-    stuck: Option<(ChildProcess, Option<Mount>)>,
+    /// A killed process that is blocked in the kernel, the mount that blocks it, and the cause of its end.
+    stuck: Option<(ChildProcess, Option<Mount>, String)>,
 }
 
 /// Why a node's process has ended or must end.
@@ -46,7 +46,8 @@ enum End {
     /// The node has not joined a cluster yet, and the list of nodes with which it would bootstrap one has changed.
     PeersChanged,
     Unmounted,
-    Hung,
+    /// With the cause.
+    Hung(String),
     Exited,
 }
 
@@ -83,11 +84,11 @@ impl DiskKeeper {
     /// Runs one process to its end. The error is the cause of the disk's failure.
     async fn run_once(&mut self, nodes: &NodeList, mount: &Option<Mount>) -> Result<(), String> {
         self.machine.layout.claim(&self.slot().path)?;
-        if let Some((child, blocking)) = &mut self.stuck
+        if let Some((child, blocking, cause)) = &mut self.stuck
             && child.is_running()
         {
             if blocking == mount {
-                return Err(self.hung());
+                return Err(cause.clone());
             }
             if self.machine.disks.metadata.is_some() {
                 return Err(
@@ -109,18 +110,19 @@ impl DiskKeeper {
         match end {
             End::MachineStops => child.terminate(STOP_TIMEOUT).await,
             End::PeersChanged | End::Unmounted => child.terminate(RESTART_TIMEOUT).await,
-            End::Hung | End::Exited => {}
+            End::Hung(_) | End::Exited => {}
         }
         self.slot().detach();
         let (last_error, exit) = (child.last_error(), child.finish().await);
-        if has_run && (last_error.is_some() || matches!(end, End::Hung)) {
+        if has_run && (last_error.is_some() || matches!(end, End::Hung(_))) {
             self.failures.record(Instant::now());
         }
-        self.stuck = child.is_running().then(|| (child, mount.clone()));
+        let cause = if let End::Hung(cause) = &end { cause.clone() } else { self.hung() };
+        self.stuck = child.is_running().then(|| (child, mount.clone(), cause));
         match end {
             End::MachineStops | End::PeersChanged => Ok(()),
             End::Unmounted => Err("it was unmounted while in use".to_owned()),
-            End::Hung => Err(last_error.unwrap_or_else(|| self.hung())),
+            End::Hung(cause) => Err(last_error.unwrap_or(cause)),
             End::Exited => Err(exit.unwrap_or_else(|| self.hung())),
         }
     }
@@ -147,7 +149,9 @@ impl DiskKeeper {
         let (mut orders, mut responder) = (None::<mpsc::Receiver<PendingOrder>>, None::<oneshot::Sender<Report>>);
         let (mut lists, mut is_inspected) = (machine.nodes.subscribe(), false);
         let (began, mut running) = (Instant::now(), None);
-        let (mut deadline, is_suspect) = (began + HUNG_AFTER, self.failures.is_suspect(began));
+        let is_suspect = self.failures.is_suspect(began);
+        let mut deadline = began + SILENCE_STEP;
+        let mut silence = Duration::ZERO;
         let mut unmounted = std::pin::pin!(machine.layout.changed(&slot.path, mount));
         loop {
             if let Some(waiting) = running.take_if(|_| !is_suspect || began.elapsed() >= STABLE_AFTER) {
@@ -167,9 +171,11 @@ impl DiskKeeper {
                         slot.set_member(found.cluster.is_some());
                     }
                     Some(Report::Responsive) => {
-                        deadline = Instant::now() + PROBE_INTERVAL + HUNG_AFTER;
+                        deadline = Instant::now() + SILENCE_STEP;
+                        silence = Duration::ZERO;
                         orders.get_or_insert_with(|| slot.attach(child.connections.clone()));
                     }
+                    Some(Report::Hung(cause)) => return End::Hung(cause),
                     Some(Report::Running { waiting, is_member }) => {
                         slot.set_member(is_member || slot.is_member());
                         (running, *has_run) = (Some(waiting), true);
@@ -180,7 +186,13 @@ impl DiskKeeper {
                     }
                 },
                 () = &mut unmounted => return End::Unmounted,
-                () = sleep_until(deadline) => return End::Hung,
+                () = sleep_until(deadline) => {
+                    silence += SILENCE_STEP;
+                    if silence >= HUNG_AFTER {
+                        return End::Hung(self.hung());
+                    }
+                    deadline = Instant::now() + SILENCE_STEP;
+                }
                 _ = lists.changed() => {}
                 // One order at a time, so that a node that is busy starting cannot fill its socket.
                 Some((order, respond)) = async { orders.as_mut()?.recv().await }, if responder.is_none() => {

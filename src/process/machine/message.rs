@@ -60,8 +60,10 @@ pub enum Order {
 pub enum Report {
     /// Always the first.
     Inspected(Inspection),
-    /// A write to the disk has been synced.
+    /// The watchdog finds nothing wrong. It reports every second.
     Responsive,
+    /// The watchdog has found a hung disk, which this text names.
+    Hung(String),
     /// The node runs. It has finished starting once it waits for nothing.
     Running {
         waiting: Option<String>,

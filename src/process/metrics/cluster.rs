@@ -26,14 +26,17 @@ const NODES: &[Gauge<OfNode>] = &[
     ("holdfast_node_ready", "Whether the node is alive and reports ready.", |node| {
         Some((node.alive && node.not_ready.is_none()).into())
     }),
+    ("holdfast_node_disk_hung", "Whether the node counts as down because it has reported a hung disk.", |node| {
+        Some(node.has_hung_disk().into())
+    }),
     ("holdfast_node_full", "Whether the node rejects new objects because its disk is full.", |node| {
         Some(node.full.into())
     }),
     ("holdfast_node_disk_free_bytes", "Free bytes on the file system of the node's blobs.", |node| {
-        Some(node.load.as_ref()?.disk_free_bytes)
+        Some(node.load.as_ref().filter(|load| load.disk_total_bytes > 0)?.disk_free_bytes)
     }),
     ("holdfast_node_disk_size_bytes", "Size of the file system of the node's blobs.", |node| {
-        Some(node.load.as_ref()?.disk_total_bytes)
+        Some(node.load.as_ref()?.disk_total_bytes).filter(|total| *total > 0)
     }),
     ("holdfast_node_index_disk_free_bytes", "Free bytes for the log and index of a node that has `blobs`.", |node| {
         node.load.as_ref()?.index_disk_free_bytes

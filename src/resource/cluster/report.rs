@@ -53,7 +53,8 @@ fn nodes(status: &ClusterStatus) -> String {
             cells.push(format!("{} MiB", load.memory_bytes >> 20));
             let gib = |bytes: u64| format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30));
             let index = load.index_disk_free_bytes.map(|free| format!(" (index: {})", gib(free)));
-            cells.push(gib(load.disk_free_bytes) + &index.unwrap_or_default());
+            let free = if load.disk_total_bytes > 0 { gib(load.disk_free_bytes) } else { "unknown".to_owned() };
+            cells.push(free + &index.unwrap_or_default());
             cells.push(load.in_flight.to_string());
             cells.push(node.commit.clone().unwrap_or_else(|| "unknown".to_owned()));
             cells.push(node.format.map_or("unknown".to_owned(), |format| format.to_string()));

@@ -44,11 +44,13 @@ pub struct FollowerRole {
     pub awaited: bool,
     /// Whether it has an older release, which accepts only hashed frames.
     pub needs_hash: bool,
+    /// Whether its disk has stalled. Its buffers still accept data, so no other follower is dropped in its favor.
+    pub stalls: bool,
 }
 
 impl FollowerRole {
     /// A voter of a shard that is not moving.
-    pub const VOTER: Self = Self { votes: true, awaited: false, needs_hash: false };
+    pub const VOTER: Self = Self { votes: true, awaited: false, needs_hash: false, stalls: false };
 }
 
 /// The state of one follower's copy.
@@ -201,7 +203,7 @@ impl FanoutState {
             return FanoutStep::Take(self.stall_at());
         }
         let can_do_without = 1 + self
-            .count_voters(|f| f.state == TransferState::Holds || f.is_in_progress() && !f.lags())
+            .count_voters(|f| f.state == TransferState::Holds || f.is_in_progress() && !f.lags() && !f.part.stalls)
             >= self.majority;
         let patience = FOLLOWER_WAIT_MAX.max(now.saturating_duration_since(self.began) / 2);
         let patient_until = |f: &Follower| match f.part.awaited {

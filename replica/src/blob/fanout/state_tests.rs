@@ -231,3 +231,13 @@ fn a_straggler_gets_longer_if_its_fragment_is_needed() {
     assert_eq!(course.next(t), FanoutStep::Hold(t + FRAGMENT_GRACE_MIN));
     assert_eq!(course.next(t + FRAGMENT_GRACE_MIN), FanoutStep::Done(vec![0]));
 }
+
+#[test]
+fn a_lagging_follower_is_not_dropped_in_favor_of_one_whose_disk_stalls() {
+    for stalls in [false, true] {
+        let now = Instant::now();
+        let mut state = FanoutState::new(2, [FollowerRole::VOTER, FollowerRole { stalls, ..FollowerRole::VOTER }], now);
+        state.saw(0, WINDOW + 1, Some(now), now);
+        assert_eq!(state.next(now + IDLE) == FanoutStep::Drop(0), !stalls);
+    }
+}

@@ -4,6 +4,7 @@
 //! the rest or keeps a random part of it. Every run from the same seed and with the same calls is the same.
 
 mod disk;
+mod hang;
 mod mounts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,8 @@ use holdfast_wire::seam::Clock;
 use parking_lot::{Mutex, MutexGuard};
 
 use self::disk::{Change, Dir, Disk, Inode, crashed, eio, not_found, set_len, split, write_at};
+pub use self::hang::DiskHang;
+use self::hang::HeldLanes;
 use super::{DirEntry, DiskSpace, File, FileStat, Files, Lane, OpenMode};
 
 /// Torn writes are torn at multiples of this many bytes.
@@ -38,6 +41,8 @@ pub enum IoFault {
     Sync,
     /// Reads, with `EIO`.
     Read,
+    /// Measurements of the free space, with `EIO`.
+    Space,
 }
 
 /// An in-memory file system. Clones share their state.
@@ -46,6 +51,7 @@ pub struct SimulatedFiles {
     disk: Arc<Mutex<Disk>>,
     /// For a process's handle, the number of power cuts at the time it was created.
     life: Option<u64>,
+    lanes: HeldLanes,
 }
 
 impl SimulatedFiles {
@@ -70,7 +76,7 @@ impl SimulatedFiles {
             capacity: 1 << 40,
             clock: None,
         };
-        Self { disk: Arc::new(Mutex::new(disk)), life: None }
+        Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default() }
     }
 
     /// Uses `clock` for modification times. Without a clock, the operation count is used instead.
@@ -81,7 +87,7 @@ impl SimulatedFiles {
 
     /// A handle for a process that runs until the next power cut, after which its calls fail.
     pub fn process(&self) -> Self {
-        Self { disk: self.disk.clone(), life: Some(self.disk.lock().life) }
+        Self { disk: self.disk.clone(), life: Some(self.disk.lock().life), lanes: self.lanes.clone() }
     }
 
     fn lock(&self) -> io::Result<MutexGuard<'_, Disk>> {
@@ -136,7 +142,7 @@ impl SimulatedFiles {
     pub fn fork(&self) -> Self {
         let mut disk = self.disk.lock().clone();
         disk.inodes.values_mut().for_each(|inode| inode.open = 0);
-        Self { disk: Arc::new(Mutex::new(disk)), life: None }
+        Self { disk: Arc::new(Mutex::new(disk)), life: None, lanes: HeldLanes::default() }
     }
 
     /// The total size of all files in bytes.
@@ -352,7 +358,7 @@ impl Files for SimulatedFiles {
 
     fn space(&self, _path: &Path) -> io::Result<DiskSpace> {
         let mut disk = self.lock()?;
-        disk.fault(None)?;
+        disk.fault(Some(IoFault::Space))?;
         Ok(DiskSpace { total: disk.capacity, free: disk.capacity.saturating_sub(disk.used()) })
     }
 
@@ -361,8 +367,8 @@ impl Files for SimulatedFiles {
         Ok(path.ancestors().find(|path| disk.mounts.contains(*path)).unwrap_or(Path::new("/")).to_owned())
     }
 
-    fn lane(&self, _name: &str) -> Lane {
-        Lane::inline()
+    fn lane(&self, name: &str) -> Lane {
+        self.lanes.lane(name)
     }
 }
 

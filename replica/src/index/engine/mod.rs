@@ -152,6 +152,10 @@ pub trait Engine: EngineView + 'static {
     fn reclaim(&self, _bytes: u64) {}
     /// Signals that the process is shutting down, so that calls to an unresponsive engine stop retrying soon.
     fn leave(&self) {}
+    /// Whether reads use the node's disk without going through the file seam.
+    fn opens_files(&self) -> bool {
+        false
+    }
     /// The failure that currently makes the engine unavailable, if any.
     fn current_outage(&self) -> Option<EngineOutage> {
         None

@@ -134,9 +134,9 @@ fn a_full_disk_is_told_before_entries_are_accepted() {
         let log = open(&files, options).await.unwrap();
         let group = log.group(GroupId(1));
         append(&group, vec![entry(1, 1, &[1; 3000])]).await.unwrap();
-        assert!(log.has_room(1000));
+        assert!(log.has_room(1000).unwrap());
         files.set_capacity(files.used() + (9 << 10));
-        assert!(!log.has_room(1000));
+        assert!(!log.has_room(1000).unwrap());
         // Votes, membership changes and deletes still fit, beyond the end of the current segment.
         for index in 2..6 {
             append(&group, vec![entry(1, index, &[2; 3000])]).await.unwrap();
@@ -149,7 +149,7 @@ fn a_full_disk_is_told_before_entries_are_accepted() {
         assert!(tokio::time::timeout(std::time::Duration::from_secs(5), group.flushed()).await.is_err());
         files.set_capacity(1 << 30);
         group.flushed().await.unwrap();
-        assert!(log.has_room(1000));
+        assert!(log.has_room(1000).unwrap());
         assert_eq!(group.state().last, Some(super::at(1, 11)));
         assert!(files.read_dir(Path::new(DIR)).unwrap().len() > 2);
         log.close().await;

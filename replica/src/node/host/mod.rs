@@ -95,6 +95,7 @@ impl Host {
             router,
             client,
             clock: seams.clock.clone(),
+            watchdog: inner.watchdog.clone(),
             health: health.clone(),
         }));
         let (lane, workers) = (files.lane("scrub"), Workers::new(tasks.clone(), stop.clone()));
@@ -104,6 +105,7 @@ impl Host {
         let reporter = Arc::new(Reporter {
             member: member.clone(),
             health: health.clone(),
+            watchdog: inner.watchdog.clone(),
             divergence: Arc::default(),
             latest: Default::default(),
             repair: custody.repair.clone(),

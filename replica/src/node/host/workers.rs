@@ -115,7 +115,8 @@ impl Host {
         });
         workers.spawn(HandoverVerifier::new(custody(), hosted.engine.clone(), self.lane.clone()));
         let transfers = self.slow_disk_transfers.clone();
-        workers.spawn(SlowDiskMonitor::new(member(), health(), handler.log.clone(), blobs(), transfers));
+        let watchdog = handler.reporter.watchdog.clone();
+        workers.spawn(SlowDiskMonitor::new(member(), health(), handler.log.clone(), blobs(), watchdog, transfers));
         workers.spawn(DiskFullMonitor::new(member(), health(), handler.log.clone(), blobs()));
         let initial = self.identity.founding.as_ref().map(|founding| (founding.layout.clone(), founding.replicas));
         workers.spawn(RootWorker::new(handler.coordinator.clone(), initial, hosted.layout_applied.clone()));

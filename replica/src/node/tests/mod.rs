@@ -9,6 +9,7 @@ mod catching_up;
 mod collecting;
 mod custody;
 mod decay;
+mod disk_faults;
 mod documents;
 mod erasure;
 mod formats;

@@ -81,7 +81,7 @@ impl Worker for OrphanCollector {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let member = self.custody.member.clone();
-        if self.holds.is_active() && self.custody.blobs.check_space().is_ok() || !member.knows_the_time() {
+        if self.holds.is_active() && !self.custody.blobs.is_full() || !member.knows_the_time() {
             return Next::Interval;
         }
         if self.state.saved.is_none() {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use holdfast_replica::watchdog::DiskWatchdog;
 use holdfast_wire::seam::{Accepted, Listener, adopt};
 use parking_lot::Mutex;
 use tokio::io::Interest;
@@ -27,6 +28,8 @@ pub struct SupervisorLink {
     reporter: Reporter,
     orders: tokio::sync::Mutex<mpsc::UnboundedReceiver<Order>>,
     connections: OwnedFd,
+    /// The watchdog that reports over this link, once it runs.
+    pub watchdog: Option<Arc<DiskWatchdog>>,
 }
 
 impl SupervisorLink {
@@ -47,7 +50,7 @@ impl SupervisorLink {
         };
         std::thread::Builder::new().name("supervisor-link".to_owned()).spawn(read)?;
         let reporter = Reporter(Arc::new(Mutex::new(control)));
-        Ok((Self { reporter, orders: orders.into(), connections }, assignment))
+        Ok((Self { reporter, orders: orders.into(), connections, watchdog: None }, assignment))
     }
 
     pub(super) fn reporter(&self) -> Reporter {

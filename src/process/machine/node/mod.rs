@@ -5,14 +5,13 @@
 
 mod inspect;
 mod link;
-mod probe;
+mod watch;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 
 pub use self::link::SupervisorLink;
-pub use self::probe::INTERVAL as PROBE_INTERVAL;
 pub use super::message::COMMAND;
 
 use self::inspect::{BLOBS, inspect};
@@ -35,7 +34,7 @@ pub fn main(release: Release) -> ExitCode {
 /// Returns `None` if the disk is only to be inspected.
 fn prepare() -> Result<Option<(Config, LogConfig, SupervisorLink)>, AnyError> {
     let connected = SupervisorLink::connect();
-    let (link, mut assignment) =
+    let (mut link, mut assignment) =
         connected.map_err(|error| format!("`{COMMAND}` is started only by a server that has `disks`: {error}"))?;
     let entered = std::env::set_current_dir(&assignment.disk);
     let found = inspect(&assignment);
@@ -52,7 +51,7 @@ fn prepare() -> Result<Option<(Config, LogConfig, SupervisorLink)>, AnyError> {
     if let Some((own, others)) = found.cluster.zip(spec.cluster).filter(|(own, others)| own != others) {
         return Err(format!("it belongs to cluster {own}, but this machine belongs to cluster {others}").into());
     }
-    probe::start(link.reporter(), &assignment.node, assignment.metadata.as_deref().and_then(Path::parent))?;
+    link.watchdog = Some(watch::start(link.reporter(), &assignment)?);
     let (config, log) = configure(assignment, spec)?;
     Ok(Some((config, log, link)))
 }

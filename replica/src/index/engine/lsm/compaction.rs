@@ -134,9 +134,10 @@ impl Compactor {
         self.common.changed.notify_all();
     }
 
-    /// Why the threads have stopped, if they have.
+    /// Why the threads have stopped, if they have. Heartbeats ask, so this does not wait for a thread that is
+    /// stuck behind the disk.
     pub fn failed(&self) -> Option<String> {
-        self.common.state.lock().failed.clone()
+        self.common.state.try_lock_for(Duration::from_millis(10))?.failed.clone()
     }
 
     /// Stops both threads after their current operation.

@@ -278,6 +278,10 @@ impl Engine for Lsm {
         stored::files(&self.shared.tree)
     }
 
+    fn opens_files(&self) -> bool {
+        true
+    }
+
     fn current_outage(&self) -> Option<EngineOutage> {
         self.upkeep.failed().map(|reason| EngineOutage::Lost(format!("the index engine has failed: {reason}")))
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use redis::{Client, Connection, ErrorKind, RedisError, RedisResult, Value};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::Instant;
 
 use crate::index::engine::EngineError;
@@ -81,14 +80,6 @@ struct IdleConnections {
 impl fmt::Debug for RedisPool {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RedisPool").field("place", &self.place).finish_non_exhaustive()
-    }
-}
-
-/// Runs work that blocks on Redis, without stalling other tasks on this thread.
-pub fn waiting<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::try_current() {
-        Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
-        _ => work(),
     }
 }
 

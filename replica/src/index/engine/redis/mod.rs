@@ -37,7 +37,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::batch::differs;
 use self::counted::CountingView;
 use self::layout::IndexStamp;
-use self::link::{RedisPool, waiting};
+use self::link::RedisPool;
 use self::rows::{RedisRows, RedisView};
 use self::undo::Undo;
 use super::dump::{self, DumpHeader};
@@ -196,7 +196,7 @@ impl RedisEngine {
             stopped: Mutex::default(),
             stop: Condvar::new(),
         };
-        waiting(|| shared.find_or_fill(head))?;
+        file::blocking(|| shared.find_or_fill(head))?;
         let shared = Arc::new(shared);
         let watching = shared.clone();
         let watch = std::thread::Builder::new().name("index-redis".into()).spawn(move || watching.watch())?;
@@ -240,7 +240,7 @@ impl RedisShared {
             both.cmd("ZRANGEBYLEX").arg(&self.set).arg(layout::STAMP.0).arg(layout::STAMP.1).arg("LIMIT").arg(0).arg(2);
             both.query(connection)
         };
-        let (members, stamps) = waiting(|| self.link.ask(insist, &mut ask))?;
+        let (members, stamps) = file::blocking(|| self.link.ask(insist, &mut ask))?;
         let (owner, writer) = (self.owner, self.life);
         let stamp = stamps.first().and_then(|member| IndexStamp::decode(member)).filter(|_| stamps.len() == 1);
         if !stamp.is_some_and(|stamp| stamp.owner == owner && stamp.writer == writer && stamp.number >= known) {
@@ -360,7 +360,7 @@ impl EngineView for RedisEngine {
 impl Engine for RedisEngine {
     fn write(&self, mutations: Vec<Mutation>, durability: Durability) -> Result<(), EngineError> {
         let shared = &self.shared;
-        waiting(|| {
+        file::blocking(|| {
             if !mutations.is_empty() {
                 let mut writer = shared.writer.lock();
                 if let Some(lost) = shared.lost() {

@@ -5,8 +5,9 @@ use std::time::Duration;
 use redis::{Client, Connection, RedisResult, cmd};
 use tokio::time::Instant;
 
-use super::link::{RedisPool, RedisTimeouts, waiting};
+use super::link::{RedisPool, RedisTimeouts};
 use super::{RedisUrlError, place_of};
+use crate::file::blocking;
 use crate::index::engine::EngineError;
 
 /// The properties of a Redis server.
@@ -30,7 +31,7 @@ pub fn look(url: &str) -> Result<RedisInfo, EngineError> {
     let client = Client::open(url).map_err(|_| EngineError(Box::new(RedisUrlError)))?;
     let patience = RedisTimeouts { give_up: Duration::from_secs(3), ..RedisTimeouts::default() };
     let link = RedisPool::new(client, place_of(url), patience);
-    waiting(|| {
+    blocking(|| {
         let mut slot = None;
         let info = link.insist(&mut slot, &mut |connection: &mut Connection| -> RedisResult<String> {
             cmd("INFO").query(connection)

@@ -80,7 +80,7 @@ impl EngineView for RedisView {
         let (low, high) = layout::only(space, key);
         let current = self.shared.read(self.insist, &low, &high, 1)?.pop().map(|(_, value)| value);
         let place = (space, Bytes::copy_from_slice(key));
-        let kept = super::waiting(|| {
+        let kept = crate::file::blocking(|| {
             self.settled(|undo| match undo.look(self.number, &place) {
                 UndoLookup::Current => Ok(None),
                 UndoLookup::Kept(value) => Ok(Some(value)),
@@ -140,7 +140,7 @@ impl RedisRows {
             (None, KeySpace::Bodies) => Bound::Unbounded,
         };
         let number = self.view.number;
-        let kept = super::waiting(|| self.view.settled(|undo| undo.look_between(number, &from, to.as_ref())))?;
+        let kept = crate::file::blocking(|| self.view.settled(|undo| undo.look_between(number, &from, to.as_ref())))?;
         if !kept.is_empty() {
             rows = overlaid(rows, kept);
         }
