@@ -34,6 +34,8 @@ pub struct Device {
     /// While this is set, one sync hangs and later ones overtake it, as they can with concurrent lanes.
     pub hangs: bool,
     hanging: Option<LaneJob>,
+    /// When the whole disk last began to hang, in milliseconds.
+    pub hung_ms: u64,
     deleted: Arc<Mutex<Vec<BlobId>>>,
     named: Arc<Mutex<Vec<NamedFile>>>,
 }
@@ -42,11 +44,12 @@ impl Device {
     /// A device that takes `blob_ms` milliseconds for a blob.
     pub fn new(blob_ms: u64, size: Option<u64>) -> Self {
         let (queue, deleted, named) = (mpsc::channel().1, Arc::default(), Arc::default());
-        Self { blob_ms, size, queue, syncing: None, hangs: false, hanging: None, deleted, named }
+        Self { blob_ms, size, queue, syncing: None, hangs: false, hanging: None, hung_ms: 0, deleted, named }
     }
 
     /// Returns the file system for a new process. Pending syncs of the previous process are discarded.
     pub fn attach(&mut self, disk: SimulatedFiles) -> Arc<dyn Files> {
+        disk.discard_hang();
         let (syncs, queue) = mpsc::channel();
         (self.queue, self.syncing, self.hangs, self.hanging) = (queue, None, false, None);
         Arc::new(Attached { disk, size: self.size, syncs, deleted: self.deleted.clone(), named: self.named.clone() })
@@ -156,6 +159,6 @@ impl Files for Attached {
     }
 
     fn lane(&self, name: &str) -> Lane {
-        if name.starts_with("blob-sync") { Lane::queued(self.syncs.clone()) } else { Lane::inline() }
+        if name.starts_with("blob-sync") { Lane::queued(self.syncs.clone()) } else { self.disk.lane(name) }
     }
 }

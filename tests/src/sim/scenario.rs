@@ -3,6 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
+/// The limit of the disk watchdog in the runs whose disks hang, in milliseconds.
+pub const DISK_HUNG_MS: u64 = 1200;
+
 /// Which faults a run has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scenario {
@@ -20,6 +23,8 @@ pub enum Scenario {
     Weather,
     /// Disks fill up, one or all, or fail to sync.
     Disk,
+    /// The reads or writes of a disk hang.
+    Hang,
     /// Copies of blobs rot.
     Rot,
     /// Leaderships are handed over all the time.
@@ -104,6 +109,7 @@ impl Scenario {
         Self::Pause,
         Self::Weather,
         Self::Disk,
+        Self::Hang,
         Self::Rot,
         Self::Transfer,
         Self::Election,
@@ -141,7 +147,7 @@ impl Scenario {
 
     /// The faults that are drawn one after the other.
     pub fn strikes(self) -> Vec<Self> {
-        match self {
+        let mut strikes = match self {
             Self::Mixed => SIMPLE.to_vec(),
             // Bit rot is excluded, because it does not involve garbage collection.
             Self::Collect => vec![Self::Kill, Self::Power, Self::Partition, Self::Weather, Self::Transfer],
@@ -183,7 +189,11 @@ impl Scenario {
             Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
             Self::Decay => vec![Self::Calm, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             one => vec![one],
+        };
+        if matches!(self, Self::Members | Self::Split | Self::Spread | Self::Operator | Self::Turnover | Self::Recode) {
+            strikes.push(Self::Hang);
         }
+        strikes
     }
 
     /// Returns the requested node count, adjusted to what the scenario needs.

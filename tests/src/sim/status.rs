@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::cluster::{Cluster, Machine};
 use super::coding::file::SimBlobFile;
+use super::scenario::DISK_HUNG_MS;
 
 /// The interval between two checks, in milliseconds.
 const INTERVAL_MS: u64 = 1000;
@@ -96,6 +97,13 @@ fn false_claims(
         rebuilds(nodes.filter_map(|node| machine_of(node.id)).flat_map(|it| intact_files(it, group, blob)).collect())
     };
     let mut claims = Vec::new();
+    if machine.disk.hangs() {
+        // The time of the first probe and of a heartbeat comes on top of the limit.
+        claims.push((
+            format!("is said to serve, but its disk has hung since {} ms", machine.device.hung_ms),
+            3 * DISK_HUNG_MS / 2,
+        ));
+    }
     if member.lost_blobs > 0 && blobs().all(|blob| rebuilt_by(blob, false)) {
         claims.push(("is said to lack a lost blob, but the disks rebuild every blob".to_owned(), 0));
     }

@@ -32,7 +32,7 @@ use super::gateway::{FaultyTier, GatewayPlan, remote_shared};
 use super::host::Host;
 use super::net::SimNet;
 use super::operator::RecodeAct;
-use super::scenario::Scenario;
+use super::scenario::{DISK_HUNG_MS, Scenario};
 use super::setup::{MACHINES_MAX, Setup};
 use super::source::{SOURCE, SourceStore};
 use crate::client::sign::Keys;
@@ -147,6 +147,7 @@ impl Cluster {
     pub fn new(seed: u64, setup: Setup, scenario: Scenario, erasure: bool) -> Self {
         let erasure = erasure && setup.nodes.min(setup.replicas.into()) >= VOTERS_MIN;
         let replaces = scenario == Scenario::Recode && RecodeAct::of(seed) == RecodeAct::Replace;
+        let hangs = scenario.strikes().contains(&Scenario::Hang);
         let defaults = NodeConfig::default();
         let now = Arc::new(AtomicU64::new(0));
         let config = NodeConfig {
@@ -169,6 +170,7 @@ impl Cluster {
             changes_max: FeedLimit::of(seed).changes_max().filter(|_| scenario == Scenario::Feed),
             erasure_delay: if erasure { ERASURE_DELAY } else { defaults.erasure_delay },
             replace_after: if replaces { REPLACE_AFTER } else { defaults.replace_after },
+            disk_hung_after: if hangs { Duration::from_millis(DISK_HUNG_MS) } else { defaults.disk_hung_after },
             ..defaults
         };
         let mut cluster = Self {
@@ -298,7 +300,7 @@ impl Cluster {
             let machine = &mut self.machines[at];
             if machine.host.runs() && machine.died.lock().is_some() {
                 self.kill(at);
-            } else if machine.host.runs() && !machine.host.is_paused() {
+            } else if machine.host.runs() && !machine.host.is_paused() && !machine.disk.writes_hang() {
                 machine.device.step();
             }
         }

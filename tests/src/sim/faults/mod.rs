@@ -3,6 +3,7 @@
 //! coding, a blob rots on one machine only, and no scenario has both rot and lost disks.
 
 mod disks;
+mod hang;
 mod split;
 mod strike;
 
@@ -124,6 +125,7 @@ impl Adversary {
                 machine.disk.set_capacity(1 << 40);
                 machine.host.resume();
                 machine.device.hangs = false;
+                hang::thaw(machine);
             }
             return Some("links, clocks and disks heal".to_owned());
         }
@@ -195,6 +197,7 @@ impl Adversary {
             machine.disk.heal();
             machine.disk.set_capacity(1 << 40);
             machine.host.resume();
+            hang::thaw(machine);
             // Without a fault to heal, a sync that hangs is the operator's.
             machine.device.hangs &= self.heal_ms.is_none();
             if !machine.host.runs() && machine.run_state == RunState::Enabled {

@@ -67,6 +67,7 @@ impl Adversary {
                 Some(format!("leader {} loses power for {outage} ms", name(one)))
             }
             Scenario::Partition => Some(self.partition(cluster, one, now)),
+            Scenario::Hang => Some(self.hang_disk(cluster, one, now)),
             Scenario::Pause => {
                 let ms = 100 + self.rng.below(3000);
                 cluster.machines[one].host.pause(ms);
