@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 use super::Custody;
 use super::wanted::RepairOutcome;
 use crate::group::RaftGroup;
-use crate::index::{BlobReference, Index, ReferenceKind};
+use crate::index::{BlobReference, Index};
 
 /// A shard is scanned again after this many times the duration of its last scan, and at least the minimum.
 const PAUSE_FACTOR: u32 = 20;
@@ -102,16 +102,9 @@ fn describe(index: &Index, blobs: &BTreeSet<BlobId>) -> Vec<String> {
         Ok(names) => names,
         Err(error) => return vec![format!("unknown objects ({error})")],
     };
-    let describe = |BlobReference { bucket, key, named }| {
-        let detail = match named {
-            ReferenceKind::Version(summary) if summary.versioned => format!(" (version {})", summary.version()),
-            ReferenceKind::Version(_) => String::new(),
-            ReferenceKind::Deleted(_) => " (deleted, kept for `undelete`)".to_owned(),
-            ReferenceKind::Upload(_) => " (open multipart upload)".to_owned(),
-        };
-        let bucket = index.bucket(bucket).map_or_else(|| bucket.to_string(), |bucket| bucket.name.to_string());
-        // Keys may contain control characters, and this text ends up on terminals.
-        format!("s3://{bucket}/{}{detail}", key.as_str().escape_debug())
+    let describe = |reference: BlobReference| {
+        let id = reference.bucket;
+        reference.describe(&index.bucket(id).map_or_else(|| id.to_string(), |bucket| bucket.name.to_string()))
     };
     names.into_iter().take(LIMIT).map(describe).collect()
 }

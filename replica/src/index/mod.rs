@@ -61,7 +61,7 @@ use holdfast_wire::remote::Remotes;
 use holdfast_wire::request::{ListObjects, ListPage, ListUploads, ListVersions, VersionPage};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::BucketUsage;
-pub use names::{BlobReference, ReferenceKind};
+pub use names::{BlobReference, ReferenceKind, SnapshotEntries, SnapshotEntry};
 pub use page::UploadPage;
 use parking_lot::{Mutex, RwLock};
 pub use pending::{ComparisonCursor, JournalRow, Settlement};
