@@ -1,7 +1,7 @@
 //! The `holdfast` program.
 //!
 //! Exit codes: 0 on success, 1 if a command or a running process fails, and 2 if the arguments or the configuration are
-//! invalid. The reason is one line on stderr.
+//! invalid. The reason is one line on stderr. Higher codes belong to single commands.
 
 mod admin;
 mod audit;

@@ -112,7 +112,7 @@ impl AdminClient {
         ClientError::UnexpectedResponse { url: self.config.admin.clone() }
     }
 
-    pub(super) fn unreachable(&self, reason: impl ToString) -> ClientError {
+    pub fn unreachable(&self, reason: impl ToString) -> ClientError {
         ClientError::Unreachable { url: self.config.admin.clone(), reason: reason.to_string() }
     }
 

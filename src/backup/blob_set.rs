@@ -9,13 +9,17 @@
 
 use std::ops::RangeInclusive;
 
-use bytes::{Buf, BufMut, BytesMut};
+use bytes::{Buf, BufMut};
 use futures::{StreamExt, TryStreamExt};
+use holdfast_replica::index::transplant;
 use holdfast_wire::id::BlobId;
+use holdfast_wire::seam::Seams;
+use indicatif::ProgressBar;
 
 use super::BackupError;
+use super::chunk::RowsFile;
 use super::store::BackupStore;
-use super::trailer::{CheckedFile, TrailerHasher};
+use super::trailer::{self, CheckedFile};
 use crate::command::print::Stream::Stderr;
 
 /// The most blobs in a window. Up to twice as many are in memory, at 32 bytes each.
@@ -75,9 +79,8 @@ pub struct BlobSet<'a> {
 }
 
 impl<'a> BlobSet<'a> {
-    /// `name` tells this command's scratch files from those of others.
-    pub fn new(store: &'a dyn BackupStore, name: &str) -> Self {
-        let scratch = format!("{SCRATCH}{name}-{}/", std::process::id());
+    pub fn new(store: &'a dyn BackupStore, seams: &Seams) -> Self {
+        let scratch = format!("{SCRATCH}{}-{:016x}/", seams.clock.unix_millis(), seams.random.next_u64());
         Self { store, scratch, buffer: Vec::new(), runs: [0; 256], next: Some(0) }
     }
 
@@ -86,6 +89,19 @@ impl<'a> BlobSet<'a> {
             self.buffer.push(blob);
             if self.buffer.len() == 2 * WINDOW && sort(&mut self.buffer) > WINDOW {
                 self.spill().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the blobs that the stored rows of a group reference.
+    pub async fn extend_from_rows(&mut self, backup: &str, group: u32, bar: &ProgressBar) -> Result<(), BackupError> {
+        let mut rows = RowsFile::open(self.store, backup, group).await?;
+        while let Some(chunk) = rows.next().await? {
+            bar.inc(chunk.len() as u64);
+            match transplant::blobs(&chunk) {
+                Ok(blobs) => self.extend(ListedBlob::all(group, blobs)).await?,
+                Err(source) => return Err(rows.undecodable(source).await),
             }
         }
         Ok(())
@@ -120,18 +136,19 @@ impl<'a> BlobSet<'a> {
         Ok(Some(Window { directory: format!("blobs/{directory:02x}/"), ids: first..=last, blobs }))
     }
 
-    /// Deletes the scratch files. Any that stay are deleted by the next removal of backups.
+    /// Deletes the scratch files. Any that stay are deleted by a later removal of backups.
     pub async fn discard(self) {
         if self.runs != [0; 256]
-            && let Err(error) = remove_all(self.store, &self.scratch).await
+            && let Err(error) = remove_all(self.store, &self.scratch, |_| true).await
         {
             Stderr.line(format!("warning: failed to delete scratch files; `backup prune` deletes them: {error}"));
         }
     }
 
-    /// Deletes the scratch files of commands that were interrupted. No backup may be in progress.
-    pub async fn discard_abandoned(store: &dyn BackupStore) -> Result<(), BackupError> {
-        remove_all(store, SCRATCH).await
+    /// Deletes the scratch files of commands that started before this time, and those of earlier releases.
+    pub async fn discard_abandoned(store: &dyn BackupStore, before_ms: u64) -> Result<(), BackupError> {
+        let started_ms = |path: &str| path.strip_prefix(SCRATCH)?.split('-').next()?.parse::<u64>().ok();
+        remove_all(store, SCRATCH, |path| started_ms(path).is_none_or(|started| started < before_ms)).await
     }
 
     /// Empties the sorted buffer into scratch files.
@@ -160,33 +177,30 @@ fn sort(blobs: &mut Vec<ListedBlob>) -> usize {
 }
 
 async fn write(store: &dyn BackupStore, path: String, blobs: &[ListedBlob]) -> Result<(), BackupError> {
-    let (mut bytes, mut trailer) = (BytesMut::with_capacity(blobs.len() * ENTRY), TrailerHasher::default());
+    let mut bytes = Vec::with_capacity(blobs.len() * ENTRY);
     for blob in blobs {
         bytes.put_u128_le(blob.id.0);
         bytes.put_u64_le(blob.len);
         bytes.put_u32_le(blob.group);
     }
-    trailer.update(&bytes);
-    let mut writer = store.create(&path).await?;
-    writer.write(bytes.freeze()).await?;
-    writer.write(trailer.trailer()).await?;
-    Ok(writer.finish().await?)
+    trailer::write(store, &path, bytes).await
 }
 
 async fn read(store: &dyn BackupStore, path: String) -> Result<Vec<ListedBlob>, BackupError> {
-    let (mut file, mut content) = (CheckedFile::open(store, path).await?, Vec::new());
-    while let Some(bytes) = file.next().await? {
-        content.extend_from_slice(&bytes);
-    }
+    let content = CheckedFile::open(store, path).await?.content().await?;
     let entry =
         |mut it: &[u8]| ListedBlob { id: BlobId(it.get_u128_le()), len: it.get_u64_le(), group: it.get_u32_le() };
     Ok(content.as_chunks::<ENTRY>().0.iter().map(|bytes| entry(bytes)).collect())
 }
 
-async fn remove_all(store: &dyn BackupStore, directory: &str) -> Result<(), BackupError> {
+async fn remove_all(
+    store: &dyn BackupStore,
+    directory: &str,
+    chosen: impl Fn(&str) -> bool,
+) -> Result<(), BackupError> {
     let mut pages = store.pages(directory);
     while let Some(page) = pages.try_next().await? {
-        let removing = page.iter().map(|(path, _)| store.remove(path));
+        let removing = page.iter().filter(|(path, _)| chosen(path)).map(|(path, _)| store.remove(path));
         futures::stream::iter(removing).buffer_unordered(PARALLEL).try_collect::<()>().await?;
     }
     Ok(())
@@ -211,7 +225,7 @@ mod tests {
     async fn small_windows_cover_every_id_once_and_have_every_blob() {
         for count in [0, 3, 9, 100] {
             let store = DirectoryStore::new("/backups", Arc::new(SimulatedFiles::new(1)));
-            let (mut set, mut all) = (BlobSet::new(&store, "test"), blobs(count));
+            let (mut set, mut all) = (BlobSet::new(&store, &Seams::real()), blobs(count));
             set.extend([all.clone(), all.clone()].concat()).await.unwrap();
             let (mut found, mut next) = (Vec::new(), Some(0));
             while let Some(window) = set.next_window().await.unwrap() {
@@ -227,9 +241,9 @@ mod tests {
     #[tokio::test]
     async fn a_scratch_file_that_vanishes_is_an_error() {
         let store = DirectoryStore::new("/backups", Arc::new(SimulatedFiles::new(1)));
-        let mut set = BlobSet::new(&store, "test");
+        let mut set = BlobSet::new(&store, &Seams::real());
         set.extend(blobs(20)).await.unwrap();
-        BlobSet::discard_abandoned(&store).await.unwrap();
+        BlobSet::discard_abandoned(&store, u64::MAX).await.unwrap();
         assert!(matches!(set.next_window().await, Err(BackupError::Damaged { .. })));
     }
 }

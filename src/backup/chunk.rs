@@ -52,13 +52,26 @@ impl RowsFile {
         Ok(Self { group, file, chunks: ChunkDecoder::default() })
     }
 
+    /// The error for rows that cannot be decoded. It reads the rest of the file to tell damage from an unknown format.
+    pub async fn undecodable(&mut self, source: IndexError) -> BackupError {
+        loop {
+            match self.file.next().await {
+                Ok(Some(_)) => {}
+                Ok(None) => return BackupError::Rows { group: self.group, source },
+                Err(error) => return error,
+            }
+        }
+    }
+
     /// Returns the next chunk; `None` once the whole file has been read and verified.
     pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
         let group = self.group;
         let wrong = |source| BackupError::Rows { group, source };
         loop {
-            if let Some(chunk) = self.chunks.next().map_err(wrong)? {
-                return Ok(Some(chunk));
+            match self.chunks.next() {
+                Ok(None) => {}
+                Ok(chunk) => return Ok(chunk),
+                Err(source) => return Err(self.undecodable(source).await),
             }
             match self.file.next().await? {
                 Some(bytes) => self.chunks.push(&bytes),

@@ -1,6 +1,7 @@
 //! `holdfast backup`: its arguments and output.
 
 use std::path::PathBuf;
+use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand, value_parser};
@@ -9,6 +10,8 @@ use holdfast_wire::seam::Seams;
 use time::OffsetDateTime;
 use time::macros::format_description;
 
+use super::missing::MissingObject;
+use super::verify::VerifiedBackup;
 use super::{BackupSelection, BackupStore, Manifest, Restored};
 use crate::command::flags::Flags;
 use crate::command::output::OutputArgs;
@@ -19,11 +22,15 @@ use crate::config::key::CommandRole;
 use crate::config::{Config, RestoreSettings, node_config};
 use crate::host;
 
+/// The exit code for a backup that has everything except the objects that the cluster could not supply.
+const INCOMPLETE: u8 = 3;
+
 /// Back up the whole cluster, or restore a backup as a new cluster
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast backup create s3://backups/holdfast",
     "holdfast backup list s3://backups/holdfast",
+    "holdfast backup verify s3://backups/holdfast --sample 5",
 ]))]
 pub struct BackupCommand {
     #[command(subcommand)]
@@ -40,7 +47,25 @@ enum BackupAction {
         #[command(flatten)]
         location: BackupLocation,
         #[command(flatten)]
+        incomplete: IncompleteArgs,
+        #[command(flatten)]
         flags: Flags,
+    },
+    /// Check a backup without a cluster: its metadata, and the names and sizes of its data files
+    Verify {
+        #[command(flatten)]
+        location: BackupLocation,
+        /// Backup to check [default: the newest]
+        #[arg(long, value_name = "NAME")]
+        backup: Option<String>,
+        /// Also read all data files and verify their checksums
+        #[arg(long, conflicts_with = "sample")]
+        read_data: bool,
+        /// Also read this percentage of the data files, chosen at random
+        #[arg(long, value_name = "PERCENT", value_parser = percentage)]
+        sample: Option<f64>,
+        #[command(flatten)]
+        incomplete: IncompleteArgs,
     },
     /// List backups
     List {
@@ -77,6 +102,29 @@ enum BackupAction {
     },
 }
 
+fn percentage(text: &str) -> Result<f64, &'static str> {
+    let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
+    number.filter(|number| (0.0..=100.0).contains(number)).ok_or("expected a percentage from 0 to 100")
+}
+
+#[derive(Debug, Args)]
+struct IncompleteArgs {
+    /// Exit with 0 instead of 3 if the backup lacks objects that the cluster could not supply
+    #[arg(long)]
+    allow_incomplete: bool,
+}
+
+impl IncompleteArgs {
+    fn outcome(&self, backup: &str, missing: &[MissingObject]) -> CommandResult {
+        if missing.is_empty() || self.allow_incomplete {
+            return Ok(ExitCode::SUCCESS);
+        }
+        let error =
+            format!("the backup {backup} is incomplete: it has everything except {}", objects(missing.len() as u64));
+        Err(CommandError { code: INCOMPLETE, error: error.into() })
+    }
+}
+
 /// Where backups are stored.
 #[derive(Debug, Args)]
 struct BackupLocation {
@@ -99,7 +147,13 @@ impl Run for BackupCommand {
         let output = self.output;
         on_two_threads(async {
             match self.action {
-                BackupAction::Create { location, flags } => create(location, flags, output).await,
+                BackupAction::Create { location, incomplete, flags } => {
+                    create(location, incomplete, flags, output).await
+                }
+                BackupAction::Verify { location, backup, read_data, sample, incomplete } => {
+                    let percent = if read_data { 100.0 } else { sample.unwrap_or(0.0) };
+                    verify(location, backup, percent, incomplete, output).await
+                }
                 BackupAction::List { location } => {
                     let found = super::list(&*location.open()?).await.map_err(failed)?;
                     output.print(&found, |found| found.iter().map(|manifest| line(manifest) + "\n").collect())
@@ -116,21 +170,64 @@ impl Run for BackupCommand {
     }
 }
 
-async fn create(location: BackupLocation, flags: Flags, output: OutputArgs) -> CommandResult {
+async fn create(
+    location: BackupLocation,
+    incomplete: IncompleteArgs,
+    flags: Flags,
+    output: OutputArgs,
+) -> CommandResult {
     let client = api::client(flags)?;
-    let manifest = super::create(&client, &*location.open()?, &Seams::real()).await.map_err(failed)?;
-    output.print(&manifest, |manifest| {
-        let (copied, bytes) = (manifest.copied_blobs, manifest.copied_bytes);
-        format!("{} ({copied} blobs of {bytes} bytes copied)\n", line(manifest))
-    })
+    let created = super::create(&client, &*location.open()?, &Seams::real()).await.map_err(failed)?;
+    output.print(&created, |created| {
+        let Manifest { copied_blobs, copied_bytes, .. } = created.manifest;
+        let missing = missing_lines(&created.missing);
+        format!("{} ({copied_blobs} blobs of {copied_bytes} bytes copied)\n{missing}", line(&created.manifest))
+    })?;
+    incomplete.outcome(&created.manifest.name, &created.missing)
+}
+
+async fn verify(
+    location: BackupLocation,
+    name: Option<String>,
+    percent: f64,
+    incomplete: IncompleteArgs,
+    output: OutputArgs,
+) -> CommandResult {
+    let store = location.open()?;
+    let verified = super::verify::verify(&*store, name.as_deref(), percent, &Seams::real()).await.map_err(failed)?;
+    output.print(&verified, |VerifiedBackup { name, blobs, read_blobs, read_bytes, missing, .. }| {
+        let findings = if missing.is_empty() { "no problem found\n".to_owned() } else { missing_lines(missing) };
+        format!(
+            "{name}: read the metadata, checked the sizes of {blobs} blobs, and read {read_blobs} blobs of \
+             {read_bytes} bytes\n{findings}"
+        )
+    })?;
+
+    if verified.damaged_blobs > 0 {
+        return Err(failed(format!(
+            "the backup {} has {} missing or damaged blobs; `holdfast backup create` replaces those that the cluster \
+             still has",
+            verified.name, verified.damaged_blobs
+        )));
+    }
+    incomplete.outcome(&verified.name, &verified.missing)
 }
 
 async fn remove(location: BackupLocation, choice: BackupSelection, output: OutputArgs) -> CommandResult {
-    let now_ms = Seams::real().clock.unix_millis();
-    let removed = super::remove(&*location.open()?, &choice, now_ms).await.map_err(failed)?;
+    let removed = super::remove(&*location.open()?, &choice, &Seams::real()).await.map_err(failed)?;
     output.print(&removed, |removed| {
         let names = if removed.backups.is_empty() { "no backup".to_owned() } else { removed.backups.join(", ") };
-        format!("removed: {names}; {} blobs of {} bytes\n", removed.blobs, removed.bytes)
+        let mut text = format!("removed: {names}; {} blobs of {} bytes\n", removed.blobs, removed.bytes);
+        for name in &removed.last_holders {
+            text += &format!("kept {name}: it is the last backup with an object that newer ones lack\n");
+        }
+        for name in &removed.unfinished {
+            text += &format!("kept {name}: it is still running or was interrupted\n");
+        }
+        if removed.deferred {
+            text += "other commands kept changing the location, so the next prune deletes the rest\n";
+        }
+        text
     })
 }
 
@@ -140,12 +237,20 @@ async fn restore(location: BackupLocation, name: Option<String>, flags: Flags, o
     let config = Config::new(CommandRole::Replica, &settings, &host::read).map_err(usage_error)?;
     let (node, seams, given) = (node_config(&config), Seams::real(), config.restore);
     let (url, endpoint) = (location.url.clone(), location.endpoint.or(given.endpoint.clone()));
-    BackupLocation { url: location.url, endpoint: endpoint.clone() }.open()?;
+    let store = BackupLocation { url: location.url, endpoint: endpoint.clone() }.open()?;
     let settings = RestoreSettings { backup: name.or(given.backup.clone()), endpoint, ..given };
     let own = (node.name.clone(), node.data.clone(), node.address.clone());
     let restore = super::restore_config(url, &settings, Arc::new(RealFiles), &seams);
-    let restored = super::restore(restore, node, &seams, Arc::new(RealFiles)).await;
+    let restored = super::restore(&*store, restore, node, &seams, Arc::new(RealFiles)).await;
     output.print(&restored.map_err(failed)?, |restored| summary(restored, &own))
+}
+
+fn objects(count: u64) -> String {
+    if count == 1 { "1 object".to_owned() } else { format!("{count} objects") }
+}
+
+fn missing_lines(missing: &[MissingObject]) -> String {
+    missing.iter().map(|object| format!("{object}\n")).collect()
 }
 
 fn line(manifest: &Manifest) -> String {
@@ -154,8 +259,12 @@ fn line(manifest: &Manifest) -> String {
     let created = created.and_then(|created| created.format(form).ok()).unwrap_or_default();
     let rows: u64 = manifest.groups.iter().map(|group| group.rows_bytes).sum();
     let (blobs, bytes) = manifest.blobs();
+    let incomplete = match manifest.missing_objects {
+        0 => String::new(),
+        count => format!("  INCOMPLETE: lacks {}", objects(count)),
+    };
     format!(
-        "{}  {created}  cluster {}  {} groups, {rows} bytes of rows, {blobs} blobs of {bytes} bytes",
+        "{}  {created}  cluster {}  {} groups, {rows} bytes of rows, {blobs} blobs of {bytes} bytes{incomplete}",
         manifest.name,
         manifest.cluster,
         manifest.groups.len()
@@ -166,7 +275,9 @@ fn summary(restored: &Restored, (name, data, address): &(String, PathBuf, String
     let skipped = match restored.skipped_blobs {
         0 => String::new(),
         count => {
-            format!("Warning: {count} damaged blobs were skipped; `holdfast cluster status` names their objects.\n")
+            format!(
+                "Warning: {count} missing or damaged blobs were skipped; `holdfast cluster status` names their objects.\n"
+            ) + &missing_lines(&restored.missing)
         }
     };
     format!(

@@ -3,13 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::BoxStream;
-use holdfast_replica::file::{File, Files, Lane, OpenMode};
+use futures::{StreamExt, TryStreamExt};
+use holdfast_replica::file::{DirEntry, File, Files, Lane, OpenMode};
+use holdfast_wire::seam::{Random, Seams};
 
 use super::store::{BackupStore, BackupStoreError, BackupWriter};
 
@@ -24,14 +24,40 @@ pub struct DirectoryStore {
     root: PathBuf,
     files: Arc<dyn Files>,
     lane: Lane,
-    serial: AtomicU64,
+    /// Names the temporary files. A process ID would not do, because it is the same in every container.
+    random: Arc<dyn Random>,
 }
 
 impl DirectoryStore {
     /// Uses the directory `path`, which is created on the first write.
     pub fn new(path: &str, files: Arc<dyn Files>) -> Self {
         let lane = files.lane("backup");
-        Self { url: path.to_owned(), root: PathBuf::from(path), files, lane, serial: AtomicU64::new(0) }
+        Self { url: path.to_owned(), root: PathBuf::from(path), files, lane, random: Seams::real().random }
+    }
+
+    /// The files of a directory and of each directory below it, with their names in the store.
+    fn walk(&self, directory: &str) -> BoxStream<'_, Result<Vec<DirEntry>, BackupStoreError>> {
+        let page = move |mut directories: Vec<String>| async move {
+            let Some(directory) = directories.pop() else { return Ok(None) };
+            let (files, path) = (self.files.clone(), self.root.join(&directory));
+            let failed = failed(&path);
+            let entries = match self.lane.run(move || files.read_dir(&path)).await {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+                entries => entries.map_err(failed)?,
+            };
+
+            let mut page = Vec::new();
+            for entry in entries {
+                let name = format!("{directory}{}", entry.name);
+                if entry.is_dir {
+                    directories.push(name + "/");
+                } else {
+                    page.push(DirEntry { name, ..entry });
+                }
+            }
+            Ok(Some((page, directories)))
+        };
+        futures::stream::try_unfold(vec![directory.to_owned()], page).boxed()
     }
 }
 
@@ -48,32 +74,38 @@ impl BackupStore for DirectoryStore {
 
     /// Each directory is a page.
     fn pages(&self, directory: &str) -> BoxStream<'_, Result<Vec<(String, u64)>, BackupStoreError>> {
-        let page = move |mut directories: Vec<String>| async move {
-            let Some(directory) = directories.pop() else { return Ok(None) };
-            let (files, path) = (self.files.clone(), self.root.join(&directory));
-            let failed = failed(&path);
-            let entries = match self.lane.run(move || files.read_dir(&path)).await {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-                entries => entries.map_err(failed)?,
-            };
-            let mut page = Vec::new();
-            for entry in entries {
-                let name = format!("{directory}{}", entry.name);
-                match entry.is_dir {
-                    true => directories.push(name + "/"),
-                    false if name.ends_with(PART) => {}
-                    false => page.push((name, entry.len)),
+        let finished = |file: DirEntry| (!file.name.ends_with(PART)).then_some((file.name, file.len));
+        self.walk(directory).map_ok(move |page| page.into_iter().filter_map(finished).collect()).boxed()
+    }
+
+    async fn modified_ms(&self, name: &str) -> Result<Option<u64>, BackupStoreError> {
+        let path = self.root.join(name);
+        let failed = failed(&path);
+        let files = self.files.clone();
+        match self.lane.run(move || files.stat(&path)).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            stat => Ok(Some(stat.map_err(failed)?.modified_ms)),
+        }
+    }
+
+    async fn remove_abandoned_writes(&self, before_ms: u64) -> Result<(), BackupStoreError> {
+        // The root may also have directories that are not ours, such as `lost+found`.
+        for directory in ["backups/", "blobs/", "damaged/", "deleting/", "scratch/", "spare/"] {
+            let mut pages = self.walk(directory);
+            while let Some(page) = pages.try_next().await? {
+                for file in page {
+                    if file.name.ends_with(PART) && file.modified_ms < before_ms {
+                        self.remove(&file.name).await?;
+                    }
                 }
             }
-            Ok(Some((page, directories)))
-        };
-        futures::stream::try_unfold(vec![directory.to_owned()], page).boxed()
+        }
+        Ok(())
     }
 
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError> {
         let path = self.root.join(name);
-        let serial = self.serial.fetch_add(1, Ordering::Relaxed);
-        let part = path.with_extension(format!("{}-{serial}.{PART}", std::process::id()));
+        let part = path.with_extension(format!("{:016x}.{PART}", self.random.next_u64()));
         let (files, beside) = (self.files.clone(), part.clone());
         let opened = self.lane.run(move || {
             files.create_dir_all(beside.parent().unwrap_or(Path::new(".")))?;
@@ -167,7 +199,6 @@ impl Drop for PartFile {
 
 #[cfg(test)]
 mod tests {
-    use futures::TryStreamExt;
     use holdfast_replica::file::RealFiles;
 
     use super::*;
@@ -192,5 +223,18 @@ mod tests {
         let left = RealFiles.read_dir(&dir.path().join("blobs/ab")).unwrap();
         assert_eq!(left.len(), 1, "{left:?}");
         assert!(store.list("nothing/").await.unwrap().is_empty());
+    }
+
+    #[tokio::test]
+    async fn the_temporary_file_of_a_killed_writer_is_no_obstacle_and_is_deleted_when_it_is_old() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || DirectoryStore::new(dir.path().to_str().unwrap(), Arc::new(RealFiles));
+        let _killed = open().create("blobs/ab/abcd").await.unwrap();
+        open().put("blobs/ab/abcd", Bytes::new()).await.unwrap();
+
+        for (before_ms, files) in [(1, 2), (u64::MAX, 1)] {
+            open().remove_abandoned_writes(before_ms).await.unwrap();
+            assert_eq!(RealFiles.read_dir(&dir.path().join("blobs/ab")).unwrap().len(), files);
+        }
     }
 }

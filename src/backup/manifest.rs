@@ -6,9 +6,10 @@ use holdfast_wire::id::BlobId;
 use serde::{Deserialize, Serialize};
 
 use super::store::BackupStore;
-use super::{BackupError, FORMAT};
+use super::{BackupError, FORMAT, order};
 
 const MARKER: &str = "holdfast-backup";
+pub const BACKUPS: &str = "backups/";
 
 /// The manifest of a backup. Fields may be added, but never removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +30,9 @@ pub struct Manifest {
     pub copied_blobs: u64,
     /// The total size of the copied blobs.
     pub copied_bytes: u64,
+    /// The number of objects that could not be saved. The backup is incomplete if there are any.
+    #[serde(default)]
+    pub missing_objects: u64,
 }
 
 /// The snapshot of one Raft group.
@@ -52,16 +56,14 @@ impl Manifest {
         self.groups.iter().fold((0, 0), |(count, bytes), group| (count + group.blobs, bytes + group.blob_bytes))
     }
 
-    fn path(name: &str) -> String {
+    pub fn path(name: &str) -> String {
         format!("backups/{name}/manifest.json")
     }
 
     /// Writes the manifest, which commits the backup.
     pub async fn save(&self, store: &dyn BackupStore) -> Result<(), BackupError> {
         let bytes = serde_json::to_vec_pretty(self).expect("a manifest is always serializable");
-        let mut writer = store.create(&Self::path(&self.name)).await?;
-        writer.write(bytes.into()).await?;
-        Ok(writer.finish().await?)
+        Ok(store.put(&Self::path(&self.name), bytes.into()).await?)
     }
 
     /// Reads the manifest of the named backup.
@@ -71,6 +73,21 @@ impl Manifest {
         let manifest: Option<Self> = serde_json::from_slice(&bytes).ok();
         manifest.filter(|it| (1..=NEWEST).contains(&it.format)).ok_or(BackupError::Manifest { name: path })
     }
+}
+
+/// Returns the directory of a backup's files.
+pub fn directory(name: &str) -> String {
+    format!("{BACKUPS}{name}/")
+}
+
+/// The backup in whose directory this path is, if any.
+pub fn backup_at(path: &str) -> Option<&str> {
+    Some(path.strip_prefix(BACKUPS)?.split_once('/')?.0)
+}
+
+/// The group whose rows have this path, if any.
+pub fn group_at(path: &str) -> Option<u32> {
+    path.rsplit_once("/group-")?.1.parse().ok()
 }
 
 /// Returns the path of a group's rows.
@@ -100,12 +117,19 @@ pub async fn check(store: &dyn BackupStore, make: bool) -> Result<(), BackupErro
     match whole(store, MARKER).await? {
         Some(found) if found == FORMAT => Ok(()),
         Some(_) => Err(BackupError::OtherFormat(store.url().to_owned())),
-        None if make => {
-            let mut writer = store.create(MARKER).await?;
-            writer.write(bytes::Bytes::from_static(FORMAT)).await?;
-            Ok(writer.finish().await?)
-        }
+        None if make => Ok(store.put(MARKER, bytes::Bytes::from_static(FORMAT)).await?),
         None => Err(BackupError::Empty(store.url().to_owned())),
+    }
+}
+
+/// The manifest of the backup `name`, or of the newest.
+pub async fn select(store: &dyn BackupStore, name: Option<&str>, now_ms: u64) -> Result<Manifest, BackupError> {
+    check(store, false).await?;
+    match name {
+        Some(name) => Manifest::load(store, name).await,
+        None => order::newest(&list(store).await?, now_ms)
+            .cloned()
+            .ok_or_else(|| BackupError::Empty(store.url().to_owned())),
     }
 }
 
@@ -115,7 +139,11 @@ pub async fn list(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError>
     let mut manifests = Vec::new();
     for (path, _) in store.list("backups/").await? {
         if let Some(name) = path.strip_prefix("backups/").and_then(|path| path.strip_suffix("/manifest.json")) {
-            manifests.push(Manifest::load(store, name).await?);
+            match Manifest::load(store, name).await {
+                // It has been pruned since the listing.
+                Err(BackupError::NoSuchBackup(_)) => {}
+                manifest => manifests.push(manifest?),
+            }
         }
     }
     manifests.sort_by_key(|manifest| manifest.created_ms);

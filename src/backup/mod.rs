@@ -4,22 +4,33 @@
 //! ```text
 //! holdfast-backup                      format marker
 //! blobs/<2 hex>/<32 hex>               data of large objects, by blob ID; written once and shared by all backups
+//! backups/<name>/started-<cluster>-…   empty; claims the name for one run
 //! backups/<name>/group-<id>            a group's rows: chunks as the admin API streams them
+//! backups/<name>/missing               the objects that could not be saved, if any
 //! backups/<name>/manifest.json         written last; commits the backup
-//! removing                             exists while old backups are being deleted
+//! deleting/<random>                    announces files that a prune is about to delete
+//! spare/<32 hex>/<random>              a blob that was needed while its file was announced
+//! damaged/<path>                       empty; marks a blob's file that failed verification
 //! scratch/<command>/<2 hex>-<run>      lists of blobs that a running command cannot keep in memory
 //! ```
 //! Every file of rows and every blob ends with a trailer: the SHA-256 and length of its content, and an eight-byte
 //! magic number. A file that does not match its trailer is never restored.
+//!
+//! Commands take no lock. [`sweep`] and [`remove`](mod@remove) explain why they can overlap.
 
+mod blob_files;
 mod blob_set;
 mod chunk;
 pub mod command;
+mod copy;
 mod create;
 mod directory;
+mod draft;
 mod hold;
 mod manifest;
+mod missing;
 mod order;
+mod origin;
 mod reader;
 mod remove;
 mod restore;
@@ -27,7 +38,11 @@ pub mod routes;
 mod s3;
 pub mod source;
 mod store;
+mod sweep;
+#[cfg(test)]
+mod tests;
 mod trailer;
+mod verify;
 
 use std::path::PathBuf;
 
@@ -71,14 +86,20 @@ pub enum BackupError {
     Damaged { name: String },
     #[error("there is no backup {0:?} (`holdfast backup list` shows the backups)")]
     NoSuchBackup(String),
-    /// The blobs that it needs would look unreferenced.
     #[error(
-        "the backup {0} is still running or was interrupted: wait for it, or delete it with `holdfast backup remove`"
+        "more than {} blobs are lost or unreachable, so no backup was made: see `holdfast cluster status`",
+        missing::MISSING_MAX
     )]
-    Unfinished(String),
+    TooManyMissing,
+    #[error("the backup {0} was deleted by `backup prune` or `backup remove` before it finished")]
+    Removed(String),
+    #[error("{0}: other commands keep changing the backups; try again")]
+    Busy(String),
     /// Blobs that exist now may be deleted in a moment.
     #[error(
-        "{0}: old backups are being removed; try again afterwards (if the removal was interrupted, run `holdfast backup prune`)"
+        "{0}: old backups are being removed by an earlier release; try again afterwards. If that command was killed, \
+         delete the file `removing`, or wait until it is {hours} hours old",
+        hours = sweep::OLD_MARKER_HOURS
     )]
     Removing(String),
     #[error("there is no backup in {0}")]

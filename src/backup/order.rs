@@ -12,15 +12,20 @@ fn progress(backup: &Manifest, now_ms: u64) -> (u128, bool, u64) {
     (indexes, backup.created_ms <= now_ms, backup.created_ms)
 }
 
+/// The backups of each cluster, in the order of their log indexes.
+pub fn by_cluster(backups: &[Manifest], now_ms: u64) -> Vec<Vec<&Manifest>> {
+    let mut clusters: BTreeMap<&str, Vec<&Manifest>> = BTreeMap::new();
+    backups.iter().for_each(|backup| clusters.entry(&backup.cluster).or_default().push(backup));
+    clusters.values_mut().for_each(|cluster| cluster.sort_by_key(|backup| progress(backup, now_ms)));
+    clusters.into_values().collect()
+}
+
 /// The names of the backups that `prune --keep` removes. Of each cluster, the `keep` backups with the highest log
 /// indexes stay, and the `keep` with the latest dates that are not in the future. With correct clocks these are the
 /// same.
 pub fn expired(backups: &[Manifest], keep: usize, now_ms: u64) -> BTreeSet<String> {
-    let mut clusters: BTreeMap<&str, Vec<&Manifest>> = BTreeMap::new();
-    backups.iter().for_each(|backup| clusters.entry(&backup.cluster).or_default().push(backup));
     let mut expired: BTreeSet<String> = backups.iter().map(|backup| backup.name.clone()).collect();
-    for mut by_index in clusters.into_values() {
-        by_index.sort_by_key(|backup| progress(backup, now_ms));
+    for by_index in by_cluster(backups, now_ms) {
         let mut by_date: Vec<_> = by_index.iter().copied().filter(|backup| backup.created_ms <= now_ms).collect();
         by_date.sort_by_key(|backup| backup.created_ms);
         for kept in [&by_index, &by_date].into_iter().flat_map(|order| order.iter().rev().take(keep)) {
@@ -56,6 +61,7 @@ mod tests {
             groups: vec![ManifestGroup { id: 1, index, rows_bytes: 0, blobs: 0, blob_bytes: 0 }],
             copied_blobs: 0,
             copied_bytes: 0,
+            missing_objects: 0,
         };
         all.iter().enumerate().map(one).collect()
     }

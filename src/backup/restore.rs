@@ -9,7 +9,9 @@ use holdfast_replica::node::{NodeConfig, RestoreConfig, RestoreError, RestorePro
 use holdfast_wire::seam::Seams;
 use serde::{Deserialize, Serialize};
 
-use super::BackupError;
+use super::missing::{self, MissingObject};
+use super::{BackupError, BackupStore, Manifest, verify};
+use crate::command::print::Stream::Stderr;
 use crate::command::progress;
 use crate::data_dir::factor::FactorChange;
 use crate::data_dir::lock::DataLock;
@@ -29,14 +31,17 @@ pub struct Restored {
     pub blobs: u64,
     /// The total size of the blobs.
     pub blob_bytes: u64,
-    /// The number of damaged blobs that were left out.
+    /// The number of damaged or unsaved blobs that were left out.
     pub skipped_blobs: u64,
+    /// The objects that have no data, because the backup could not save them.
+    pub missing: Vec<MissingObject>,
     #[serde(flatten)]
     pub factor: FactorChange,
 }
 
 /// Restores into the directory that `config` names, or continues a restore that was interrupted there.
 pub async fn restore(
+    store: &dyn BackupStore,
     restore: RestoreConfig,
     config: NodeConfig,
     seams: &Seams,
@@ -60,5 +65,32 @@ pub async fn restore(
     bar.finish_and_clear();
     let RestoredNode { backup, groups, blobs, blob_bytes, skipped_blobs, former_replicas } = restored?;
     let factor = FactorChange { former_replicas, replicas };
-    Ok(Restored { name: backup.name, from_cluster: backup.cluster, groups, blobs, blob_bytes, skipped_blobs, factor })
+    let missing = unsaved_objects(store, &backup.name).await.unwrap_or_else(|error| {
+        Stderr.line(format!("warning: failed to look up the objects that the backup lacks: {error}"));
+        Vec::new()
+    });
+    Ok(Restored {
+        name: backup.name,
+        from_cluster: backup.cluster,
+        groups,
+        blobs,
+        blob_bytes,
+        skipped_blobs,
+        missing,
+        factor,
+    })
+}
+
+/// The objects that the backup could not save, except those whose blobs a later backup has added.
+async fn unsaved_objects(store: &dyn BackupStore, name: &str) -> Result<Vec<MissingObject>, BackupError> {
+    let mut unsaved = Vec::new();
+    for object in missing::load(store, &Manifest::load(store, name).await?).await? {
+        for blob in object.blob_ids() {
+            if verify::verified_len(store, blob).await?.is_none() {
+                unsaved.push(object.clone());
+                break;
+            }
+        }
+    }
+    Ok(unsaved)
 }

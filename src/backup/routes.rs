@@ -17,6 +17,8 @@ use crate::http::{HttpBody, streamed};
 /// The response header with the log index of a snapshot.
 pub const INDEX: HeaderName = HeaderName::from_static("x-holdfast-index");
 const BYTES: &str = "application/octet-stream";
+const ATTEMPT: &[(&str, &str)] =
+    &[("attempt", "Number of failed attempts: each begins with another member of the group")];
 
 /// A request to suspend the deletion of blobs.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -24,6 +26,13 @@ const BYTES: &str = "application/octet-stream";
 pub struct HoldRequest {
     /// The duration, at most 900.
     pub seconds: u32,
+}
+
+/// Why a blob could not be read.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct BlobLoss {
+    /// `true` if no node can supply or rebuild it, `false` if a node that is down may, and `null` if neither is known.
+    pub lost: Option<bool>,
 }
 
 pub fn routes() -> Vec<Route> {
@@ -41,9 +50,14 @@ pub fn routes() -> Vec<Route> {
             "/v1/backup/groups/{group}",
             "Stream a snapshot of a group's rows, as chunks that start with their length (4 bytes, little-endian)",
         )
+        .query(ATTEMPT)
         .stream(BYTES, snapshot),
         endpoint(Method::GET, "/v1/backup/groups/{group}/blobs/{blob}", "Stream a blob, verifying its checksums")
+            .query(ATTEMPT)
             .stream(BYTES, blob),
+        endpoint(Method::GET, "/v1/backup/groups/{group}/blobs/{blob}/loss", "Find out why a blob could not be read")
+            .query(ATTEMPT)
+            .json(loss),
     ]
 }
 
@@ -56,14 +70,24 @@ async fn hold(admin: Arc<Admin>, request: RouteRequest) -> Result<(), AdminError
 }
 
 async fn snapshot(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<HttpBody>, AdminError> {
-    let (index, body) = source::cut(&admin.cluster, id(&request, 0)?).await?;
+    let (index, body) = source::cut_from(&admin.cluster, id(&request, 0)?, attempt(&request)?).await?;
     let mut response = bytes(body);
     response.headers_mut().insert(INDEX, index.into());
     Ok(response)
 }
 
 async fn blob(admin: Arc<Admin>, request: RouteRequest) -> Result<Response<HttpBody>, AdminError> {
-    Ok(bytes(source::blob(&admin.cluster, id(&request, 0)?, id(&request, 1)?).await?))
+    Ok(bytes(source::blob_from(&admin.cluster, id(&request, 0)?, id(&request, 1)?, attempt(&request)?).await?))
+}
+
+async fn loss(admin: Arc<Admin>, request: RouteRequest) -> Result<BlobLoss, AdminError> {
+    let lost = source::blob_loss(&admin.cluster, id(&request, 0)?, id(&request, 1)?, attempt(&request)?).await;
+    Ok(BlobLoss { lost })
+}
+
+fn attempt(request: &RouteRequest) -> Result<usize, AdminError> {
+    let attempt = request.query("attempt").map_or(Ok(0), |attempt| attempt.parse());
+    attempt.map_err(|_| AdminError::invalid("attempt must be a whole number"))
 }
 
 fn id<T: std::str::FromStr>(request: &RouteRequest, index: usize) -> Result<T, AdminError> {

@@ -81,6 +81,13 @@ impl BackupStore for S3BackupStore {
         Ok(Box::new(S3BackupUpload { sink, buffer: BytesMut::new(), upload: None, parts: Vec::new() }))
     }
 
+    async fn modified_ms(&self, name: &str) -> Result<Option<u64>, BackupStoreError> {
+        let key = self.key(name);
+        let page = self.bucket().await.list(&key, None).await;
+        let (objects, _) = page.map_err(|error| failed(&self.name, &key, error))?;
+        Ok(objects.iter().find(|(found, _)| *found == key).map(|(_, object)| object.modified_ms))
+    }
+
     async fn remove(&self, name: &str) -> Result<(), BackupStoreError> {
         let key = self.key(name);
         self.bucket().await.delete(&key).await.map_err(|error| failed(&self.name, &key, error))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_cluster::membership::{MembershipView, NodeLink};
-use holdfast_wire::backup::BackupRequest;
+use holdfast_wire::backup::{BLOB_LOSS, BackupRequest};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::request::{Request, Response, TrailingField};
@@ -16,10 +16,17 @@ use crate::cluster::{Cluster, OperationError};
 
 /// Long enough for an election and for a dead node to be detected. A backup that takes hours will encounter both.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(6);
+/// Less than the time for which the command waits for a response.
+const LOSS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A snapshot of a group's rows from any of its members: the log index, and the framed chunks.
 pub async fn cut(cluster: &Cluster, group: GroupId) -> Result<(u64, Body), OperationError> {
-    match call_member(cluster, group, &BackupRequest::Cut { group }).await? {
+    cut_from(cluster, group, 0).await
+}
+
+/// As [`cut`], beginning with the member at position `first`.
+pub(super) async fn cut_from(cluster: &Cluster, group: GroupId, first: usize) -> Result<(u64, Body), OperationError> {
+    match call_member(cluster, group, first, &BackupRequest::Cut { group }).await? {
         (Response::Cut { index }, body) => Ok((index, body)),
         _ => Err(OperationError::UnexpectedResponse),
     }
@@ -27,10 +34,32 @@ pub async fn cut(cluster: &Cluster, group: GroupId) -> Result<(u64, Body), Opera
 
 /// Reads a whole blob from any replica that has it.
 pub async fn blob(cluster: &Cluster, group: GroupId, blob: BlobId) -> Result<Body, OperationError> {
-    match call_member(cluster, group, &BackupRequest::Blob { group, blob }).await? {
+    blob_from(cluster, group, blob, 0).await
+}
+
+/// As [`blob`], beginning with the member at position `first`.
+pub(super) async fn blob_from(
+    cluster: &Cluster,
+    group: GroupId,
+    blob: BlobId,
+    first: usize,
+) -> Result<Body, OperationError> {
+    match call_member(cluster, group, first, &BackupRequest::Blob { group, blob }).await? {
         (Response::Done, body) => Ok(body),
         _ => Err(OperationError::UnexpectedResponse),
     }
+}
+
+/// The first response of a member to [`BLOB_LOSS`]. Members of earlier releases give none.
+pub(super) async fn blob_loss(cluster: &Cluster, group: GroupId, blob: BlobId, first: usize) -> Option<bool> {
+    let deadline = Instant::now() + LOSS_TIMEOUT;
+    for member in members(&cluster.router.membership().view(), group, first) {
+        let time_left = deadline.checked_duration_since(Instant::now())?;
+        if let Ok(lost) = cluster.call_node(member.node, BLOB_LOSS, &(group, blob), time_left).await {
+            return lost;
+        }
+    }
+    None
 }
 
 /// Suspends the deletion of blobs on all live nodes for `for_ms`. A value of 0 releases the hold of `backup`.
@@ -51,21 +80,34 @@ pub async fn hold_blobs(cluster: &Cluster, backup: Option<u64>, for_ms: u32) -> 
 async fn call_member(
     cluster: &Cluster,
     group: GroupId,
+    first: usize,
     request: &BackupRequest,
 ) -> Result<(Response, Body), OperationError> {
     cluster.known_view()?.map().group(group).ok_or(OperationError::NoSuchGroup(group))?;
     let round = |view: Arc<MembershipView>| async move {
         let mut last = CallError::NotLeader { leader: None };
-        for member in view.members(group, Instant::now()).collect::<Vec<_>>() {
+        let members = members(&view, group, first);
+        let mut all_lack_it = !members.is_empty();
+        for member in &members {
             match call(member, request.clone()).await {
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => return Ok(Ok(answer)),
                 Err(error) => last = error,
             }
+            all_lack_it &= last == CallError::NotHeld;
         }
-        Err(last)
+        // Waiting for each of many lost blobs would take hours. The command retries those that are not lost.
+        if all_lack_it { Ok(Err(last)) } else { Err(last) }
     };
     let answer = cluster.router.until_answered(Instant::now() + RETRY_TIMEOUT, round).await;
-    answer.map_err(|error| OperationError::of(group, error))
+    answer.and_then(|answer| answer).map_err(|error| OperationError::of(group, error))
+}
+
+/// The live members of a group, beginning with the one at position `first`.
+fn members(view: &MembershipView, group: GroupId, first: usize) -> Vec<Arc<NodeLink>> {
+    let mut members: Vec<_> = view.members(group, Instant::now()).cloned().collect();
+    let first = first.checked_rem(members.len()).unwrap_or(0);
+    members.rotate_left(first);
+    members
 }
 
 async fn call(node: &Arc<NodeLink>, request: BackupRequest) -> ServiceResponse {

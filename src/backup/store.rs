@@ -49,8 +49,20 @@ pub trait BackupStore: Send + Sync {
     async fn list(&self, directory: &str) -> Result<Vec<(String, u64)>, BackupStoreError> {
         self.pages(directory).try_concat().await
     }
-    /// Creates a file. It becomes visible when its writer finishes, and never if the writer is dropped first.
+    /// Creates or replaces a file. It becomes visible when its writer finishes, and never if the writer is dropped first.
     async fn create(&self, name: &str) -> Result<Box<dyn BackupWriter>, BackupStoreError>;
+    /// Writes a small file.
+    async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BackupStoreError> {
+        let mut writer = self.create(name).await?;
+        writer.write(bytes).await?;
+        writer.finish().await
+    }
+    /// When a file was written, in Unix milliseconds; `None` if it does not exist.
+    async fn modified_ms(&self, name: &str) -> Result<Option<u64>, BackupStoreError>;
+    /// Deletes what killed writers left behind before this time. In a bucket, that is the job of a lifecycle rule.
+    async fn remove_abandoned_writes(&self, _before_ms: u64) -> Result<(), BackupStoreError> {
+        Ok(())
+    }
     /// Deletes a file. Succeeds if the file does not exist.
     async fn remove(&self, name: &str) -> Result<(), BackupStoreError>;
     /// Reads a file; `None` if it does not exist.

@@ -3,6 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 
 use super::BackupError;
@@ -52,10 +54,21 @@ pub struct CheckedFile {
 impl CheckedFile {
     /// Opens a file. One that is missing is [`BackupError::Damaged`].
     pub async fn open(store: &dyn BackupStore, name: String) -> Result<Self, BackupError> {
-        match store.read(&name).await? {
-            Some(stream) => Ok(Self::new(name, stream)),
-            None => Err(BackupError::Damaged { name }),
+        Self::find(store, &name).await?.ok_or(BackupError::Damaged { name })
+    }
+
+    /// Opens a file if it exists.
+    pub async fn find(store: &dyn BackupStore, name: &str) -> Result<Option<Self>, BackupError> {
+        Ok(store.read(name).await?.map(|stream| Self::new(name.to_owned(), stream)))
+    }
+
+    /// Reads and verifies the whole content.
+    pub async fn content(mut self) -> Result<Vec<u8>, BackupError> {
+        let mut content = Vec::new();
+        while let Some(bytes) = self.next().await? {
+            content.extend_from_slice(&bytes);
         }
+        Ok(content)
     }
 
     /// Wraps the store's stream of the file `name`.
@@ -83,18 +96,32 @@ impl CheckedFile {
     }
 }
 
+/// Writes `content` and its trailer.
+pub async fn write(store: &dyn BackupStore, name: &str, mut content: Vec<u8>) -> Result<(), BackupError> {
+    let mut trailer = TrailerHasher::default();
+    trailer.update(&content);
+    content.extend_from_slice(&trailer.trailer());
+    Ok(store.put(name, content.into()).await?)
+}
+
+/// Writes a value as JSON with a trailer.
+pub async fn save(store: &dyn BackupStore, name: &str, value: &impl Serialize) -> Result<(), BackupError> {
+    write(store, name, serde_json::to_vec(value).expect("the lists of a backup are always serializable")).await
+}
+
+/// Reads what [`save`] wrote; `None` if the file does not exist.
+pub async fn load<T: DeserializeOwned>(store: &dyn BackupStore, name: String) -> Result<Option<T>, BackupError> {
+    let Some(file) = CheckedFile::find(store, &name).await? else { return Ok(None) };
+    serde_json::from_slice(&file.content().await?).map(Some).map_err(|_| BackupError::Damaged { name })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     async fn read(bytes: &[u8], chunk: usize) -> Result<Vec<u8>, BackupError> {
         let chunks: Vec<_> = bytes.chunks(chunk).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
-        let mut checked = CheckedFile::new("x".to_owned(), futures::stream::iter(chunks).boxed());
-        let mut all = Vec::new();
-        while let Some(bytes) = checked.next().await? {
-            all.extend_from_slice(&bytes);
-        }
-        Ok(all)
+        CheckedFile::new("x".to_owned(), futures::stream::iter(chunks).boxed()).content().await
     }
 
     #[tokio::test]

@@ -87,6 +87,8 @@ fn invalid_command_lines_are_usage_errors() {
         "cluster replicas",
         "fault version n2 b/k",
         "backup prune /b",
+        "backup verify /b --sample 101",
+        "backup verify /b --sample NaN",
         "backup prune /b --keep 0",
         "import a",
         "migrate",

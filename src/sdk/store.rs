@@ -61,9 +61,15 @@ impl SdkBucket {
         }
         let entry = |object: aws_sdk_s3::types::Object| {
             let etag = object.e_tag.unwrap_or_default().trim_matches('"').to_owned();
+            let modified_ms = object.last_modified.and_then(|at| at.to_millis().ok()).unwrap_or(0).max(0) as u64;
             Some((
                 object.key?,
-                Summary { etag, size: object.size.unwrap_or_default().max(0) as u64, ..Summary::default() },
+                Summary {
+                    etag,
+                    size: object.size.unwrap_or_default().max(0) as u64,
+                    modified_ms,
+                    ..Summary::default()
+                },
             ))
         };
         Ok((page.contents.unwrap_or_default().into_iter().filter_map(entry).collect(), next))

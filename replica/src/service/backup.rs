@@ -1,9 +1,10 @@
 //! Serves backups: a snapshot of a group's rows at a read index, and whole blobs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::backup::BackupRequest;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
@@ -13,6 +14,10 @@ use tokio::time::Instant;
 
 use super::Handler;
 use super::readable;
+use crate::custody::survey;
+use crate::custody::wanted::RepairOutcome;
+use crate::erasure::assemble::{self, BlobHolder};
+use crate::erasure::read::holders;
 
 /// The longest time for which one request can suspend garbage collection.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
@@ -50,7 +55,41 @@ async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceRes
     Ok((Response::Cut { index }, Body::streamed(chunks)))
 }
 
+/// Streams a blob. After a bad block of the local copy, the rest is assembled from the intact blocks of all holders.
 async fn whole_blob(handler: &Handler, group: GroupId, blob: BlobId) -> ServiceResponse {
-    let content = readable::open(&handler.custody, group, blob).await?.content().await?;
-    Ok((Response::Done, Body { len: Some(content.len), stream: content.bytes }))
+    let custody = &handler.custody;
+    let readable = readable::open(custody, group, blob).await?;
+    let fallback = (!readable.is_assembled()).then(|| (custody.blobs.clone(), Arc::downgrade(&custody.member)));
+    let content = readable.content().await?;
+
+    let stream =
+        futures::stream::try_unfold((content.bytes, 0, fallback), move |(mut stream, sent, mut fallback)| async move {
+            let mut next = stream.try_next().await;
+            if next.is_err()
+                && let Some((store, member)) = fallback.take()
+            {
+                let mut holders = holders(None, &member, group);
+                holders.extend(store.open_stored(group, blob).await.ok().flatten().map(BlobHolder::file));
+                stream = assemble::read(holders, blob, sent..u64::MAX);
+                next = stream.try_next().await;
+            }
+
+            let Some(bytes) = next? else { return Ok(None) };
+            let sent = sent + bytes.len() as u64;
+            Ok(Some((bytes, (stream, sent, fallback))))
+        });
+    Ok((Response::Done, Body { len: Some(content.len), stream: stream.boxed() }))
+}
+
+/// Handles [`BLOB_LOSS`](holdfast_wire::backup::BLOB_LOSS).
+pub async fn blob_loss(handler: &Handler, (group, blob): (GroupId, BlobId)) -> Result<Option<bool>, CallError> {
+    let shard = handler.member.group(group)?;
+    // A survey reads what is left of the blob, which for a large one takes longer than the caller waits.
+    if handler.custody.repair.with_outcome(group, RepairOutcome::Lost, usize::MAX).contains(&blob) {
+        return Ok(Some(true));
+    }
+
+    let is_coded = !shard.index().coding().seats.is_empty();
+    let outcome = survey::judge(&handler.custody, &shard, blob, is_coded).await;
+    Ok(matches!(outcome, RepairOutcome::Lost | RepairOutcome::Unreachable).then_some(outcome == RepairOutcome::Lost))
 }

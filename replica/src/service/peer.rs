@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry};
+use holdfast_wire::backup::BLOB_LOSS;
 use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
@@ -22,7 +23,7 @@ use tokio::time::Instant;
 
 use super::place;
 use super::upload::{self, RECLAIM};
-use super::{Handler, snapshot};
+use super::{Handler, backup, snapshot};
 use crate::blob::{peer as blob_peer, verbatim};
 use crate::coordinator::inventory::{INVENTORY, inventory};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
@@ -119,6 +120,9 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         }
         SCRUB_UNREADABLE => {
             async move { Ok((encode(&missing::unreadable_objects(&handler.custody).await), Body::empty())) }.boxed()
+        }
+        BLOB_LOSS => {
+            async move { Ok((encode(&backup::blob_loss(&handler, decode(&head)?).await?), Body::empty())) }.boxed()
         }
         WORKERS => futures::future::ready(Ok((encode(&handler.workers.statuses()), Body::empty()))).boxed(),
         FIGURES => async move {

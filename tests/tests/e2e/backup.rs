@@ -1,5 +1,6 @@
 //! The restore drill of docs/disaster-recovery.md: back up a running cluster, destroy it, and restore a new one.
 
+mod damage;
 mod together;
 
 use std::collections::BTreeMap;
@@ -130,6 +131,8 @@ async fn a_lost_cluster_comes_back_from_its_backup() {
         assert_eq!(in_s3["copied_blobs"], 4, "{in_s3}");
         let in_s3 = holdfast(cluster, 2, &["backup", "list", "s3://kept-here/holdfast"]).await?;
         assert_eq!(in_s3.as_array().map(Vec::len), Some(1));
+        let verified = holdfast(cluster, 2, &["backup", "verify", "s3://kept-here/holdfast", "--read-data"]).await?;
+        assert_eq!(verified["read_blobs"], 4, "{verified}");
         // Old backups are removed with their unreferenced blobs. The restore below shows that the newest is complete.
         let pruned = holdfast(cluster, 2, &["backup", "prune", &place, "--keep", "1"]).await?;
         assert_eq!(

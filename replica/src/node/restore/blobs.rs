@@ -128,7 +128,12 @@ impl Copier<'_> {
                 (self.cursor.blobs, self.cursor.bytes) = (self.cursor.blobs + 1, self.cursor.bytes + blob.len);
                 continue;
             };
-            if skips {
+            let is_unsaved = matches!(damage, SourceError::Unsaved(_));
+            let damage = damage.to_string();
+            if is_unsaved {
+                tracing::error!(group = %blob.group, object = damage, "the backup lacks an object; restoring the others");
+                self.cursor.skipped += 1;
+            } else if skips {
                 tracing::error!(group = %blob.group, damage, "skipping a damaged blob; its objects are lost");
                 self.cursor.skipped += 1;
             } else {
@@ -156,7 +161,7 @@ async fn copy_blob(
     plan: &RestorePlan,
     source: &dyn BackupSource,
     blob: WantedBlob,
-) -> Result<(WantedBlob, Option<String>), RestoreError> {
+) -> Result<(WantedBlob, Option<SourceError>), RestoreError> {
     // Only the group's own directory counts. Another group may have the same blob for another seat.
     if target.blobs.holds(blob.group, blob.id).await? {
         target.progress.done(blob.len, 1);
@@ -171,7 +176,9 @@ async fn copy_blob(
         };
         target.progress.discard(read);
         match error {
-            RestoreError::Source(SourceError::Damaged(damage)) => return Ok((blob, Some(damage))),
+            RestoreError::Source(damage @ (SourceError::Damaged(_) | SourceError::Unsaved(_))) => {
+                return Ok((blob, Some(damage)));
+            }
             RestoreError::Source(SourceError::Unavailable(error)) if attempt < ATTEMPTS => {
                 tracing::warn!(blob = %blob.id, error, "failed to read a blob of the backup; will retry");
                 sleep(RETRY_DELAY * attempt).await;

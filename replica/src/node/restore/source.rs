@@ -32,6 +32,9 @@ pub enum SourceError {
     /// The backup exists, but this file is missing or differs from what was written.
     #[error("{0}")]
     Damaged(String),
+    /// The backup records that it could not save this blob. The text names its object.
+    #[error("{0}")]
+    Unsaved(String),
     /// Anything else. It says nothing about the file.
     #[error("{0}")]
     Unavailable(String),
