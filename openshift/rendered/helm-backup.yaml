@@ -369,7 +369,7 @@ metadata:
     app.kubernetes.io/component: backup
 spec:
   schedule: "17 1 * * *"
-  # Concurrent backups to one location conflict and fail.
+  # Concurrent backups would copy the same data twice.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 3
@@ -378,6 +378,11 @@ spec:
     spec:
       # A retry skips data that was already copied.
       backoffLimit: 2
+      # Another attempt would not bring lost objects back.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: {containerName: completeness, operator: In, values: [3]}
       activeDeadlineSeconds: 72000
       template:
         metadata:
@@ -464,7 +469,7 @@ spec:
             - name: create
               image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
               imagePullPolicy: IfNotPresent
-              args: [backup, create, "s3://holdfast-backups/objects"]
+              args: [backup, create, "s3://holdfast-backups/objects", --allow-incomplete]
               env: &place
                 - {name: AWS_REGION, value: "us-east-1"}
                 - {name: AWS_ENDPOINT_URL, value: "https://s3.elsewhere.example"}
@@ -480,11 +485,38 @@ spec:
               resources:
                 requests: {cpu: 100m, memory: 128Mi}
                 limits: {memory: 512Mi}
+            - name: verify
+              image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
+              imagePullPolicy: IfNotPresent
+              args: [backup, verify, "s3://holdfast-backups/objects", --sample, "1", --allow-incomplete]
+              env: *place
+              ports: []
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: {drop: [ALL]}
+              resources:
+                requests: {cpu: 100m, memory: 128Mi}
+                limits: {memory: 512Mi}
           containers:
             - name: prune
               image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
               imagePullPolicy: IfNotPresent
               args: [backup, prune, "s3://holdfast-backups/objects", --keep, "14"]
+              env: *place
+              ports: []
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities: {drop: [ALL]}
+              resources:
+                requests: {cpu: 100m, memory: 128Mi}
+                limits: {memory: 512Mi}
+            # Fails the Job if the backup lacks objects, without keeping it from being verified and the others pruned.
+            - name: completeness
+              image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
+              imagePullPolicy: IfNotPresent
+              args: [backup, verify, "s3://holdfast-backups/objects"]
               env: *place
               ports: []
               securityContext:

@@ -26,6 +26,7 @@ data:
   AWS_REGION: us-east-1
   KEEP: "14"
   PLACE: s3://holdfast-backups/objects
+  VERIFY_PERCENT: "1"
 kind: ConfigMap
 metadata:
   labels:
@@ -315,6 +316,14 @@ spec:
     spec:
       activeDeadlineSeconds: 72000
       backoffLimit: 2
+      podFailurePolicy:
+        rules:
+        - action: FailJob
+          onExitCodes:
+            containerName: completeness
+            operator: In
+            values:
+            - 3
       template:
         metadata:
           labels:
@@ -347,6 +356,40 @@ spec:
             image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: prune
+            ports: []
+            resources:
+              limits:
+                memory: 512Mi
+              requests:
+                cpu: 100m
+                memory: 128Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+          - args:
+            - backup
+            - verify
+            - $(PLACE)
+            env:
+            - name: AWS_ACCESS_KEY_ID
+              valueFrom:
+                secretKeyRef:
+                  key: access-key
+                  name: holdfast-backup
+            - name: AWS_SECRET_ACCESS_KEY
+              valueFrom:
+                secretKeyRef:
+                  key: secret-key
+                  name: holdfast-backup
+            envFrom:
+            - configMapRef:
+                name: holdfast-backup
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
+            imagePullPolicy: IfNotPresent
+            name: completeness
             ports: []
             resources:
               limits:
@@ -434,6 +477,7 @@ spec:
             - backup
             - create
             - $(PLACE)
+            - --allow-incomplete
             env:
             - name: AWS_ACCESS_KEY_ID
               valueFrom:
@@ -451,6 +495,43 @@ spec:
             image: ghcr.io/holdfast-s3/holdfast:0.2.0
             imagePullPolicy: IfNotPresent
             name: create
+            ports: []
+            resources:
+              limits:
+                memory: 512Mi
+              requests:
+                cpu: 100m
+                memory: 128Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+          - args:
+            - backup
+            - verify
+            - $(PLACE)
+            - --sample
+            - $(VERIFY_PERCENT)
+            - --allow-incomplete
+            env:
+            - name: AWS_ACCESS_KEY_ID
+              valueFrom:
+                secretKeyRef:
+                  key: access-key
+                  name: holdfast-backup
+            - name: AWS_SECRET_ACCESS_KEY
+              valueFrom:
+                secretKeyRef:
+                  key: secret-key
+                  name: holdfast-backup
+            envFrom:
+            - configMapRef:
+                name: holdfast-backup
+            image: ghcr.io/holdfast-s3/holdfast:0.2.0
+            imagePullPolicy: IfNotPresent
+            name: verify
             ports: []
             resources:
               limits:

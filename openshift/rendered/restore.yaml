@@ -4,6 +4,7 @@ data:
   AWS_REGION: us-east-1
   KEEP: "14"
   PLACE: s3://holdfast-backups/objects
+  VERIFY_PERCENT: "1"
 kind: ConfigMap
 metadata:
   labels:

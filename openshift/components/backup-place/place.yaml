@@ -9,5 +9,7 @@ metadata:
 data:
   PLACE: s3://holdfast-backups/objects
   KEEP: "14"
+  # The percentage of the data that is read back after each backup.
+  VERIFY_PERCENT: "1"
   AWS_REGION: us-east-1
   AWS_ENDPOINT_URL: https://s3.elsewhere.example

@@ -1,5 +1,5 @@
 # The admin API listens only on loopback, so this pod runs its own gateway as a sidecar for the backup commands. It
-# creates a backup and, if that succeeds, prunes old ones.
+# creates and verifies a backup and, if that succeeds, prunes old ones.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: holdfast, app.kubernetes.io/component: backup, app.kubernetes.io/part-of: holdfast}
 spec:
   schedule: 17 1 * * *
-  # Concurrent backups to one location conflict and fail.
+  # Concurrent backups would copy the same data twice.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 3
@@ -16,6 +16,11 @@ spec:
     spec:
       # A retry skips data that was already copied.
       backoffLimit: 2
+      # Another attempt would not bring lost objects back.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: {containerName: completeness, operator: In, values: [3]}
       activeDeadlineSeconds: 72000
       template:
         metadata:
@@ -73,7 +78,7 @@ spec:
             - name: create
               image: ghcr.io/holdfast-s3/holdfast:0.2.0
               imagePullPolicy: IfNotPresent
-              args: [backup, create, $(PLACE)]
+              args: [backup, create, $(PLACE), --allow-incomplete]
               envFrom: &place
                 - configMapRef: {name: holdfast-backup}
               env: &keys
@@ -84,11 +89,30 @@ spec:
               ports: []
               securityContext: *security
               resources: *resources
+            - name: verify
+              image: ghcr.io/holdfast-s3/holdfast:0.2.0
+              imagePullPolicy: IfNotPresent
+              args: [backup, verify, $(PLACE), --sample, $(VERIFY_PERCENT), --allow-incomplete]
+              envFrom: *place
+              env: *keys
+              ports: []
+              securityContext: *security
+              resources: *resources
           containers:
             - name: prune
               image: ghcr.io/holdfast-s3/holdfast:0.2.0
               imagePullPolicy: IfNotPresent
               args: [backup, prune, $(PLACE), --keep, $(KEEP)]
+              envFrom: *place
+              env: *keys
+              ports: []
+              securityContext: *security
+              resources: *resources
+            # Fails the Job if the backup lacks objects, without keeping it from being verified and the others pruned.
+            - name: completeness
+              image: ghcr.io/holdfast-s3/holdfast:0.2.0
+              imagePullPolicy: IfNotPresent
+              args: [backup, verify, $(PLACE)]
               envFrom: *place
               env: *keys
               ports: []

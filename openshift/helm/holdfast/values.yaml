@@ -350,6 +350,8 @@ backup:
   region: us-east-1
   # Number of backups to keep.
   keep: 14
+  # Percentage of the data that is read back after each backup. With 0, only metadata, names and sizes are checked.
+  verifyPercent: 1
   secretName: holdfast-backup
 
 # Restores a backup onto all replicas of a new release (docs/disaster-recovery.md). Clear `from` afterwards.

@@ -2,7 +2,7 @@
 {{- with .Values.backup }}
 {{- if .enabled }}
 {{- $parts := dict "root" $ "s3" true "component" "backup" }}
-{{- /* Creates a backup and, if that succeeds, prunes old ones. */}}
+{{- /* Creates and verifies a backup and, if that succeeds, prunes old ones. After `--reuse-values`, keys may be missing. */}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -12,7 +12,7 @@ metadata:
     app.kubernetes.io/component: backup
 spec:
   schedule: {{ .schedule | quote }}
-  # Concurrent backups to one location conflict and fail.
+  # Concurrent backups would copy the same data twice.
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 3
@@ -21,6 +21,11 @@ spec:
     spec:
       # A retry skips data that was already copied.
       backoffLimit: 2
+      # Another attempt would not bring lost objects back.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: {containerName: completeness, operator: In, values: [3]}
       activeDeadlineSeconds: 72000
       template:
         metadata:
@@ -35,7 +40,7 @@ spec:
             - name: create
               image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
-              args: [backup, create, {{ required "backup.place is required: the backup location, as s3://BUCKET/PREFIX" .place | quote }}]
+              args: [backup, create, {{ required "backup.place is required: the backup location, as s3://BUCKET/PREFIX" .place | quote }}, --allow-incomplete]
               env: &place
                 - {name: AWS_REGION, value: {{ .region | quote }}}
                 {{- with .endpoint }}
@@ -50,11 +55,32 @@ spec:
                 {{- include "holdfast.containerSecurity" $ | nindent 16 }}
               resources:
                 {{- include "holdfast.jobResources" $ | nindent 16 }}
+            - name: verify
+              image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
+              imagePullPolicy: {{ $.Values.image.pullPolicy }}
+              args: [backup, verify, {{ .place | quote }}, --sample, {{ dig "verifyPercent" 1 . | quote }}, --allow-incomplete]
+              env: *place
+              ports: []
+              securityContext:
+                {{- include "holdfast.containerSecurity" $ | nindent 16 }}
+              resources:
+                {{- include "holdfast.jobResources" $ | nindent 16 }}
           containers:
             - name: prune
               image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
               imagePullPolicy: {{ $.Values.image.pullPolicy }}
               args: [backup, prune, {{ .place | quote }}, --keep, {{ .keep | quote }}]
+              env: *place
+              ports: []
+              securityContext:
+                {{- include "holdfast.containerSecurity" $ | nindent 16 }}
+              resources:
+                {{- include "holdfast.jobResources" $ | nindent 16 }}
+            # Fails the Job if the backup lacks objects, without keeping it from being verified and the others pruned.
+            - name: completeness
+              image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag }}"
+              imagePullPolicy: {{ $.Values.image.pullPolicy }}
+              args: [backup, verify, {{ .place | quote }}]
               env: *place
               ports: []
               securityContext:
