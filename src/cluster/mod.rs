@@ -95,15 +95,23 @@ impl Cluster {
     }
 
     /// Diagnoses why no cluster member responds at a peer address. Returns `None` if one does.
-    async fn unreachable(&self, address: &str) -> Option<String> {
-        let error = match self.client.identify(address).await.map(|found| found.cluster) {
+    async fn unreachable(&self, node: NodeId, address: &str) -> Option<String> {
+        let found = self.client.identify(address).await;
+        let is_removed = |other: &NodeId| {
+            *other < node && self.router.membership().view().layout().nodes.iter().all(|listed| listed.id != *other)
+        };
+        let former = found.as_ref().ok().and_then(|found| found.node).filter(is_removed);
+        let error = match found.map(|found| found.cluster) {
             Ok(None) => {
                 return Some("it is running on an empty data directory; check that its volume is mounted".to_owned());
             }
             Ok(Some(other)) if Some(other) != self.router.cluster() => {
                 return Some(format!("a node of another cluster ({other}) is listening at this address"));
             }
-            Ok(Some(_)) => return None,
+            Ok(Some(_)) => {
+                let advice = "when the lost objects can be read again, start it on its current disk";
+                return former.map(|former| format!("it is running on the disk of the former node {former}; {advice}"));
+            }
             Err(error) => error,
         };
         let CallError::Unreachable { reason } = error else { return Some(error.to_string()) };

@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
 use holdfast_wire::balance::{BALANCE, Balance};
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::remote::RemoteBucket;
 use tokio::time::Instant;
 
@@ -57,7 +57,8 @@ impl Worker for ProblemSampler {
         {
             let status = ClusterStatus::undiagnosed(&view, &mut cluster.since.lock(), cluster.clock.unix_millis());
             let silent = status.nodes.into_iter().filter(|node| !node.alive);
-            let calls = silent.map(|node| async move { Some((node.id, cluster.unreachable(&node.address).await?)) });
+            let calls = silent
+                .map(|node| async move { Some((node.id, cluster.unreachable(NodeId(node.id), &node.address).await?)) });
             let unreachable = join_all(calls).await.into_iter().flatten().collect();
             cluster.since.lock().silent(unreachable);
         }

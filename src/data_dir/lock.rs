@@ -69,7 +69,10 @@ impl DataLock {
         let Some(dir) = blobs else { return Self::take(files, data) };
         // The markers of a running node are not read, because they change.
         let mut held = Self::of_blobs(dir)?;
-        blob_dir::inspect(files, data, blobs)?;
+        match blob_dir::inspect(files, data, blobs) {
+            Ok(_) | Err(BlobDirError::Former { .. }) => {}
+            Err(refusal) => return Err(refusal.into()),
+        }
         if held.0.is_empty() {
             files.create_dir_all(dir).map_err(|error| blobs_unusable(dir, &error))?;
             held = Self::of_blobs(dir)?;

@@ -10,7 +10,7 @@ use crate::placement::ShardMap;
 use crate::shared_list::SharedList;
 
 /// A node as the cluster knows it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeInfo {
     /// The node's ID; 0 until one is assigned.
     pub id: NodeId,
@@ -80,7 +80,7 @@ pub struct IndexDisk {
     pub total: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heartbeat {
     pub cluster: ClusterId,
     pub node: NodeInfo,

@@ -1,4 +1,4 @@
-//! Operations on the blobs of a node that is not running, for a salvage.
+//! Operations on the blobs of a node that is not running, for a salvage or as a source of repairs.
 
 use std::io;
 use std::path::{Path, PathBuf};

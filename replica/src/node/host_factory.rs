@@ -1,7 +1,9 @@
 //! Starts a [`Host`] from an opened data directory, and restarts it after each injected crash.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures::stream::{self, BoxStream, StreamExt};
 use holdfast_cluster::membership::HeartbeatSource;
 use holdfast_cluster::router::Router;
 use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, Heartbeat};
@@ -19,11 +21,16 @@ use crate::format::Format;
 use crate::index::engine::Engine;
 use crate::log::{Log, LogOptions};
 
+/// The interval between the heartbeats of a node that runs no groups.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
+
 /// What a node starts with.
 pub(super) enum Storage {
     Open((Log, BlobStore)),
     /// The blobs of this node are gone, so its log must not be opened.
     Replaced(NodeIdentity),
+    /// The same holds while its [former blob disk](super::former_disk) is mounted.
+    Former,
 }
 
 /// Opens the log and the blob store for one run of the node.
@@ -67,6 +74,7 @@ impl HostFactory {
         let reopen = || open(&self.config, &self.seams, &self.files, &self.format);
         let (mut log, mut blobs) = match storage {
             Storage::Open(opened) => opened,
+            Storage::Former => return Ok(()),
             Storage::Replaced(old) => {
                 Box::pin(self.replace(&old)).await?;
                 reopen().await?
@@ -122,4 +130,13 @@ impl HostFactory {
 fn last_heartbeat(last: Heartbeat) -> Heartbeat {
     let not_ready = Some(faults::CRASHED.to_owned());
     Heartbeat { not_ready, groups: Default::default(), hashes: Default::default(), clock_ms: CLOCK_UNKNOWN, ..last }
+}
+
+/// The heartbeats of a node whose state does not change.
+pub(super) fn repeated(heartbeat: Heartbeat) -> BoxStream<'static, Heartbeat> {
+    let later = stream::repeat(heartbeat.clone()).then(|heartbeat| async {
+        tokio::time::sleep(REPEAT_INTERVAL).await;
+        heartbeat
+    });
+    stream::iter([heartbeat]).chain(later).boxed()
 }

@@ -7,6 +7,7 @@ mod cluster_mismatch;
 mod config;
 mod disk_watch;
 pub mod faults;
+mod former_disk;
 mod frozen;
 mod host;
 mod host_factory;
@@ -22,7 +23,6 @@ pub mod usage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -75,12 +75,10 @@ use blob_dir::{BlobDirError, BlobDirState};
 use bootstrap::{BEGIN, BOOTSTRAP_PATH};
 use faults::FaultInjector;
 use format::{Format, FormatError};
+use former_disk::FormerDisk;
 use host::Host;
-use host_factory::{HostFactory, Storage, open};
+use host_factory::{HostFactory, Storage, open, repeated};
 use stamp::IdentityStamp;
-
-/// The interval between the heartbeats of a node with an injected crash.
-const LAST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Why a node cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -131,6 +129,7 @@ struct NodeInner {
     faults: Option<Arc<FaultInjector>>,
     /// The heartbeat that the node repeats after an injected crash.
     last_heartbeat: RwLock<Option<Heartbeat>>,
+    former_disk: Option<Arc<FormerDisk>>,
 }
 
 impl Node {
@@ -161,7 +160,10 @@ impl Node {
             );
             (seams.net, files) = (faults.net(seams.net), faults.files(files));
         }
-        let blob_dir = blob_dir::inspect(&*files, &config.data, config.blobs.as_deref())?;
+        let blob_dir = blob_dir::inspect(&*files, &config.data, config.blobs.as_deref());
+        let is_emptied = matches!(blob_dir, Ok(BlobDirState::Emptied));
+        let former_disk = blob_dir.err().map(|refusal| FormerDisk::open(refusal, &config, &seams, &files));
+        let former_disk = former_disk.transpose()?.map(Arc::new);
         files.create_dir_all(&config.data).map_err(data_error)?;
         let (failed, _) = watch::channel(None);
         let (watchdog, _watchdog_task) =
@@ -170,7 +172,7 @@ impl Node {
         let engine = watchdog.watch_engine(engine);
         let format = Arc::new(Format::open(files.clone(), config.data.clone(), config.secret.clone())?);
         let stamp = Arc::new(IdentityStamp::load(files.clone(), &config)?);
-        let replaced = stamp.identity().filter(|_| blob_dir == BlobDirState::Emptied);
+        let replaced = stamp.identity().filter(|_| is_emptied);
         if replaced.is_some() {
             blob_dir::check_writable(&*files, &config.blob_dir())?;
             stamp.forget();
@@ -184,6 +186,7 @@ impl Node {
         let config = NodeConfig { log: LogOptions { salt, ..config.log }, ..config };
         let storage = match replaced {
             Some(old) => Storage::Replaced(old),
+            None if former_disk.is_some() => Storage::Former,
             None => Storage::Open(open(&config, &seams, &files, &format).await?),
         };
         let listener = seams
@@ -201,6 +204,7 @@ impl Node {
             watchdog,
             faults: config.faults.clone(),
             last_heartbeat: RwLock::default(),
+            former_disk,
         });
         let (tasks, stop, serving) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         tasks.spawn(transport::serve(
@@ -285,7 +289,7 @@ impl Node {
     /// Returns a function that describes what the node is waiting for before it can start.
     pub fn waiting(&self) -> impl Fn() -> Option<String> + Send + Sync + use<> {
         let inner = self.inner.clone();
-        move || inner.stamp.waiting()
+        move || inner.former_disk.as_ref().map(|disk| disk.explanation.clone()).or_else(|| inner.stamp.waiting())
     }
 
     /// Returns a function that lists the groups that the node leads, or whose current leader has reached this process.
@@ -433,6 +437,9 @@ impl NodeInner {
         if let Some(answer) = early {
             return futures::future::ready(answer.map(|head| (head, Body::empty()))).boxed();
         }
+        if let Some(disk) = self.former_disk.clone() {
+            return disk.respond(path.to_owned(), head).boxed();
+        }
         let host = if path == HEARTBEATS { self.host() } else { self.serving_host() };
         match host {
             Ok(host) => crate::service::handle_peer(host.handler.clone(), path, head, payload),
@@ -467,6 +474,9 @@ impl NodeInner {
 
 impl IdentityProvider for NodeInner {
     fn identity(&self) -> handshake::PeerIdentity {
+        if let Some(disk) = &self.former_disk {
+            return disk.identity();
+        }
         self.stamp.identity().map(|identity| identity.handshake()).unwrap_or_default()
     }
 
@@ -489,12 +499,7 @@ impl Service for NodeInner {
             let Some(last_heartbeat) = self.last_heartbeat.read().clone() else {
                 return Box::pin(futures::stream::empty());
             };
-            let again = futures::stream::unfold(last_heartbeat, |last_heartbeat| async move {
-                tokio::time::sleep(LAST_HEARTBEAT_INTERVAL).await;
-                Some((last_heartbeat.clone(), last_heartbeat))
-            });
-            let first = self.last_heartbeat.read().clone();
-            return futures::stream::iter(first).chain(again).take_until(Box::pin(faults.risen())).boxed();
+            return repeated(last_heartbeat).take_until(Box::pin(faults.risen())).boxed();
         }
         match self.host() {
             Ok(host) => host.reporter().heartbeats(),

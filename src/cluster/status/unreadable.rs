@@ -11,7 +11,7 @@ use super::{ClusterStatus, Health, MemberView, RaftGroupView};
 
 /// The maximum number of objects that one problem names.
 const NAMED: usize = 10;
-const LOST_ADVICE: &str = "if the disk of a removed node still exists, start that node on it: the cluster \
+const LOST_ADVICE: &str = "if the disk of a removed or replaced node still exists, start that node on it: the cluster \
     fetches what it lacks from there. Otherwise upload the lost objects again from a backup, or delete them (in a \
     versioned bucket, delete the lost versions). `holdfast scrub status` lists them, and they stay listed for \
     `undelete-minutes`. A version under Object Lock cannot be deleted while it is locked: upload it again as a new \

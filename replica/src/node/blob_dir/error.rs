@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use holdfast_wire::id::{ClusterId, NodeId};
+
 use crate::blob::BlobError;
 
 const RUNBOOK: &str = "(docs/runbooks.md, \"The blobs directory is refused\")";
@@ -37,6 +39,14 @@ pub enum BlobDirError {
         blobs.display(), data.display()
     )]
     Foreign { blobs: PathBuf, data: PathBuf, owner: String },
+    /// A starting node offers the files of this disk to its cluster, and does nothing else.
+    #[error(
+        "blobs directory {}: it is the disk that this node had before it was replaced (id {node}), and can only supply \
+         files that the other nodes lack. When the objects can be read again, mount the current disk and restart the \
+         node (docs/runbooks.md, \"An object is lost or unreadable\")",
+        blobs.display()
+    )]
+    Former { blobs: PathBuf, cluster: ClusterId, node: NodeId },
     /// The blobs directory is in use, and the data directory is new.
     #[error(
         "blobs directory {}: it holds the blobs of {owner}, but data directory {} does not have their index. Mount the \

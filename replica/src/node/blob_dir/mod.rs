@@ -8,6 +8,7 @@
 //! yes              none, empty     no         New: the first start was interrupted
 //! yes              none, empty     yes        Emptied: the node joins as a new one (node/replacement.rs)
 //! yes              the same pair              Paired, unless the counters show a rollback
+//! yes              an earlier id   yes        refused, but the node offers its files (node/former_disk.rs)
 //! anything else                               refused, and nothing is written
 //! ```
 //! An empty directory counts only on a disk of its own, since an unused mount point is an empty directory too.
@@ -81,7 +82,7 @@ pub fn inspect(files: &dyn Files, data: &Path, blobs: Option<&Path>) -> Result<B
         (Some(recorded), Some(marker)) => match recorded.check_against(&marker) {
             Ok(()) => Ok(BlobDirState::Paired),
             Err(_) if PlantedBug::MarkerIgnored.is_planted() => Ok(BlobDirState::Paired),
-            Err(PairMismatch::Foreign) => Err(BlobDirError::Foreign { blobs, data, owner: marker.describe_owner() }),
+            Err(PairMismatch::Foreign) => Err(unpaired(files, data, blobs, &marker)),
             Err(PairMismatch::RolledBack(PairSide::Blobs)) => Err(BlobDirError::BlobsRolledBack { blobs, data }),
             Err(PairMismatch::RolledBack(PairSide::Data)) => Err(BlobDirError::DataRolledBack { blobs, data }),
         },
@@ -113,8 +114,22 @@ fn in_use(files: &dyn Files, data: PathBuf, blobs: PathBuf, marker: &Marker) -> 
     let own = NodeIdentity::read(files, &data).ok().flatten().map(|identity| (identity.cluster, identity.node));
     match own.is_some() && own == marker.owner {
         true => BlobDirError::DataRolledBack { blobs, data },
-        false => BlobDirError::Foreign { blobs, data, owner: marker.describe_owner() },
+        false => unpaired(files, data, blobs, marker),
     }
+}
+
+/// The error for a blobs directory of another data directory. IDs only increase, so one with this node's name and a
+/// lower ID is that of a node which the cluster has replaced.
+fn unpaired(files: &dyn Files, data: PathBuf, blobs: PathBuf, marker: &Marker) -> BlobDirError {
+    if let Ok(Some(own)) = NodeIdentity::read(files, &data)
+        && let Some((cluster, node)) = marker.owner
+        && own.cluster == cluster
+        && own.name == marker.name
+        && node < own.node
+    {
+        return BlobDirError::Former { blobs, cluster, node };
+    }
+    BlobDirError::Foreign { blobs, data, owner: marker.describe_owner() }
 }
 
 /// Refuses a data directory whose `blobs` is the separate blobs directory of another one.

@@ -56,7 +56,6 @@ async fn an_empty_blob_disk_replaces_the_node_only_when_the_cluster_can_do_witho
     assert_eq!(cluster.host(2).id(), NodeId(3));
 
     cluster.kill(2);
-    let old = cluster.disks[2].fork();
     cluster.disks[2].mount_empty(hdd());
     cluster.start_node(2).await;
     cluster.whole_again(3).await;
@@ -65,9 +64,53 @@ async fn an_empty_blob_disk_replaces_the_node_only_when_the_cluster_can_do_witho
     assert_eq!(cluster.read(2, bucket, "large").await, Some(large()));
 
     cluster.kill(2);
-    cluster.disks[2].mount_from(hdd(), &old);
-    let refusal = cluster.starting(2).await.err().expect("the old disk no longer fits").to_string();
+    cluster.disks[2].mount_from(hdd(), &cluster.disks[1].fork());
+    let refusal = cluster.starting(2).await.err().expect("the disk of another node does not fit").to_string();
     assert!(refusal.contains("belongs to another data directory"), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_former_blob_disk_saves_an_object_even_after_the_other_nodes_have_restarted() {
+    let (mut cluster, bucket) = with_blob_disks(3).await;
+    let blob = cluster.put_blob(bucket, "rare", large()).await;
+    let shard = cluster.shard_of(bucket, &"rare".parse().unwrap());
+    let file = hdd().join(format!("{shard}/{}/{blob}", &blob.to_string()[..2]));
+    // The former ID is not one of the first, which every node remembers.
+    cluster.kill(2);
+    cluster.disks[2].mount_empty(hdd());
+    cluster.start_node(2).await;
+    cluster.whole_again(3).await;
+
+    cluster.kill(2);
+    let old = cluster.disks[2].fork();
+    cluster.disks[2].mount_empty(hdd());
+    for disk in &cluster.disks[..2] {
+        disk.corrupt(&file, |bytes| bytes[0] ^= 1).unwrap();
+    }
+    cluster.start_node(2).await;
+    let missing = |cluster: &Cluster, at: usize| cluster.host(at).handler.custody.repair.missing(shard);
+    cluster.until("the rebuild meets the damage", || (0..2).all(|at| missing(&cluster, at) == 1)).await;
+    sleep(Duration::from_secs(10)).await;
+    for at in 0..3 {
+        cluster.stop_node(at).await;
+    }
+
+    let current = cluster.disks[2].fork();
+    cluster.disks[2].mount_from(hdd(), &old);
+    for at in 0..3 {
+        cluster.start_node(at).await;
+    }
+    sleep(Duration::from_secs(5)).await;
+    cluster.until("the copies are repaired", || (0..2).all(|at| missing(&cluster, at) == 0)).await;
+    assert!(cluster.reason(2).contains("before it was replaced (id 4)"), "{}", cluster.reason(2));
+    assert_eq!(cluster.running_node(2).statuses(), []);
+
+    cluster.kill(2);
+    cluster.disks[2].mount_from(hdd(), &current);
+    cluster.start_node(2).await;
+    cluster.whole_again(3).await;
+    assert_eq!(cluster.host(2).id(), NodeId(5));
+    assert_eq!(cluster.read(2, bucket, "rare").await, Some(large()));
 }
 
 /// After a crash in a replacement, the old disk either finds the old log and index, or is refused.
