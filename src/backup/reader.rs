@@ -24,7 +24,7 @@ use crate::host;
 
 /// The restore of a backup at `url`. The location is opened on first use, so a node that has data needs no credentials.
 pub fn restore_config(url: String, settings: &RestoreSettings, files: Arc<dyn Files>, seams: &Seams) -> RestoreConfig {
-    let RestoreSettings { backup, endpoint, erasure, skip_damaged, .. } = settings.clone();
+    let RestoreSettings { backup, endpoint, erasure, allow_shared_zones, skip_damaged, .. } = settings.clone();
     let location = Location {
         url,
         endpoint,
@@ -33,7 +33,13 @@ pub fn restore_config(url: String, settings: &RestoreSettings, files: Arc<dyn Fi
         store: OnceLock::new(),
         unsaved: Mutex::default(),
     };
-    RestoreConfig { source: Arc::new(BackupReader(Arc::new(location))), backup, erasure, skip_damaged }
+    RestoreConfig {
+        source: Arc::new(BackupReader(Arc::new(location))),
+        backup,
+        erasure,
+        allow_shared_zones,
+        skip_damaged,
+    }
 }
 
 struct BackupReader(Arc<Location>);

@@ -13,6 +13,7 @@ pub struct RestoreSettings {
     pub endpoint: Option<String>,
     /// `None` keeps the backup's state of erasure coding.
     pub erasure: Option<bool>,
+    pub allow_shared_zones: bool,
     pub skip_damaged: bool,
 }
 
@@ -31,6 +32,7 @@ impl RestoreSettings {
                 url.starts_with("http://") || url.starts_with("https://")
             })?,
             erasure: erasure.filter(|mode| mode != "backup").map(|mode| mode == "on"),
+            allow_shared_zones: from.switch("restore-allow-shared-zones")?,
             skip_damaged: from.switch("restore-skip-damaged")?,
         })
     }

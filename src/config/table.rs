@@ -273,6 +273,13 @@ pub(super) const GENERAL_KEYS: &[ConfigKey] = &[
         "Whether a restored cluster uses erasure coding: `on`, `off`, or `backup` (as the cluster that was backed up)."
     ),
     key!(
+        "restore-allow-shared-zones",
+        "BOOL",
+        "false",
+        NAMED,
+        "Restore with erasure coding even if the loss of one zone or machine would then destroy objects."
+    ),
+    key!(
         "restore-skip-damaged",
         "BOOL",
         "false",

@@ -363,6 +363,8 @@ restore:
   backup: ""
   # Whether to store the objects with erasure coding. Default: as the cluster that was backed up.
   erasureCoding: null
+  # Whether to use erasure coding even if the loss of one zone or machine would then destroy objects.
+  allowSharedZones: false
   # Whether to finish without blobs that are damaged in the backup. Their objects are lost.
   skipDamaged: false
   # As under `backup`.

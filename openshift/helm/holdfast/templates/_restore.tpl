@@ -12,6 +12,9 @@
 {{- if kindIs "bool" .erasureCoding }}
 - {name: HOLDFAST_RESTORE_ERASURE, value: {{ ternary "on" "off" .erasureCoding | quote }}}
 {{- end }}
+{{- if .allowSharedZones }}
+- {name: HOLDFAST_RESTORE_ALLOW_SHARED_ZONES, value: "true"}
+{{- end }}
 {{- if .skipDamaged }}
 - {name: HOLDFAST_RESTORE_SKIP_DAMAGED, value: "true"}
 {{- end }}

@@ -32,8 +32,8 @@ pub enum RestoreError {
     #[error("`restore-erasure = on` needs `replicas` from 3 to 7, but it is {0}")]
     Uncodable(u8),
     #[error(
-        "the backup's cluster used erasure coding, but on these nodes the loss of one zone or machine would destroy the \
-         objects of shard {0}. Add machines, or set `restore-erasure` to `off`, or to `on` to accept that"
+        "with erasure coding on these nodes, the loss of one zone or machine would destroy the objects of shard {0}. Add \
+         machines or zones, set `restore-erasure = off`, or accept the risk with `restore-allow-shared-zones = true`"
     )]
     Exposed(GroupId),
     #[error("not enough disk space: {0}")]

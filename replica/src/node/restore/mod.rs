@@ -52,6 +52,8 @@ pub struct RestoreConfig {
     pub backup: Option<String>,
     /// Whether the new cluster uses erasure coding; `None` keeps the switch of the cluster that was backed up.
     pub erasure: Option<bool>,
+    /// Whether to use erasure coding even if one zone or machine then holds more voters of a shard than may fail.
+    pub allow_shared_zones: bool,
     /// Whether to leave out blobs that are damaged or missing in the backup. Their objects are then lost.
     pub skip_damaged: bool,
 }

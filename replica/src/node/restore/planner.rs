@@ -93,7 +93,7 @@ impl<'a> Planner<'a> {
     pub async fn plan(&mut self, disks: &Disks) -> Result<RestorePlan, RestoreError> {
         let Division { layout, groups } = self.arrange(disks).await?;
         if self.k.is_coded()
-            && self.restore.erasure.is_none()
+            && !self.restore.allow_shared_zones
             && let Some(shard) = disks.exposed_shard(&layout)
         {
             return Err(RestoreError::Exposed(shard));

@@ -90,8 +90,13 @@ impl Cluster {
             ..self.config.clone()
         };
         let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
-        let restore =
-            RestoreConfig { source: Arc::new(kept.clone()), backup: None, erasure: None, skip_damaged: false };
+        let restore = RestoreConfig {
+            source: Arc::new(kept.clone()),
+            backup: None,
+            erasure: None,
+            allow_shared_zones: false,
+            skip_damaged: false,
+        };
         let (files, engine) = (Arc::new(self.disks[at].process()), self.engines[at].clone());
         Ok(restore_alone(restore, config, &seams, (files, engine), &RestoreProgress::default()).await?.blobs)
     }

@@ -119,7 +119,13 @@ async fn restore(site: &SiteHandle, config: NodeConfig) -> Result<Volume, String
             backup.blobs.insert(blob, body.collect(BODY_MAX).await.map_err(text)?);
         }
     }
-    let restore = RestoreConfig { source: Arc::new(backup), backup: None, erasure: None, skip_damaged: false };
+    let restore = RestoreConfig {
+        source: Arc::new(backup),
+        backup: None,
+        erasure: None,
+        allow_shared_zones: false,
+        skip_damaged: false,
+    };
     restore_alone(restore, config, seams, (files, engine), &RestoreProgress::default()).await.map_err(text)?;
     Ok(volume)
 }

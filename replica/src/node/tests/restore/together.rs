@@ -99,7 +99,13 @@ impl Cluster {
     /// Nodes that start from now on restore from `location`.
     fn restore_from(&mut self, location: &Arc<Location>, erasure: bool) {
         let source = location.clone();
-        self.config.restore = Some(RestoreConfig { source, backup: None, erasure: Some(erasure), skip_damaged: false });
+        self.config.restore = Some(RestoreConfig {
+            source,
+            backup: None,
+            erasure: Some(erasure),
+            allow_shared_zones: false,
+            skip_damaged: false,
+        });
     }
 
     async fn start_stopped(&mut self) {
@@ -406,4 +412,29 @@ async fn a_node_joins_a_running_cluster_that_its_peers_name_differently() {
     running.config.peers[..2].iter_mut().for_each(|(name, _)| name.insert_str(0, "machine-of-"));
     running.start_node(2).await;
     running.whole_again(3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn erasure_coding_on_too_few_machines_or_zones_needs_consent() {
+    let backed = Backed::of(2, 70_000, 2).await;
+    for by_zone in [false, true] {
+        let mut new = Cluster::empty(3, 3);
+        new.restore_from(&backed.location(), true);
+        let start = async |new: &mut Cluster| {
+            for (at, domain) in ["a", "a", "b"].into_iter().enumerate() {
+                let setting = if by_zone { &mut new.config.zone } else { &mut new.config.machine };
+                *setting = domain.to_owned();
+                new.start_node(at).await;
+            }
+        };
+        start(&mut new).await;
+        new.until_reported(0..3, "would destroy the objects of shard").await;
+        assert!(new.has_no_identity());
+
+        (0..3).for_each(|at| new.kill(at));
+        new.config.restore.as_mut().unwrap().allow_shared_zones = true;
+        start(&mut new).await;
+        new.wait_ready().await;
+        assert_eq!(new.check_files().await, 3);
+    }
 }
