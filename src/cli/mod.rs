@@ -11,7 +11,7 @@ use std::ffi::OsString;
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 
-use crate::command::{CommandResult, Program, Run, examples};
+use crate::command::{CommandResult, Program, Run, examples, flags};
 use crate::{Release, backup, import, process, resource, watch};
 
 pub use self::help::in_one_line;
@@ -102,6 +102,7 @@ commands! {
 impl Cli {
     /// Parses a command line that starts with the program's name.
     pub fn parse(release: Release, arguments: impl IntoIterator<Item = OsString>) -> Result<Self, clap::Error> {
+        let arguments = flags::attach_switch_values(arguments);
         Self::from_arg_matches(&definition().version(release.describe()).try_get_matches_from(arguments)?)
     }
 }

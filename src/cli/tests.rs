@@ -32,6 +32,17 @@ fn the_definition_is_valid_and_everything_has_help() {
 }
 
 #[test]
+fn a_switch_takes_its_value_in_either_form_and_leaves_other_arguments_alone() {
+    for (rest, value) in [(" true", "true"), (" false", "false"), ("=false", "false"), ("", "true")] {
+        for (command, location) in [("server", ""), ("backup restore", " /backups")] {
+            let line = format!("holdfast {command} --restore-skip-damaged{rest}{location}");
+            let parsed = format!("{:?}", parse(&line).unwrap());
+            assert!(parsed.contains(&format!("\"restore-skip-damaged\": \"{value}\"")), "{line}: {parsed}");
+        }
+    }
+}
+
+#[test]
 fn settings_reach_the_command_by_their_names() {
     for (line, expected) in [
         ("server --name n1 --enable-faults", &[("enable-faults", "true"), ("name", "n1")][..]),

@@ -4,6 +4,7 @@
 //! [`Flags`].
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
@@ -91,6 +92,24 @@ pub fn connection() -> impl Iterator<Item = Arg> {
 /// The argument id of a setting's flag. The prefix keeps it apart from the fields of commands, such as `name`.
 pub fn id(name: &str) -> String {
     format!("setting:{name}")
+}
+
+/// Turns `--switch true` into `--switch=true`, and likewise for `false`. The parser takes a switch's value only in that
+/// form, so that a switch without one can precede a positional argument.
+pub fn attach_switch_values(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut arguments = arguments.into_iter().peekable();
+    let mut attached = Vec::new();
+    while let Some(mut argument) = arguments.next_if(|argument| argument != "--") {
+        let name = argument.to_str().and_then(|text| text.strip_prefix("--"));
+        let is_switch = KEYS.iter().any(|key| key.value == "BOOL" && Some(key.name) == name);
+        if let Some(value) = arguments.next_if(|value| is_switch && (value == "true" || value == "false")) {
+            argument.push("=");
+            argument.push(value);
+        }
+        attached.push(argument);
+    }
+    attached.extend(arguments);
+    attached
 }
 
 /// Other users of the machine can see flags, so a secret's flag takes a file.
