@@ -48,11 +48,17 @@ pub enum FormatError {
 /// Checks that this release may open `data`, and raises its format version to `written`, the version of new
 /// directories. Must be called before anything else in the directory is opened.
 pub fn check(files: &dyn Files, data: &Path, written: u32) -> Result<(), FormatError> {
-    let known = written.max(NEWEST);
-    match read_stored_version(files, data)? {
-        Some(found) if found > known => Err(FormatError::Newer { path: data.to_owned(), found, known }),
+    match check_readable(files, data, written.max(NEWEST))? {
         Some(found) if found >= written => Ok(()),
         Some(_) | None => stamp(files, data, written).map_err(|error| FormatError::Io { path: data.to_owned(), error }),
+    }
+}
+
+/// Returns the format version of `data`, unless it is newer than `known`. Writes nothing.
+pub(crate) fn check_readable(files: &dyn Files, data: &Path, known: u32) -> Result<Option<u32>, FormatError> {
+    match read_stored_version(files, data)? {
+        Some(found) if found > known => Err(FormatError::Newer { path: data.to_owned(), found, known }),
+        found => Ok(found),
     }
 }
 

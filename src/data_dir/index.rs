@@ -4,6 +4,7 @@
 //! instead; the rows can always be rebuilt from it and the log. A migration builds the new engine's files first and
 //! removes the old ones last, so an interrupted migration is repeated and loses nothing.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_replica::file::Files;
@@ -15,6 +16,9 @@ use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::Random;
 
 use crate::config::Secret;
+
+/// The memory of a fork is small, because there is one for every disk of a cluster.
+const FORK_MEMORY: LsmOptions = LsmOptions { cache_bytes: 2 << 20, buffer_bytes: 2 << 20 };
 
 /// The index is not in the configured engine.
 #[derive(Debug, thiserror::Error)]
@@ -82,5 +86,39 @@ pub fn open_as_it_is(
         (None, true) => Err(EngineError(Box::new(EngineMismatch { is: "Redis" }))),
         (Some(_), false) => Err(EngineError(Box::new(EngineMismatch { is: "its data directory" }))),
         _ => open(url, options, node, random, files),
+    }
+}
+
+/// A temporary directory for changes to the indexes of other nodes, whose own directories are only read. It must
+/// outlive the engines that it has opened.
+pub struct IndexForks(PathBuf);
+
+impl IndexForks {
+    /// Removes what an interrupted command has left in the locked directory `data`.
+    pub fn new(data: &Path) -> std::io::Result<Self> {
+        let scratch = data.join("other-indexes");
+        Lsm::remove(&scratch)?;
+        Ok(Self(scratch))
+    }
+
+    /// Opens the index of the data directory `other`, of either engine. Each fork needs its own `number`.
+    pub fn open(&self, number: usize, other: &Path, files: &dyn Files) -> Result<Arc<dyn Engine>, EngineError> {
+        let scratch = self.0.join(number.to_string());
+        let dump = dump_path(other);
+        if dump::head(files, &dump)?.is_none() {
+            return Ok(Arc::new(Lsm::fork(&other.join("index"), &scratch, FORK_MEMORY)?));
+        }
+
+        let engine = Lsm::open(&scratch, FORK_MEMORY)?;
+        dump::load(files, &dump, &engine)?;
+        Ok(Arc::new(engine))
+    }
+}
+
+impl Drop for IndexForks {
+    fn drop(&mut self) {
+        if let Err(error) = Lsm::remove(&self.0) {
+            tracing::warn!(path = %self.0.display(), %error, "failed to remove a temporary directory; it can be deleted");
+        }
     }
 }

@@ -44,7 +44,7 @@ use self::memory::InMemoryLog;
 use self::queue::WriteQueue;
 use self::segment::Segment;
 use self::writer::LogWriter;
-use crate::file::{Files, is_full};
+use crate::file::{Files, OpenMode, is_full};
 use crate::position::Position;
 
 pub use self::error::{Corruption, LogError};
@@ -207,10 +207,33 @@ impl Log {
             let (files, dir) = (files.clone(), dir.clone());
             lane.run(move || {
                 files.create_dir_all(&dir).map_err(|source| LogError::Io { dir: dir.clone(), source })?;
-                recover::recover(&*files, &dir, options.salt)
+                recover::recover(&*files, &dir, options.salt, OpenMode::Write)
             })
             .await?
         };
+        let (shared, found) = Self::assemble(files, dir, options, recovered);
+        let writer = LogWriter::start(shared.clone(), lane, found).await.map_err(|source| match source.kind() {
+            kind if is_full(kind) => LogError::NoSpace { dir: shared.dir.clone() },
+            _ => LogError::Io { dir: shared.dir.clone(), source },
+        })?;
+        let writer = tokio::spawn(writer.run());
+        Ok(Self { owner: Arc::new(WriterGuard { shared, writer: Mutex::new(Some(writer)) }) })
+    }
+
+    /// Reads the log in `dir` without changing a file, so it may be on a read-only mount. It is closed for writes. Blocks.
+    pub(crate) fn open_for_reading(files: Arc<dyn Files>, dir: PathBuf, options: LogOptions) -> Result<Self, LogError> {
+        let recovered = recover::recover(&*files, &dir, options.salt, OpenMode::Read)?;
+        let (shared, _) = Self::assemble(files, dir, options, recovered);
+        shared.queue.close();
+        Ok(Self { owner: Arc::new(WriterGuard { shared, writer: Mutex::default() }) })
+    }
+
+    fn assemble(
+        files: Arc<dyn Files>,
+        dir: PathBuf,
+        options: LogOptions,
+        recovered: recover::Recovered,
+    ) -> (Arc<LogShared>, writer::RecoveredFiles) {
         let mut segments = BTreeMap::new();
         for (generation, segment) in recovered.segments {
             segments.insert(generation, LiveSegment { segment, live: 0 });
@@ -236,12 +259,7 @@ impl Log {
             failed: watch::Sender::new(None),
         });
         let found = writer::RecoveredFiles { spares: recovered.spares, end: recovered.end, batch: recovered.batch };
-        let writer = LogWriter::start(shared.clone(), lane, found).await.map_err(|source| match source.kind() {
-            kind if is_full(kind) => LogError::NoSpace { dir: shared.dir.clone() },
-            _ => LogError::Io { dir: shared.dir.clone(), source },
-        })?;
-        let writer = tokio::spawn(writer.run());
-        Ok(Self { owner: Arc::new(WriterGuard { shared, writer: Mutex::new(Some(writer)) }) })
+        (shared, found)
     }
 
     fn shared(&self) -> &LogShared {

@@ -19,7 +19,7 @@ use super::record::{
 };
 use super::segment::{self, Segment};
 use super::{Corruption, LogError, RecordLocation};
-use crate::file::{File, Files};
+use crate::file::{File, Files, OpenMode};
 use crate::position::Position;
 
 /// The size of one read, in bytes.
@@ -182,7 +182,7 @@ fn later(window: &mut Window<'_>, segment: &Segment, from: u64, number: u64) -> 
 }
 
 /// Reads everything in `dir`, which must exist.
-pub fn recover(files: &dyn Files, dir: &Path, salt: u64) -> Result<Recovered, LogError> {
+pub fn recover(files: &dyn Files, dir: &Path, salt: u64, mode: OpenMode) -> Result<Recovered, LogError> {
     let io = |source| LogError::Io { dir: dir.to_owned(), source };
     let mut generations = BTreeSet::new();
     for entry in files.read_dir(dir).map_err(io)? {
@@ -190,7 +190,7 @@ pub fn recover(files: &dyn Files, dir: &Path, salt: u64) -> Result<Recovered, Lo
     }
     let mut all = VecDeque::new();
     for generation in generations {
-        let segment = Segment::open(files, dir, generation, salt).map_err(io)?;
+        let segment = Segment::open(files, dir, generation, salt, mode).map_err(io)?;
         segment.file.forget_cached().map_err(io)?;
         all.push_back(segment);
     }

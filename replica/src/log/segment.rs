@@ -38,10 +38,10 @@ pub fn generation(name: &str) -> Option<u64> {
 }
 
 impl Segment {
-    /// Opens an existing segment.
-    pub fn open(files: &dyn Files, dir: &Path, generation: u64, salt: u64) -> io::Result<Self> {
+    /// Opens an existing segment. It can be written only if `mode` allows that.
+    pub fn open(files: &dyn Files, dir: &Path, generation: u64, salt: u64, mode: OpenMode) -> io::Result<Self> {
         let path = path(dir, generation);
-        let (file, direct) = (files.open(&path, OpenMode::Read)?, files.open(&path, OpenMode::Write)?);
+        let (file, direct) = (files.open(&path, OpenMode::Read)?, files.open(&path, mode)?);
         let len = file.len()?;
         Ok(Self { generation, file, direct, path, mask: Mask::new(generation, salt), len })
     }
@@ -66,7 +66,7 @@ impl Segment {
         files.rename(&self.path, &path)?;
         files.sync_dir(dir)?;
         // Open new handles, because readers may still hold the old ones.
-        Self::open(files, dir, generation, salt)
+        Self::open(files, dir, generation, salt, OpenMode::Write)
     }
 
     /// Appends zeros until there are `len` bytes, durably.

@@ -1,10 +1,10 @@
 //! Disaster recovery of last resort: bootstraps a new cluster in place from the data directory of one node, after the
 //! old cluster has permanently lost quorum. The other nodes then join with empty disks.
 //!
-//! Everything in the directory is kept, including entries that may never have been committed, so a client that got no
-//! response may find its write applied. Anything the directory lacks is lost and reported: groups of which it has no
-//! copy, and objects whose data had not arrived yet. Writes that were acknowledged without this node cannot be listed;
-//! only the time of the last entry that it received is known.
+//! Each group continues from its newest replica in that directory or in those of other nodes. That includes entries that
+//! may never have been committed, so a client that got no response may find its write applied. Anything the directories
+//! lack is lost and reported: groups of which they have no copy, and objects whose data had not arrived yet. Writes that
+//! were acknowledged without their nodes cannot be listed; only the time of the last entry is known.
 //!
 //! The new cluster keeps whole copies. Coded blobs are rebuilt with the fragments in other nodes' directories, which are
 //! only read, and a salvage that would lose a coded blob needs the operator's consent.
@@ -13,7 +13,9 @@
 //! salvage must be repeated, and every step is idempotent.
 
 mod directories;
+mod import;
 mod rebuild;
+mod replicas;
 mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,38 +25,39 @@ use std::sync::Arc;
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, GroupId, NodeId};
 use holdfast_wire::object::{Piece, PieceSource};
-use holdfast_wire::placement::{GroupPlacement, ShardMap};
+use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::seam::Seams;
-use holdfast_wire::split::Split;
+use parking_lot::Mutex;
 
 use super::identity::salvage_mark;
 use super::{DiskRoom, NodeConfig, NodeIdentity, blob_dir, cluster_mismatch, log_salt, log_start};
 use crate::blob::BlobStore;
-use crate::file::{self, Files};
-use crate::index::command::{Command, CommandOutcome, Envelope};
+use crate::file::{self, Files, NodeSpace};
 use crate::index::engine::Engine;
-use crate::index::{CommittedEntry, Index, IndexError, RootRecord, reconcile_buckets};
+use crate::index::{Index, RootRecord, reconcile_buckets};
 use crate::log::{Log, LogOptions};
 use crate::position::{Ballot, Position};
-use crate::raft::types::{self, MemberSets};
+use crate::raft::types::MemberSets;
 
+use import::NewestReplica;
 use rebuild::AbsentBlobs;
+use replicas::StoredReplicas;
 pub use report::{LostObject, RebuildPreview, SalvageError, SurvivingData, SurvivingGroup};
 
 /// The number of blobs looked up per batch.
 const PAGE: usize = 1000;
 /// Bytes of log read at once.
 const READ: usize = 4 << 20;
-/// How many of the newest entries are searched for the time of the last write.
-const LATEST: u64 = 64;
 
 /// A data directory that is being salvaged.
 pub struct Salvage {
     config: NodeConfig,
     seams: Seams,
     files: Arc<dyn Files>,
-    engine: Arc<dyn Engine>,
-    log: Log,
+    own: StoredReplicas,
+    other_replicas: Vec<StoredReplicas>,
+    /// Why some of those cannot be read.
+    warnings: Mutex<BTreeSet<String>>,
     blobs: BlobStore,
     /// The blobs of other nodes, which are only read.
     others: Vec<BlobStore>,
@@ -89,7 +92,19 @@ impl Salvage {
         let salt = log_salt(&*files, &config, seams).map_err(data_error)?;
         let log = Log::open(files.clone(), config.data.join("log"), LogOptions { salt, ..config.log }).await?;
         let blobs = BlobStore::open(files.clone(), config.blob_dir(), seams.clock.clone()).await?;
-        Ok(Self { config, seams: seams.clone(), files, engine, log, blobs, others: Vec::new(), before, warning })
+        let own = StoredReplicas { data: config.data.clone(), engine, log };
+        Ok(Self {
+            config,
+            seams: seams.clone(),
+            files,
+            own,
+            other_replicas: Vec::new(),
+            warnings: Mutex::default(),
+            blobs,
+            others: Vec::new(),
+            before,
+            warning,
+        })
     }
 
     /// What is wrong with a separate blobs directory, although the salvage can go on.
@@ -105,13 +120,18 @@ impl Salvage {
     /// Adds the data directory of another node of the same cluster, or its separate blobs directory, as a source of
     /// blobs. Nothing is written to it.
     pub fn add_directory(&mut self, files: Arc<dyn Files>, data: &Path) -> Result<(), SalvageError> {
-        let ((found, dir), wanted) = (directories::find_other(&*files, data)?, self.before.cluster);
-        if !self.mark()?.contains(&mark_line(found)) {
-            return Err(SalvageError::OtherCluster { path: data.to_owned(), found, wanted });
-        }
+        let (cluster, dir) = directories::find_other(&*files, data)?;
+        self.check_cluster(data, cluster)?;
         let blobs = BlobStore::open_for_reading(files, dir, self.seams.clock.clone());
         self.others.push(blobs.map_err(|source| SalvageError::Data { path: data.to_owned(), source })?);
         Ok(())
+    }
+
+    fn check_cluster(&self, data: &Path, found: ClusterId) -> Result<(), SalvageError> {
+        if self.mark()?.contains(&mark_line(found)) {
+            return Ok(());
+        }
+        Err(SalvageError::OtherCluster { path: data.to_owned(), found, wanted: self.before.cluster })
     }
 
     /// The text of the marker file. It lists each cluster that the directory has belonged to since the salvage began,
@@ -123,18 +143,20 @@ impl Salvage {
         Ok(String::from_utf8_lossy(&before.unwrap_or_default()).into_owned() + &mark_line(self.before.cluster))
     }
 
-    /// Previews what the directory holds.
+    /// Previews what the directories hold.
     pub async fn look(&self) -> Result<SurvivingData, SalvageError> {
-        let index = self.applied(GroupId::ROOT, false)?.ok_or(SalvageError::NoRoot)?;
+        let index = self.newest_replica(GroupId::ROOT, None, SalvageMode::Preview)?.ok_or(SalvageError::NoRoot)?.index;
         let (root, remotes) = (index.root().ok_or(SalvageError::NoRoot)?, index.remotes());
         drop(index);
         let unseen = |place: &GroupPlacement| SurvivingGroup {
             group: place.group,
             range: place.range,
             copy: None,
+            source: None,
             missing_blobs: 0,
         };
-        let mut groups: Vec<_> = root.layout.map.groups.iter().map(unseen).collect();
+        let map = self.settle_splits(root.layout.map.clone(), SalvageMode::Preview)?;
+        let mut groups: Vec<_> = map.groups.iter().map(unseen).collect();
         let rebuild = self.preview_groups(&mut groups).await?;
         let others = root.layout.nodes.iter().filter(|node| node.id != self.before.node);
         let others: Vec<_> = others.map(|node| (node.name.clone(), node.address.clone())).collect();
@@ -146,19 +168,26 @@ impl Salvage {
             groups,
             remotes: remotes.stores.keys().cloned().collect(),
             rebuild,
+            warnings: self.warnings.lock().iter().cloned().collect(),
         })
     }
 
-    /// Fills in what the directory holds of `groups`. The blobs of shards that root does not know yet count too.
+    /// Fills in what the directories hold of `groups`. The blobs of shards that root does not know yet count too.
     async fn preview_groups(&self, groups: &mut [SurvivingGroup]) -> Result<RebuildPreview, SalvageError> {
-        let mut next: BTreeSet<GroupId> = groups.iter().map(|held| held.group).chain(self.log.groups()).collect();
+        let mut next: BTreeSet<GroupId> = groups.iter().map(|held| held.group).chain(self.own.log.groups()).collect();
         let (mut blobs, mut growth, mut overlap, mut lost_blobs, mut lost) = (0, 0, 0, 0, Vec::new());
+        let mut rows = 0;
         while let Some(group) = next.pop_first() {
-            let Some(index) = self.applied(group, false)? else { continue };
+            let range = groups.iter().find(|held| held.group == group).and_then(|held| held.range);
+            let Some(newest) = self.newest_replica(group, range, SalvageMode::Preview)? else { continue };
+            let NewestReplica { source, index, imported_bytes } = newest;
+            rows += imported_bytes.unwrap_or(0);
             next.extend(index.last_split().into_iter().flat_map(|split| group.0 + 1..=split.child.0).map(GroupId));
-            let absent = self.absent_blobs(&index, SalvageMode::Preview).await?;
+            let absent = self.absent_blobs(&index, &source.log, SalvageMode::Preview).await?;
             if let Some(held) = groups.iter_mut().find(|held| held.group == group) {
-                (held.copy, held.missing_blobs) = (Some(self.newest(group)?), absent.missing.len() as u64);
+                held.copy = Some(source.newest(group)?);
+                held.source = imported_bytes.map(|_| source.data.clone());
+                held.missing_blobs = absent.missing.len() as u64;
             }
             (blobs, growth, overlap) = (blobs + absent.rebuilt, growth + absent.growth, absent.overlap.max(overlap));
             if !absent.coded.is_empty() {
@@ -167,11 +196,24 @@ impl Salvage {
                 lost_blobs += absent.coded.len() as u64;
             }
         }
-        let room = DiskRoom::measure(&self.blobs, growth + overlap);
+        let room = self.room(growth + overlap, rows);
         let room = room.map_err(|source| SalvageError::Data { path: self.config.data.clone(), source })?;
         let is_elsewhere = |group: &GroupId| self.others.iter().any(|other| other.directories().contains(group));
         let absent = groups.iter().filter(|held| held.copy.is_none()).map(|held| held.group);
         Ok(RebuildPreview { blobs, room, lost_blobs, lost, elsewhere: absent.filter(is_elsewhere).collect() })
+    }
+
+    /// The room for new blob files and index rows, in bytes. It is that of a separate index disk if that is too small.
+    fn room(&self, files: u64, rows: u64) -> std::io::Result<DiskRoom> {
+        if self.config.blobs.is_none() {
+            return DiskRoom::measure(&self.blobs, files + rows);
+        }
+        let disk = self.files.space(&self.config.data)?;
+        let available = disk.free.saturating_sub(NodeSpace::index_reserve(disk.total));
+        if disk.total > 0 && rows > available {
+            return Ok(DiskRoom { needed: rows, available });
+        }
+        DiskRoom::measure(&self.blobs, files)
     }
 
     /// Bootstraps the new cluster. Returns the objects that are lost although this node had a copy of their group.
@@ -184,12 +226,17 @@ impl Salvage {
         let pair = || blob_dir::pair_as_found(&*self.files, &self.config, &*self.seams.random);
         pair()?;
 
-        let root = self.applied(GroupId::ROOT, true)?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
+        let root =
+            self.import(GroupId::ROOT, None).await?.and_then(|index| index.root()).ok_or(SalvageError::NoRoot)?;
         let (cluster, node) = (ClusterId(self.seams.random.next_u128()), root.next_node);
-        let map = self.settle_splits(root.layout.map.clone())?;
+        let map = self.settle_splits(root.layout.map.clone(), SalvageMode::Founding)?;
         let mut held = BTreeMap::new();
         for place in &map.groups {
-            held.extend(self.applied(place.group, true)?.map(|index| (place.group, index)));
+            held.extend(self.import(place.group, place.range).await?.map(|index| (place.group, index)));
+        }
+        // The operator has agreed to no further loss.
+        if let Some(new) = self.warnings.lock().iter().find(|warning| !preview.warnings.contains(warning)) {
+            return Err(SalvageError::FailedSincePreview(new.clone()));
         }
         let shards: Vec<Index> = held.values().filter(|index| index.group() != GroupId::ROOT).cloned().collect();
         reconcile_buckets(
@@ -200,7 +247,7 @@ impl Salvage {
         .map_err(|source| SalvageError::Index { group: GroupId::ROOT, source })?;
         let mut absent = BTreeMap::new();
         for index in &shards {
-            absent.insert(index.group(), self.absent_blobs(index, SalvageMode::Founding).await?);
+            absent.insert(index.group(), self.absent_blobs(index, &self.own.log, SalvageMode::Founding).await?);
         }
         // A disk may have failed since the preview. No object is removed for missing data before this point.
         let lost_blobs: usize = absent.values().map(|absent| absent.coded.len()).sum();
@@ -232,14 +279,14 @@ impl Salvage {
                 }
                 None => {
                     let position = Position { term: 1, node, index: start };
-                    let index = Index::open(self.engine.clone(), group).map_err(failed)?;
+                    let index = Index::open(self.own.engine.clone(), group).map_err(failed)?;
                     index
                         .begin_empty(position, &members(position), &buckets, self.seams.clock.unix_millis())
                         .map_err(failed)?;
                     position
                 }
             };
-            let log = self.log.group(group);
+            let log = self.own.log.group(group);
             log.purge(position);
             let term = log.ballot().map_or(0, |ballot| ballot.term).max(position.term);
             // The new node id is the highest of all, so this vote supersedes any earlier vote in that term.
@@ -248,83 +295,11 @@ impl Salvage {
         }
         // Again, so that a copy of the blobs from before they were rebuilt is refused.
         pair()?;
-        self.log.close().await;
+        self.own.log.close().await;
         NodeIdentity::joined(cluster, node, self.config.name.clone()).save(&*self.files, data)?;
         self.files.remove_file(&salvage_mark(data)).map_err(data_error)?;
         self.files.sync_dir(data).map_err(data_error)?;
         Ok(lost)
-    }
-
-    /// Makes the shard map and the shards agree on every split that either knows about, and cancels splits that were
-    /// only planned. The logs of root and of a shard may have stopped on different sides of a split.
-    fn settle_splits(&self, mut map: ShardMap) -> Result<ShardMap, SalvageError> {
-        let mut next: BTreeSet<GroupId> = map.shards().map(|place| place.group).chain(self.log.groups()).collect();
-        next.remove(&GroupId::ROOT);
-        // Ids increase over time, so parents come before their children, and children come in order of creation.
-        while let Some(group) = next.pop_first() {
-            let failed = |source| SalvageError::Index { group, source };
-            let Some(index) = self.applied(group, true)? else { continue };
-            if let Some(((parent, _), range)) = index.lineage().parent.zip(index.range()) {
-                map.divide(Split { parent, child: group, at: range.first });
-            }
-            if let Some(split) = index.last_split() {
-                map.divide(split);
-                // Earlier children are not recorded here, so try every id in between.
-                next.extend((group.0 + 1..=split.child.0).map(GroupId));
-            }
-            let apply = |command| apply_one(&index, command, self.seams.clock.unix_millis()).map_err(failed);
-            if let Some(Split { child, .. }) = index.planned() {
-                apply(Command::DropSplit { child })?;
-            }
-            for (child, at) in map.groups.iter().filter_map(|place| Some((place.group, place.range?.first))) {
-                if index.range().is_some_and(|held| held.cut(at).is_some()) {
-                    apply(Command::PlanSplit(Split { parent: group, child, at }))?;
-                    apply(Command::Split { child, round: 0 })?;
-                }
-            }
-        }
-        Ok(map)
-    }
-
-    /// Opens a group's index and applies its log: every entry if `all`, otherwise only those known to be committed.
-    /// Returns `None` if there is no copy, or only an incomplete one.
-    fn applied(&self, group: GroupId, all: bool) -> Result<Option<Index>, SalvageError> {
-        let failed = |source| SalvageError::Index { group, source };
-        let unread = |source| SalvageError::Entries { group, source };
-        let index = Index::open(self.engine.clone(), group).map_err(failed)?;
-        let log = self.log.group(group);
-        let state = log.state();
-        let to = if all { state.last } else { state.committed.min(state.last) };
-        let to = to.map_or(0, |position| position.index + 1);
-        loop {
-            let from = index.applied().position.map_or(0, |position| position.index + 1);
-            if from >= to {
-                break;
-            }
-            let entries = log.read(from, to, Some(READ)).map_err(unread)?;
-            if entries.first().is_none_or(|first| first.position.index != from) {
-                return Ok(None);
-            }
-            for entry in &entries {
-                index.apply(entry.position, types::applied(entry)).map_err(failed)?;
-            }
-        }
-        let held = match index.applied().position {
-            // A group that an interrupted salvage created empty has applied no entry.
-            Some(_) => index.applied().hash != 0,
-            // None of its entries was known to be committed yet.
-            None => state.last.is_some() && log.first_index() == 0,
-        };
-        Ok(held.then_some(index))
-    }
-
-    /// When the newest entry was written.
-    fn newest(&self, group: GroupId) -> Result<Option<u64>, SalvageError> {
-        let log = self.log.group(group);
-        let end = log.state().last.map_or(0, |last| last.index + 1);
-        let from = end.saturating_sub(LATEST).max(log.first_index());
-        let entries = log.read(from, end, None).map_err(|source| SalvageError::Entries { group, source })?;
-        Ok(entries.iter().filter_map(|entry| Envelope::decode(&entry.payload).ok()).map(|it| it.now_ms).max())
     }
 
     /// Removes everything that references a missing blob. Otherwise joining nodes would wait for those blobs forever.
@@ -371,11 +346,4 @@ fn settle(root: &mut RootRecord, config: &NodeConfig, cluster: ClusterId) {
 
 fn mark_line(cluster: ClusterId) -> String {
     format!("`holdfast salvage` has begun on the data of cluster {cluster}\n")
-}
-
-/// Applies a command directly, bypassing the log.
-fn apply_one(index: &Index, command: Command, now_ms: u64) -> Result<CommandOutcome, IndexError> {
-    let last = index.applied().position.unwrap_or_default();
-    let envelope = Envelope { request: None, now_ms, command }.encode();
-    Ok(index.apply(Position { index: last.index + 1, ..last }, CommittedEntry::Command(&envelope))?.0)
 }

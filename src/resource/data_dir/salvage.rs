@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use clap::Args;
 use holdfast_replica::file::{Files, RealFiles};
-use holdfast_replica::node::{LostObject, RebuildPreview, Salvage, SurvivingData, SurvivingGroup, format};
+use holdfast_replica::node::{
+    LostObject, RebuildPreview, Salvage, SalvageError, SurvivingData, SurvivingGroup, format,
+};
 use holdfast_wire::seam::Seams;
 use indicatif::HumanBytes;
 use serde::Serialize;
@@ -21,7 +23,7 @@ use crate::command::{AnyError, CommandError, CommandResult, Program, Run, failed
 use crate::config::key::CommandRole;
 use crate::config::{Config, node_config};
 use crate::data_dir::factor::FactorChange;
-use crate::data_dir::index;
+use crate::data_dir::index::{self, IndexForks};
 use crate::data_dir::lock::DataLock;
 use crate::host;
 use crate::text::printable;
@@ -37,7 +39,7 @@ pub struct SalvageCommand {
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
-    /// Read missing or damaged blobs and erasure-coded fragments from another node's data or blobs directory (repeatable)
+    /// Also read shards, blobs and erasure-coded fragments from another node's data or blobs directory (repeatable)
     #[arg(long = "with", value_name = "DIR")]
     others: Vec<PathBuf>,
     /// Continue although erasure-coded objects cannot be rebuilt, and remove those objects
@@ -83,6 +85,8 @@ struct SalvageReport {
     lost_fragments: PathBuf,
     /// Why a node would not start with its separate blobs directory.
     blobs_warning: Option<String>,
+    /// What cannot be read in the other directories.
+    warnings: Vec<String>,
     /// Whether the new cluster was bootstrapped.
     founded: bool,
     /// The objects that are lost although this directory has their metadata.
@@ -91,12 +95,13 @@ struct SalvageReport {
 
 impl SalvageReport {
     fn new(remains: SurvivingData, salvage: &Salvage, config: &Config) -> Self {
-        let SurvivingData { cluster, nodes, running, replicas, groups, remotes, rebuild } = remains;
+        let SurvivingData { cluster, nodes, running, replicas, groups, remotes, rebuild, warnings } = remains;
         let RebuildPreview { blobs, room, lost_blobs, lost, .. } = rebuild;
-        let group = |SurvivingGroup { group, range, copy, missing_blobs }: SurvivingGroup| SalvagedGroup {
+        let group = |SurvivingGroup { group, range, copy, source, missing_blobs }: SurvivingGroup| SalvagedGroup {
             id: group.0,
             range: range.map(|range| (format!("{:016x}", range.first), format!("{:016x}", range.last))),
             here: copy.is_some(),
+            source: source.map(|path| path.display().to_string()),
             newest_ms: copy.flatten(),
             missing_blobs,
         };
@@ -115,6 +120,7 @@ impl SalvageReport {
             lost_coded: lost.into_iter().map(LostObjectView::from).collect(),
             lost_fragments: salvage.lost_fragments(),
             blobs_warning: salvage.warning().map(str::to_owned),
+            warnings,
             founded: false,
             lost: Vec::new(),
         }
@@ -135,7 +141,8 @@ impl SalvageReport {
                 (true, Some(ms)) => format!("present, up to {}", date((ms / 1000) as i64)),
                 (true, None) => "present".to_owned(),
             };
-            text += &format!("  {what}: {state}\n");
+            let source = group.source.as_ref().map(|path| format!(", from {path}")).unwrap_or_default();
+            text += &format!("  {what}: {state}{source}\n");
             if group.missing_blobs > 0 {
                 text += &format!(
                     "    INCOMPLETE: {} blobs are not on this disk, and their objects would be lost. Check \
@@ -162,7 +169,7 @@ impl SalvageReport {
                 text += &format!("  and {} more, which --json lists\n", self.lost_coded.len() - LISTED_MAX);
             }
         }
-        text.extend(self.blobs_warning.iter().map(|warning| format!("Warning: {warning}.\n")));
+        text.extend(self.blobs_warning.iter().chain(&self.warnings).map(|warning| format!("Warning: {warning}.\n")));
         text += &self.factor.warning();
         text + "Writes that other nodes acknowledged after these times without this node are lost, and cannot be \
          listed.\n"
@@ -202,8 +209,10 @@ struct SalvagedGroup {
     id: u32,
     /// The first and last value of its hash range. The root group has none.
     range: Option<(String, String)>,
-    /// Whether this directory has a copy.
+    /// Whether any of the directories has a copy.
     here: bool,
+    /// The `--with` directory that has the newest copy; null if `--data` has it.
+    source: Option<String>,
     /// The time of the newest local log entry, in Unix milliseconds.
     newest_ms: Option<u64>,
     /// The number of blobs that its entries refer to but that are not on this disk.
@@ -237,6 +246,40 @@ impl fmt::Display for LostObjectView {
     }
 }
 
+/// What is wrong with the `--with` directories. Each supplies whatever can be read of it.
+#[derive(Default)]
+struct OtherDirectories {
+    warnings: Vec<String>,
+    /// The error for a data directory whose blob disk was not found, which matters only if blobs are missing.
+    without_blobs: Option<SalvageError>,
+}
+
+impl OtherDirectories {
+    fn add(
+        salvage: &mut Salvage,
+        paths: &[PathBuf],
+        files: &Arc<dyn Files>,
+        forks: &IndexForks,
+    ) -> Result<Self, SalvageError> {
+        let mut found = Self::default();
+        for (number, path) in paths.iter().enumerate() {
+            match salvage.add_directory(files.clone(), path) {
+                Err(error @ SalvageError::BlobsElsewhere { .. }) => found.without_blobs = Some(error),
+                added => added?,
+            }
+            if !path.join("identity").exists() {
+                continue;
+            }
+
+            let engine = forks.open(number, path, &**files).map_err(AnyError::from);
+            if let Err(error) = engine.and_then(|engine| Ok(salvage.add_replicas(files.clone(), path, engine)?)) {
+                found.warnings.push(format!("the log and index in {} are left out: {error}", path.display()));
+            }
+        }
+        Ok(found)
+    }
+}
+
 /// Fails if the directory cannot be read. Otherwise returns the reason why no cluster was bootstrapped, if any.
 fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
     let SalvageCommand { yes, others, lose_coded, flags, output } = command;
@@ -253,14 +296,16 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
     let seams = Seams { net: certificates.peer_net(plain.net.clone()), ..plain };
     let node = node_config(&config);
     let engine = index::open_as_it_is(config.index.as_ref(), config.memory.index, &node, &*seams.random, &files)?;
+    let forks = IndexForks::new(&config.data)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let mut salvage = Salvage::open(node, &seams, files.clone(), engine).await?;
-        for other in &others {
-            salvage.add_directory(files.clone(), other)?;
-        }
-        let preview = salvage.look().await?;
+        let OtherDirectories { warnings, without_blobs } =
+            OtherDirectories::add(&mut salvage, &others, &files, &forks)?;
+        let with_warnings = |error: SalvageError| [&warnings[..], &[error.to_string()]].concat().join("; ");
+        let preview = salvage.look().await.map_err(with_warnings)?;
         let mut report = SalvageReport::new(preview.clone(), &salvage, &config);
+        report.warnings.extend(warnings);
         let show = |report: &SalvageReport| {
             if json {
                 Stdout.json(serde_json::to_string_pretty(report).expect("a report is always serializable"));
@@ -278,7 +323,8 @@ fn salvage(command: SalvageCommand) -> Result<Option<CommandError>, AnyError> {
             );
             return Ok(Some(failed(text)));
         }
-        if let Err(refusal) = preview.check(lose_coded) {
+        let loses_blobs = !lose_coded && preview.groups.iter().any(|group| group.missing_blobs > 0);
+        if let Some(refusal) = preview.check(lose_coded).err().or(without_blobs.filter(|_| loses_blobs)) {
             show(&report);
             return Ok(Some(failed(format!("{refusal}. Nothing was changed"))));
         }

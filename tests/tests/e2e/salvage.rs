@@ -1,6 +1,8 @@
 //! Tests refused node removals, and salvaging a cluster from its last disk.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
@@ -146,6 +148,54 @@ async fn one_disk_that_is_left_becomes_a_cluster_again() {
             );
             let (status, bytes) = get(cluster, 1, &format!("d{number}/large")).await?;
             assert!(status == StatusCode::OK && bytes == large, "d{number}/large: {status}");
+        }
+        Ok(())
+    })
+    .await;
+}
+
+/// Every file below `dir`, with the time of its last change.
+fn changes(dir: &Path) -> std::io::Result<BTreeMap<PathBuf, SystemTime>> {
+    let mut found = BTreeMap::from([(dir.to_owned(), dir.metadata()?.modified()?)]);
+    if dir.is_dir() {
+        for entry in dir.read_dir()? {
+            found.extend(changes(&entry?.path())?);
+        }
+    }
+    Ok(found)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_shards_of_all_directories_are_salvaged_and_those_are_only_read() {
+    let env = vec![("HOLDFAST_REPLICAS".to_owned(), "1".to_owned())];
+    on_cluster(Options { env, ..Options::default() }, async |cluster| -> Test {
+        raw(cluster, 0).call(Call::bucket(Method::PUT, "bkt")).await?;
+        let body = |number: u8| Bytes::from(vec![number; [10, 5000, 100_000][usize::from(number) % 3]]);
+        for number in 0..24 {
+            put(cluster, 0, &format!("d{number}/k"), body(number)).await?;
+        }
+        // One index is flushed, and the other has to be replayed from its log.
+        cluster.node(0).terminate(CHANGE_WITHIN).await?;
+        [1, 2].into_iter().for_each(|at| cluster.node(at).kill());
+        let [first, second] = [0, 1].map(|at| cluster.node(at).data.display().to_string());
+        let arguments = ["--yes", "--replicas", "1", "--with", &first, "--with", &second];
+
+        let salt = cluster.node(1).data.join("log.salt");
+        let intact = std::fs::read(&salt)?;
+        std::fs::write(&salt, "")?;
+        let (code, said) = salvage(cluster, 2, &arguments[1..]).await?;
+        assert!(code == Some(1) && said.contains("are left out") && said.contains("NO LOCAL COPY"), "{said}");
+        std::fs::write(&salt, intact)?;
+
+        let before = [changes(first.as_ref())?, changes(second.as_ref())?];
+        let (code, said) = salvage(cluster, 2, &arguments).await?;
+        assert!(code == Some(0) && said.contains(&format!("from {second}")), "{said}");
+        assert_eq!([changes(first.as_ref())?, changes(second.as_ref())?], before);
+        [0, 1].into_iter().try_for_each(|at| cluster.node(at).wipe())?;
+        cluster.node(2).start()?;
+        cluster.node_ready(2).await?;
+        for number in 0..24 {
+            assert_eq!(get(cluster, 2, &format!("d{number}/k")).await?, (StatusCode::OK, body(number)));
         }
         Ok(())
     })

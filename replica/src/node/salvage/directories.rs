@@ -1,12 +1,15 @@
-//! Finds the blobs that a salvage may use.
+//! Finds the blobs and logs that a salvage may use.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use holdfast_wire::id::ClusterId;
 
 use super::SalvageError;
 use crate::blob::marker::PairSide;
 use crate::file::Files;
+use crate::format;
+use crate::log::{Log, LogOptions};
 use crate::node::blob_dir::{self, BlobDirError, BlobDirState};
 use crate::node::{NodeConfig, NodeIdentity};
 
@@ -26,13 +29,17 @@ pub fn check_own(files: &dyn Files, config: &NodeConfig) -> Result<Option<String
     Ok(Some(format!("blobs directory {} {what}", config.blob_dir().display())))
 }
 
-/// The cluster and the blob files of another node, given its data directory or its separate blobs directory.
+/// The cluster and the blob files of another node, given its data directory, its separate blobs directory, or the disk
+/// that has that directory.
 pub fn find_other(files: &dyn Files, dir: &Path) -> Result<(ClusterId, PathBuf), SalvageError> {
     let Some(identity) = NodeIdentity::read(files, dir)? else {
-        let owner = blob_dir::read(files, PairSide::Blobs, dir)?.and_then(|marker| marker.owner);
-        return owner
-            .map(|(cluster, _)| (cluster, dir.to_owned()))
-            .ok_or_else(|| SalvageError::Nobodys(dir.to_owned()));
+        for blobs in [dir.to_owned(), blob_dir::path(dir, None)] {
+            if let Some((cluster, _)) = blob_dir::read(files, PairSide::Blobs, &blobs)?.and_then(|marker| marker.owner)
+            {
+                return Ok((cluster, blobs));
+            }
+        }
+        return Err(SalvageError::Nobodys(dir.to_owned()));
     };
     let Some(recorded) = blob_dir::read(files, PairSide::Data, dir)? else {
         return Ok((identity.cluster, blob_dir::path(dir, None)));
@@ -42,4 +49,18 @@ pub fn find_other(files: &dyn Files, dir: &Path) -> Result<(ClusterId, PathBuf),
         Some(marker) if marker.pair == recorded.pair => Ok((identity.cluster, recorded.blobs)),
         _ => Err(SalvageError::BlobsElsewhere { path: dir.to_owned(), recorded: recorded.blobs }),
     }
+}
+
+/// The cluster and the log of another node's data directory.
+pub fn read_log(files: Arc<dyn Files>, data: &Path) -> Result<(ClusterId, Log), SalvageError> {
+    let identity = NodeIdentity::read(&*files, data)?.ok_or_else(|| SalvageError::Nobodys(data.to_owned()))?;
+    // After an interrupted salvage, its groups would seem newer than all others.
+    NodeIdentity::load(&*files, data, &identity.name)?;
+    format::check_readable(&*files, data, format::NEWEST)?;
+
+    let failed = |source| SalvageError::Data { path: data.to_owned(), source };
+    let salt = files.read_whole(&data.join("log.salt")).map_err(failed)?;
+    let salt = salt.try_into().map_err(|_| failed(std::io::Error::other("log.salt is damaged")))?;
+    let options = LogOptions { salt: u64::from_le_bytes(salt), ..LogOptions::default() };
+    Ok((identity.cluster, Log::open_for_reading(files, data.join("log"), options)?))
 }

@@ -15,6 +15,7 @@ use crate::blob::{BlobError, BlobForm, BlobReader, StoredBlob, format, fragment}
 use crate::erasure::assemble;
 use crate::index::command::{Command, Envelope};
 use crate::index::{BlobRow, Index};
+use crate::log::Log;
 
 /// The blobs of one group of which this node had no intact copy.
 #[derive(Debug, Default)]
@@ -49,10 +50,15 @@ struct UnappliedBlobs {
 
 impl Salvage {
     /// Finds the blobs of which this node has no copy. Except in the preview, it makes the copies that it can.
-    pub(super) async fn absent_blobs(&self, index: &Index, mode: SalvageMode) -> Result<AbsentBlobs, SalvageError> {
+    pub(super) async fn absent_blobs(
+        &self,
+        index: &Index,
+        log: &Log,
+        mode: SalvageMode,
+    ) -> Result<AbsentBlobs, SalvageError> {
         let group = index.group();
         let failed = |source| SalvageError::Index { group, source };
-        let (mut absent, mut after, mut unapplied) = (AbsentBlobs::default(), None, self.unapplied_blobs(index)?);
+        let (mut absent, mut after, mut unapplied) = (AbsentBlobs::default(), None, Self::unapplied_blobs(index, log)?);
         loop {
             let page = index.reader().blob_rows(after, PAGE).map_err(failed)?;
             let Some((last, _)) = page.last() else { break };
@@ -72,9 +78,9 @@ impl Salvage {
         Ok(absent)
     }
 
-    fn unapplied_blobs(&self, index: &Index) -> Result<UnappliedBlobs, SalvageError> {
+    fn unapplied_blobs(index: &Index, log: &Log) -> Result<UnappliedBlobs, SalvageError> {
         let (group, mut blobs) = (index.group(), UnappliedBlobs::default());
-        let log = self.log.group(group);
+        let log = log.group(group);
         let mut from = index.applied().position.map_or(0, |at| at.index + 1).max(log.first_index());
         let to = log.state().last.map_or(0, |last| last.index + 1);
         while from < to {

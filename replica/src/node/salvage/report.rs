@@ -7,6 +7,7 @@ use holdfast_wire::id::{BucketId, ClusterId, GroupId, ObjectKey};
 use holdfast_wire::placement::HashRange;
 
 use crate::blob::BlobError;
+use crate::format::FormatError;
 use crate::index::{BlobReference, Index, IndexError, ReferenceKind};
 use crate::log::LogError;
 use crate::node::blob_dir::BlobDirError;
@@ -35,12 +36,15 @@ pub enum SalvageError {
     #[error(transparent)]
     BlobDir(#[from] BlobDirError),
     /// A further data directory has separate blobs, which are not where it has recorded them.
-    #[error("the blobs of data directory {path} are no longer in {recorded}; give --with their directory instead")]
+    #[error(
+        "the blobs of data directory {path} are no longer in {recorded}; \
+         give --with their directory too, or give up the missing blobs with --lose-coded"
+    )]
     BlobsElsewhere { path: PathBuf, recorded: PathBuf },
     /// Without the root group there are no buckets, users or shard map.
     #[error(
         "this node held no copy of the root group, which stores the buckets, users and shard map. \
-         Use the data directory of another node, or restore a backup"
+         Add the data directories of other nodes with --with DIR, or restore a backup"
     )]
     NoRoot,
     /// A further directory holds the data of another cluster.
@@ -52,10 +56,15 @@ pub enum SalvageError {
          directories of other nodes with --with DIR, or give up their objects with --lose-coded"
     )]
     CodedLost(u64),
-    /// Only the index of `--data` is used.
+    /// A further directory has become unreadable.
+    #[error("{0}. The preview did not show that, so run the command again")]
+    FailedSincePreview(String),
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// Blobs are useless without the index that names them.
     #[error(
-        "this node has no replica of shard {0}, but a --with directory has its blobs. Only the shards of --data are \
-         salvaged: salvage a node that has this shard instead, or give up its objects with --lose-coded"
+        "no directory has a readable replica of shard {0}, but a --with directory has its blobs. Add a data directory \
+         that has its log and index with --with DIR, or give up its objects with --lose-coded"
     )]
     ShardElsewhere(GroupId),
     #[error(transparent)]
@@ -68,9 +77,11 @@ pub struct SurvivingGroup {
     pub group: GroupId,
     /// The group's hash range; `None` for the root group.
     pub range: Option<HashRange>,
-    /// `None` if the directory has no copy of the group. Otherwise the time of the newest entry in Unix milliseconds,
+    /// `None` if no directory has a copy of the group. Otherwise the time of the newest entry in Unix milliseconds,
     /// if the log still contains it.
     pub copy: Option<Option<u64>>,
+    /// The other directory from which the group is taken, because it has the newest replica.
+    pub source: Option<PathBuf>,
     /// How many referenced blobs are missing from this disk and cannot be rebuilt from the other directories.
     pub missing_blobs: u64,
 }
@@ -90,6 +101,8 @@ pub struct SurvivingData {
     /// The names of its remotes, whose secrets a salvage removes.
     pub remotes: Vec<String>,
     pub rebuild: RebuildPreview,
+    /// Why replicas of other directories are left out.
+    pub warnings: Vec<String>,
 }
 
 /// What becomes of the blobs of which this node has no whole copy.
@@ -103,7 +116,7 @@ pub struct RebuildPreview {
     pub lost_blobs: u64,
     /// The objects that are lost with them, except those that only the last entries of a log have written.
     pub lost: Vec<LostObject>,
-    /// The shards of which this node has no replica, although another directory has their blobs.
+    /// The shards of which there is no replica, although another directory has their blobs.
     pub elsewhere: Vec<GroupId>,
 }
 

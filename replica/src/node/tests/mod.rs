@@ -33,6 +33,7 @@ mod rollback;
 mod routine;
 mod salvaged_entries;
 mod salvaged_fragments;
+mod salvaged_shards;
 mod salvaging;
 mod scale;
 mod scrubbing;

@@ -172,6 +172,12 @@ impl Lsm {
         Ok(Self { shared, upkeep, buffer_bytes: options.buffer_bytes.max(64 << 10), _lock: lock })
     }
 
+    /// Opens the state of the stopped tree in `original`, which is only read. Changes go to the new directory `scratch`.
+    pub fn fork(original: &Path, scratch: &Path, options: LsmOptions) -> Result<Self, EngineError> {
+        stored::fork(&original.join("tree").canonicalize()?, &scratch.join("tree"))?;
+        Self::open(scratch, options)
+    }
+
     /// Whether there is a tree in `directory`.
     pub fn exists(directory: &Path) -> bool {
         directory.join("tree").exists()

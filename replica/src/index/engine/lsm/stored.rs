@@ -102,6 +102,27 @@ pub fn check(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Makes `to` a tree with the contents of `from`. The library never changes a table or a file of values, so those are
+/// symbolic links. It removes the links to unfinished files when it opens the tree, before it can reuse their names.
+pub fn fork(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::create_dir_all(to)?;
+    for name in [CURRENT_VERSION_FILE.to_owned(), format!("v{}", current(from)?.version)] {
+        std::fs::write(to.join(&name), std::fs::read(from.join(&name))?)?;
+    }
+    for part in [TABLES_FOLDER, BLOBS_FOLDER] {
+        std::fs::create_dir(to.join(part))?;
+        let entries = match std::fs::read_dir(from.join(part)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            entries => entries?,
+        };
+        for entry in entries {
+            let entry = entry?;
+            std::os::unix::fs::symlink(entry.path(), to.join(part).join(entry.file_name()))?;
+        }
+    }
+    Ok(())
+}
+
 /// Evicts a file from the page cache.
 fn forget(path: &Path) -> io::Result<()> {
     crate::file::File::forget_cached(&File::open(path)?)
