@@ -83,7 +83,7 @@ impl MasterKeys {
         let kms_error = self.kms.as_ref().and_then(|kms| kms.status().error);
         let (gateway, listen) = (gateway.to_owned(), listen.to_owned());
         let cache_ttl = Some(kms.map(|kms| kms.cache_ttl).unwrap_or_default());
-        KeyReport { gateway, listen, setup, kms_error, serves_websites, cache_ttl, workers: None }
+        KeyReport { gateway, listen, setup, kms_error, serves_websites, cache_ttl, ..KeyReport::default() }
     }
 }
 

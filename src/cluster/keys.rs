@@ -64,7 +64,9 @@ where
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let cluster = &self.cluster;
-        let (due, began) = (((self.current)(), cluster.key_report_holders()), Instant::now());
+        let current = KeyReport { undecryptable: cluster.undecryptable(), ..(self.current)() };
+        let due = (current, cluster.key_report_holders());
+        let began = Instant::now();
         if self.sent.as_ref() != Some(&due) || began >= self.repeat_at {
             let report = KeyReport { workers: Some(self.workers.statuses()), ..due.0.clone() };
             let (message, (holders, majority)) = (encode(&report.message()), &due.1);

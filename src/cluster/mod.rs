@@ -1,6 +1,7 @@
 //! A handle with which any process observes the cluster and sends requests to its groups and nodes.
 
 mod error;
+pub mod key_check;
 pub mod keys;
 pub mod machines;
 mod place;
@@ -31,6 +32,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 pub use self::error::{OperationError, RemovalRisk};
+use self::key_check::KeyCheck;
 use self::status::history::StatusHistory;
 use self::status::storage::StorageSample;
 use self::status::{ClusterStatus, Health};
@@ -55,6 +57,8 @@ pub struct Cluster {
     /// The failing remotes that hold no bucket's objects, such as destinations of replication. The cluster serves every
     /// request without them, so they do not degrade it.
     dispensable: Arc<Mutex<BTreeSet<String>>>,
+    /// `None` in a process without a gateway, which needs no keys.
+    pub(crate) key_check: Option<Arc<KeyCheck>>,
 }
 
 impl Cluster {
@@ -63,7 +67,17 @@ impl Cluster {
         let router = Router::new(membership, seams.clone(), RouterOptions::default());
         let (random, clock) = (seams.random.clone(), seams.clock.clone());
         let (since, storage) = Default::default();
-        Self { router, client, random, clock, since, storage, remotes: None, dispensable: Arc::default() }
+        Self {
+            router,
+            client,
+            random,
+            clock,
+            since,
+            storage,
+            remotes: None,
+            dispensable: Arc::default(),
+            key_check: None,
+        }
     }
 
     /// Routes requests to the groups.
@@ -91,6 +105,7 @@ impl Cluster {
                 status.problem(Health::Degraded, format!("remote {name}: {trouble}"));
             }
         }
+        self.undecryptable().into_iter().for_each(|finding| status.add_undecryptable(finding));
         Some(status)
     }
 

@@ -11,6 +11,7 @@ use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::remote::RemoteBucket;
 use tokio::time::Instant;
 
+use super::key_check::KeySampler;
 use super::status::ClusterStatus;
 use super::{Cluster, READ_TIMEOUT, WATCH_INTERVAL};
 
@@ -30,6 +31,7 @@ impl Cluster {
             workers.run(StorageSampler(self.clone())).boxed(),
         ];
         samplers.extend(self.remotes.is_some().then(|| workers.run(RemoteSampler(self.clone())).boxed()));
+        samplers.extend(KeySampler::new(self).map(|sampler| workers.run(sampler).boxed()));
         samplers
     }
 }

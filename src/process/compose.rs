@@ -35,6 +35,7 @@ use crate::audit::activity::{AuditExchange, AuditForwarder};
 use crate::audit::log::AuditLog;
 use crate::claims::Claims;
 use crate::cluster::Cluster;
+use crate::cluster::key_check::KeyCheck;
 use crate::cluster::keys::GatewayReporter;
 use crate::cluster::machines::{MachineSampler, OwnMachine};
 use crate::cluster::status::ClusterStatus;
@@ -254,6 +255,8 @@ impl Process {
             gateway = Some(S3Components { server, tasks, router });
         }
         let cluster = Cluster::new(membership.clone(), client.clone(), &seams).with_remotes(remotes);
+        let key_check = || KeyCheck::new(master_keys.provider(), master_keys.kms().is_some(), &config.shared_secret());
+        let cluster = cluster.with_key_check(gateway.is_some().then(key_check));
         if let Some((machine, own)) = machine.as_ref().and_then(|it| Some((it, sockets.take(&config.peer_listen)?))) {
             machine.start(own, (&cluster, &client), &seams, &workers);
         }

@@ -1,6 +1,6 @@
-//! Problems with the KMS, and gateways whose encryption settings differ.
+//! Missing keys, problems with the KMS, and gateways whose encryption settings differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::encryption::key_report::{KeyReport, KeySetup};
 
@@ -17,9 +17,28 @@ const SETTINGS: [(&str, SettingGetter); 4] = [
 ];
 
 impl ClusterStatus {
+    /// Adds a finding of a gateway's [key check](crate::cluster::key_check).
+    pub fn add_undecryptable(&mut self, finding: String) {
+        self.problem(Health::Degraded, finding);
+        self.todo(
+            "supply the encryption-keys, KMS keys and cluster-secret with which the data was written; after a restore, \
+             those are the old cluster's. `holdfast encryption status` names what is affected (docs/runbooks.md, \
+             \"Objects or secrets cannot be decrypted\")",
+        );
+    }
+
     /// Adds what the gateways have reported. Settings differ during every rolling restart that changes them, so that
     /// does not lower the health.
     pub fn diagnose_keys(&mut self, reports: &[KeyReport]) {
+        let findings: BTreeSet<&String> = reports.iter().flat_map(|report| &report.undecryptable).collect();
+        for finding in findings {
+            let affected =
+                gateways_by(reports, |report| report.undecryptable.contains(finding).then_some(finding.as_str()));
+            self.problems.retain(|own| own != finding);
+            for (_, gateways) in affected.into_iter().filter(|(found, _)| found.is_some()) {
+                self.add_undecryptable(format!("{finding} (on {gateways})"));
+            }
+        }
         for (error, gateways) in gateways_by(reports, |report| report.kms_error.as_deref()) {
             let Some(error) = error else { continue };
             self.problem(Health::Degraded, format!("the KMS is unavailable to {gateways}: {error}"));
@@ -87,6 +106,14 @@ mod tests {
         let status = diagnosed(&[report("a", "k", sealed), report("b", "k", None), report("c", "k", sealed)]);
         assert_eq!(status.health, Health::Degraded);
         assert_eq!(status.problems, ["the KMS is unavailable to a, c: it is sealed"]);
+    }
+
+    #[test]
+    fn a_key_that_only_another_gateway_lacks_degrades_the_cluster() {
+        let lacking = KeyReport { undecryptable: vec!["no key".to_owned()], ..report("b", "k", None) };
+        let status = diagnosed(&[report("a", "k", None), lacking]);
+        assert_eq!(status.health, Health::Degraded);
+        assert_eq!(status.problems, ["no key (on b)"]);
     }
 
     #[test]

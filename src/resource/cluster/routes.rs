@@ -17,7 +17,7 @@ use super::{feeds, leader, load, plan, replication, site, workers};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
-use crate::cluster::status::ClusterStatus;
+use crate::cluster::status::{ClusterStatus, Health};
 use crate::resource::policy::review;
 
 /// The timeout for the load of remotes, the list of buckets and the policy findings.
@@ -140,9 +140,13 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
         admin.cluster.refresh_storage().await;
     }
     let key_reports = admin.cluster.gateway_keys().await.reports;
+    let are_keys_checked = admin.cluster.await_key_check().await;
     let mut status = admin.cluster.status().ok_or(OperationError::NoView)?;
     admin.cluster.name_unreadable(&mut status).await;
     status.diagnose_keys(&key_reports);
+    if !are_keys_checked && status.health == Health::Ok {
+        status.doing.push("checking that the stored objects and secrets can be decrypted".to_owned());
+    }
     if !with_clusters && !with_feeds {
         return Ok(status);
     }

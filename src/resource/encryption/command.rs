@@ -43,7 +43,7 @@ pub struct EncryptionCommand {
 
 #[derive(Debug, Subcommand)]
 enum EncryptionAction {
-    /// Count objects by master key, and show which keys are no longer needed
+    /// Count objects by master key, and show which keys are missing or no longer needed
     Status {
         /// Count only this bucket
         name: Option<String>,
@@ -89,7 +89,10 @@ impl Run for EncryptionCommand {
                 EncryptionAction::Status { name, wait, keys } => {
                     let status = status(&api.client, name.as_deref(), wait, keys.into_iter().collect()).await?;
                     output.print(&status, status_text)?;
+                    let lacks_keys =
+                        "keys are missing or wrong (docs/runbooks.md, \"Objects or secrets cannot be decrypted\")";
                     status_failure(&status)
+                        .or_else(|| (!status.undecryptable.is_empty()).then(|| lacks_keys.to_owned()))
                 }
                 EncryptionAction::Rewrap(arguments) => {
                     let report = rewrap(&api.client, arguments, output.is_json()).await?;

@@ -6,6 +6,7 @@ mod report;
 mod rewrap;
 pub mod routes;
 mod status;
+mod trial;
 mod verdict;
 mod writers;
 

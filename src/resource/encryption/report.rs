@@ -101,6 +101,8 @@ pub fn status_text(status: &EncryptionStatus) -> String {
     };
     text += &format!("{} objects with SSE-C and {} unencrypted need no master key\n", status.sse_c, status.unencrypted);
     text.extend(status.unknown.iter().map(|reason| format!("unknown: {reason}\n")));
+    text.extend(status.undecryptable.iter().map(|finding| format!("! {finding}\n")));
+    text.extend(status.untried.iter().map(|reason| format!("keys not tried: {reason}\n")));
     text.extend(status.verdicts.iter().map(verdict_line));
     if status.keys.iter().any(|usage| usage.key.version.is_some()) && !status.verdicts.iter().any(|it| it.kms) {
         text += "to see which versions of KMS keys are no longer needed, run `holdfast encryption status --wait`\n";

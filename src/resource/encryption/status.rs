@@ -17,6 +17,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use super::trial::KeyTrial;
 use super::verdict::{KeyFacts, KeyVerdict};
 use super::{MasterKey, provider, writers};
 use crate::admin::{Admin, AdminError};
@@ -36,6 +37,12 @@ pub struct EncryptionStatus {
     pub verdicts: Vec<KeyVerdict>,
     /// The gateways whose key settings were checked.
     pub gateways: Vec<String>,
+    /// The objects and stored secrets whose keys are missing or wrong.
+    #[serde(default)]
+    pub undecryptable: Vec<String>,
+    /// Why some keys could not be tried.
+    #[serde(default)]
+    pub untried: Vec<String>,
 }
 
 /// The records of one bucket that need one key.
@@ -80,7 +87,7 @@ impl StatusQuery {
         let mut unknown = Vec::new();
         if self.bucket.is_some() {
             let census = count(admin, self.bucket, &mut unknown).await;
-            return EncryptionStatus { unknown, ..self.describe(census) };
+            return EncryptionStatus { unknown, ..self.describe(admin, census).await };
         }
         let mut gateways = writers::collect(admin, self.kms_keys.is_some()).await;
         let mut census = count(admin, None, &mut unknown).await;
@@ -122,7 +129,7 @@ impl StatusQuery {
         };
         let verdicts = if unknown.is_empty() { [facts.verdicts(), undecided].concat() } else { Vec::new() };
         let gateways = gateways.reports.iter().map(|report| report.gateway.clone()).collect();
-        EncryptionStatus { unknown, verdicts, gateways, ..self.describe(census) }
+        EncryptionStatus { unknown, verdicts, gateways, ..self.describe(admin, census).await }
     }
 
     /// The version of each KMS key that this process wraps with. Every gateway has it once its cache has expired.
@@ -148,9 +155,11 @@ impl StatusQuery {
         newest
     }
 
-    fn describe(&self, census: Census) -> EncryptionStatus {
+    async fn describe(&self, admin: &Admin, census: Census) -> EncryptionStatus {
         let names: BTreeMap<_, _> = self.buckets.iter().map(|bucket| (bucket.id, &bucket.name)).collect();
-        let mut status = EncryptionStatus::default();
+        let KeyTrial { undecryptable, untried } =
+            KeyTrial::run(admin, &self.buckets, &census, self.bucket.is_none()).await;
+        let mut status = EncryptionStatus { undecryptable, untried, ..EncryptionStatus::default() };
         for (id, SealCounts { keys, plain, customer }) in census {
             status.unencrypted += plain;
             status.sse_c += customer;

@@ -252,13 +252,15 @@ async fn encrypted_objects_come_back_with_their_keys_alone() {
             node.env.retain(|(name, _)| name != "HOLDFAST_ENCRYPTION_KEYS");
             node.env.extend(keys(&ring));
             node.start()?;
-            cluster.ready().await?;
+            cluster.node_ready(0).await?;
             let mut s3 = client(cluster, 0);
             if opens {
+                cluster.ready().await?;
                 check(&mut s3, &objects).await?;
                 let reply = s3.call(Call::object(Method::HEAD, "sealed", "kms")).await?;
                 assert_eq!(reply.header("x-amz-server-side-encryption-aws-kms-key-id"), Some("old"));
             } else {
+                crate::secrets::until_only_problem(cluster, Some("ring key old cannot be decrypted")).await?;
                 for (_, key) in objects.keys() {
                     let reply = s3.call(Call::object(Method::GET, "sealed", key)).await?;
                     assert!(!reply.status.is_success(), "{key}: {}", reply.status);

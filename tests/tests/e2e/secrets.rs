@@ -116,3 +116,51 @@ async fn root_key_and_admin_token_are_changed_node_by_node() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn each_missing_or_wrong_key_is_reported_until_it_is_supplied_or_not_needed() {
+    const RING: &str = "HOLDFAST_ENCRYPTION_KEYS";
+    const RIGHT: &str = "first:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
+    const NAMESAKE: &str = "first:AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=";
+    const OTHER: &str = "other:AgICAgICAgICAgICAgICAgICAgICAgICAgICAgICAgI=";
+    let env = [(RING, RIGHT), ("HOLDFAST_REPLICAS", "1")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+    on_cluster(Options { nodes: 1, env: env.to_vec(), ..Options::default() }, async |cluster| -> Test {
+        ann(cluster).await?;
+        let root = |cluster: &Cluster| Raw::new(cluster.gateways()[0].clone(), cluster.keys().clone(), WITHIN);
+        let put = Call::object(Method::PUT, "bucket", "key").header("x-amz-server-side-encryption", "AES256");
+        assert_eq!(root(cluster).call(put.body("bytes")).await?.status, StatusCode::OK);
+
+        for (ring, secret, finding) in [
+            (OTHER, OLD, Some("is not in the key ring")),
+            ("", OLD, Some("neither encryption-keys nor kms-url")),
+            (RIGHT, NEW, Some("another cluster-secret")),
+            (RIGHT, OLD, None),
+            (NAMESAKE, OLD, Some("another key of that name")),
+        ] {
+            cluster.node(0).kill();
+            set(cluster, 0, RING, ring);
+            set(cluster, 0, "HOLDFAST_CLUSTER_SECRET", secret);
+            cluster.node(0).start()?;
+            cluster.node_ready(0).await?;
+            until_only_problem(cluster, finding).await?;
+            let (code, said) = cluster.holdfast(0, &["encryption", "status"]).await?;
+            assert!(code == Some(finding.is_some().into()) && said.contains(finding.unwrap_or("")), "{said}");
+        }
+
+        root(cluster).call(Call::object(Method::DELETE, "bucket", "key")).await?;
+        until_only_problem(cluster, None).await
+    })
+    .await;
+}
+
+/// Waits until the status has this finding and no other problem. It must not be `ok` before.
+pub async fn until_only_problem(cluster: &Cluster, finding: Option<&str>) -> Test {
+    let probe = || async {
+        let (code, said) = cluster.holdfast(0, &["cluster", "status"]).await.map_err(|error| error.to_string())?;
+        let is_ok = code == Some(0) && !said.contains("checking that");
+        assert!(!is_ok || finding.is_none(), "{finding:?}: {said}");
+        let is_found = finding.is_some_and(|finding| said.contains(finding)) && said.matches("  ! ").count() == 1;
+        if is_ok || is_found { Ok(()) } else { Err(said) }
+    };
+    Ok(wait::until("the result of the key check", WITHIN, probe).await?)
+}

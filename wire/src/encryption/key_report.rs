@@ -62,17 +62,25 @@ pub struct KeyReport {
     /// response of [`KEYS_FIND`].
     #[serde(skip)]
     pub workers: Option<Vec<WorkerStatus>>,
+    /// What the gateway has found that it cannot decrypt. Older releases neither report nor relay it.
+    #[serde(skip)]
+    pub undecryptable: Vec<String>,
 }
 
 impl KeyReport {
     /// The request of [`KEYS_PUBLISH`].
-    pub fn message(&self) -> (&Self, Option<Duration>, Option<&[WorkerStatus]>) {
+    pub fn message(&self) -> impl Serialize {
+        (self.with_workers(), &self.undecryptable)
+    }
+
+    fn with_workers(&self) -> (&Self, Option<Duration>, Option<&[WorkerStatus]>) {
         (self, self.cache_ttl, self.workers.as_deref())
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
         decode(bytes)
-            .map(|(report, cache_ttl, workers)| Self { cache_ttl, workers, ..report })
+            .map(|(report, cache_ttl, workers, undecryptable)| Self { cache_ttl, workers, undecryptable, ..report })
+            .or_else(|_| decode(bytes).map(|(report, cache_ttl, workers)| Self { cache_ttl, workers, ..report }))
             .or_else(|_| decode(bytes).map(|(report, cache_ttl)| Self { cache_ttl, ..report }))
             .or_else(|_| decode(bytes))
     }
@@ -90,20 +98,24 @@ pub struct FoundReports {
 impl FoundReports {
     pub fn encode(&self) -> Bytes {
         let ttls: Vec<_> = self.reports.iter().map(|(report, _)| report.cache_ttl).collect();
-        encode(&(&self.reports, ttls, self.complete))
+        let undecryptable: Vec<_> = self.reports.iter().map(|(report, _)| &report.undecryptable).collect();
+        encode(&(&self.reports, ttls, self.complete, undecryptable))
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
         type Message = (Vec<(KeyReport, Duration)>, Vec<Option<Duration>>, bool);
         let older = |_| decode(bytes).map(|reports| (reports, Vec::new(), false));
-        let (mut reports, ttls, complete): Message = decode(bytes).or_else(older)?;
+        let without_findings = |_| decode(bytes).or_else(older).map(|message| (message, Vec::new()));
+        let ((mut reports, ttls, complete), undecryptable): (Message, Vec<Vec<String>>) =
+            decode(bytes).or_else(without_findings)?;
+        reports.iter_mut().zip(undecryptable).for_each(|((report, _), found)| report.undecryptable = found);
         reports.iter_mut().zip(ttls).for_each(|((report, _), ttl)| report.cache_ttl = ttl);
         Ok(Self { reports, complete })
     }
 
     /// The response of [`GATEWAY_WORKERS`](crate::worker::GATEWAY_WORKERS).
     pub fn encode_with_workers(&self) -> Bytes {
-        let reports: Vec<_> = self.reports.iter().map(|(report, age)| (report.message(), age)).collect();
+        let reports: Vec<_> = self.reports.iter().map(|(report, age)| (report.with_workers(), age)).collect();
         encode(&(reports, self.complete))
     }
 
@@ -182,6 +194,23 @@ mod tests {
         assert_eq!(FoundReports::decode(&found.encode()).unwrap(), found);
         assert_eq!(decode::<Vec<(KeyReport, Duration)>>(&found.encode()).unwrap(), reports);
         assert_eq!(FoundReports::decode(&encode(&reports)).unwrap(), FoundReports { reports, complete: false });
+    }
+
+    #[test]
+    fn findings_follow_the_messages_of_older_releases() {
+        let older = KeyReport { cache_ttl: Some(Duration::ZERO), ..KeyReport::default() };
+        let report = KeyReport { undecryptable: vec!["objects".to_owned()], ..older.clone() };
+        let older_message = encode(&older.with_workers());
+        assert!(encode(&report.message()).starts_with(&older_message));
+        assert_eq!(KeyReport::decode(&encode(&report.message())).unwrap(), report);
+        assert_eq!(KeyReport::decode(&older_message).unwrap(), older);
+
+        let found =
+            |report: &KeyReport| FoundReports { reports: vec![(report.clone(), Duration::ZERO)], complete: true };
+        let older_response = encode(&(found(&older).reports, vec![older.cache_ttl], true));
+        assert!(found(&report).encode().starts_with(&older_response));
+        assert_eq!(FoundReports::decode(&found(&report).encode()).unwrap(), found(&report));
+        assert_eq!(FoundReports::decode(&older_response).unwrap(), found(&older));
     }
 
     #[test]

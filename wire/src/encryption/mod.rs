@@ -12,6 +12,7 @@ pub mod format;
 pub mod key_report;
 mod record;
 pub mod rewrap;
+pub mod scan;
 pub mod secrets;
 pub mod sign_in;
 

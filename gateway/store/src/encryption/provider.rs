@@ -31,6 +31,11 @@ pub enum KeyProviderError {
     Decrypt(#[from] DecryptError),
 }
 
+impl KeyProviderError {
+    /// The reason of [`Disabled`](Self::Disabled) for a key that is switched off in the documented way.
+    pub const DENIED_BY_POLICY: &str = "the policy of the gateway's KMS token denies it";
+}
+
 /// Wraps and unwraps the data keys of objects. The calls are asynchronous, so a provider can be a network service.
 /// Wherever a [`KmsChoice`] is optional, `None` means SSE-S3.
 #[async_trait]

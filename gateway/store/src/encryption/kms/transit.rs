@@ -220,7 +220,7 @@ fn key_error(name: &str, error: &VaultError) -> KeyProviderError {
     match status.as_u16() {
         400 if message.contains("key not found") => KeyProviderError::NotInKms(name.to_owned()),
         400 => disabled(message.clone()),
-        403 => disabled("the policy of the gateway's KMS token denies it".to_owned()),
+        403 => disabled(KeyProviderError::DENIED_BY_POLICY.to_owned()),
         _ => KeyProviderError::Unavailable(error.to_string()),
     }
 }

@@ -8,7 +8,7 @@ use holdfast_gateway_store::encryption::KeyProviderError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::encryption::Encryption;
 use holdfast_wire::encryption::rewrap::SealHolder;
-use holdfast_wire::placement::HashRange;
+use holdfast_wire::encryption::scan::ScanPosition;
 
 use crate::replication::Replicator;
 use crate::replication::control::{ControlError, contact, link_of};
@@ -24,33 +24,11 @@ pub(crate) struct KeyScan {
 impl KeyScan {
     /// It begins with the shard that holds `point`, so that scans which end early do not all see the same records.
     pub fn new(bucket: Arc<Bucket>, point: u64) -> Self {
-        Self { bucket, position: ScanPosition { point, after: Vec::new(), covered: 0 } }
+        Self { bucket, position: ScanPosition::new(point) }
     }
 
     pub fn has_ended(&self) -> bool {
         self.position.has_ended()
-    }
-}
-
-struct ScanPosition {
-    point: u64,
-    after: Vec<u8>,
-    /// The number of points of the hash space whose shards have been read to their end.
-    covered: u128,
-}
-
-impl ScanPosition {
-    fn has_ended(&self) -> bool {
-        self.covered > u128::from(u64::MAX)
-    }
-
-    fn advance(&mut self, range: HashRange, next: Option<Vec<u8>>) {
-        let is_shard_done = next.is_none();
-        (self.point, self.after) = (range.first, next.unwrap_or_default());
-        if is_shard_done {
-            self.covered += u128::from(range.last.saturating_sub(range.first)) + 1;
-            self.point = range.last.wrapping_add(1);
-        }
     }
 }
 
@@ -99,26 +77,5 @@ impl Replicator {
         let keys = local.keys.as_deref().ok_or_else(missing)?;
         let key = keys.unwrap(seal).await?;
         keys.wrap(seal.by.kms(), &key, seal.salt, &*local.random).await.map(drop)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_scan_from_any_point_reads_every_page_of_every_shard_once() {
-        let third = u64::MAX / 3;
-        let shards = [(0, third), (third + 1, 2 * third), (2 * third + 1, u64::MAX)];
-        for point in [0, third + 7, u64::MAX] {
-            let (mut position, mut pages) = (ScanPosition { point, after: Vec::new(), covered: 0 }, Vec::new());
-            while !position.has_ended() {
-                let (first, last) = shards.into_iter().find(|(_, last)| position.point <= *last).unwrap();
-                pages.push((first, position.after.clone()));
-                position.advance(HashRange { first, last }, position.after.is_empty().then(|| vec![1]));
-            }
-            pages.sort();
-            assert_eq!(pages, shards.map(|(first, _)| [(first, vec![]), (first, vec![1])]).concat());
-        }
     }
 }
