@@ -133,11 +133,17 @@ impl Archive {
             }
         });
         join_all(writers).await;
+        let verdict = self.read_all(&router).await;
+        self.0.lock().verdict = Some(verdict);
+    }
+
+    /// Reads every acknowledged object, and returns their number. `router` may be that of a restored cluster.
+    pub async fn read_all(&self, router: &Router) -> Result<u64, String> {
+        let (_, bucket) = self.target();
         let numbers = self.0.lock().acknowledged.clone();
-        let reads: Vec<_> =
-            numbers.iter().map(|number| read(&router, &bucket, *number, self.len_of(*number))).collect();
-        let read = stream::iter(reads).buffer_unordered(PARALLEL).try_collect::<()>().await;
-        self.0.lock().verdict = Some(read.map(|()| numbers.len() as u64));
+        let reads: Vec<_> = numbers.iter().map(|number| read(router, &bucket, *number, self.len_of(*number))).collect();
+        stream::iter(reads).buffer_unordered(PARALLEL).try_collect::<()>().await?;
+        Ok(numbers.len() as u64)
     }
 
     fn len_of(&self, number: u64) -> usize {

@@ -11,6 +11,7 @@
 //! [`run`] (safety phase, liveness phase, result).
 
 mod archive;
+mod backup;
 pub mod cluster;
 pub mod coding;
 pub mod custody;

@@ -3,6 +3,7 @@
 
 mod claims;
 mod end;
+mod restore;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -102,7 +103,10 @@ pub fn run(options: &Options) -> Run {
     let erasure = options.erasure || options.scenario == Scenario::Recode;
     let cluster = Cluster::new(options.seed, setup, options.scenario, erasure);
     let mut simulation = Simulation {
-        archive: Archive::new(setup, cluster.erasure || options.scenario == Scenario::Zones),
+        archive: Archive::new(
+            setup,
+            cluster.erasure || matches!(options.scenario, Scenario::Zones | Scenario::Restore),
+        ),
         cluster,
         custody: Custody::new(options.demand),
         operator: None,
@@ -369,6 +373,9 @@ impl Simulation {
         }
         self.check_results(workload, figures)?;
         self.storage_is_as_reported(&observer)?;
+        if options.scenario == Scenario::Restore {
+            self.restore_elsewhere(observer.clone(), options)?;
+        }
         self.sound()?;
         if options.scenario == Scenario::Recode { self.lose_an_object(&observer) } else { Ok(()) }
     }

@@ -77,6 +77,8 @@ pub enum Scenario {
     Sites,
     /// Erasure coding is turned on, off and on again while syncs hang, and shards then grow, heal, move or split.
     Recode,
+    /// A backup is restored onto several new nodes, which are killed, lose their power or a disk, and are cut apart.
+    Restore,
     /// Nodes in uneven zones and machines, some with small disks, join, are drained and are removed, and shards get
     /// more voters.
     Zones,
@@ -101,7 +103,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 37] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -135,6 +137,7 @@ impl Scenario {
         Self::Feed,
         Self::Sites,
         Self::Recode,
+        Self::Restore,
         Self::Zones,
         Self::Disks,
         Self::Decay,
@@ -184,6 +187,7 @@ impl Scenario {
             ],
             Self::Sites => vec![Self::Sites, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             Self::Recode => vec![Self::Recode, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            Self::Restore => vec![Self::Kill, Self::Transfer],
             // Every node stays up, so that the checker knows which homes there were to choose from.
             Self::Zones => vec![Self::Calm, Self::Transfer],
             Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
@@ -259,7 +263,7 @@ impl Scenario {
 
     /// The length of a tick in milliseconds. Idle ticks would dominate the cost of runs that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
-        if matches!(self, Self::Sites | Self::Recode | Self::Zones | Self::Decay) { 4 } else { 1 }
+        if matches!(self, Self::Sites | Self::Recode | Self::Restore | Self::Zones | Self::Decay) { 4 } else { 1 }
     }
 
     /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.

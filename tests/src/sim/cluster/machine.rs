@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use holdfast_replica::file::{Files, PowerCut, SimulatedFiles};
 use holdfast_replica::index::engine::{Durability, Engine, EngineView, KeySpace, MemoryEngine, Mutation};
-use holdfast_replica::node::{Node, NodeConfig};
+use holdfast_replica::node::{Node, NodeConfig, RestoreConfig};
 use holdfast_wire::id::NodeId;
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
@@ -238,6 +238,12 @@ impl Cluster {
         self.mount(0, volume);
         self.start(0);
         (0..self.gateways.len()).for_each(|at| self.restart_gateway(at));
+    }
+
+    /// Makes the nodes of a cluster that has not run yet restore a backup.
+    pub fn restore_from(&mut self, restore: RestoreConfig) {
+        self.config.restore = Some(restore);
+        (0..self.machines.len()).for_each(|at| self.start(at));
     }
 
     /// Whether a machine is the only one in `peers`, so that it cannot query a peer for an existing cluster.

@@ -31,6 +31,7 @@ impl Adversary {
             | Scenario::Collect
             | Scenario::Election
             | Scenario::Calm
+            | Scenario::Restore
             | Scenario::Undelete
             | Scenario::Zones => None,
             Scenario::Disks => self.begin_disk_fault(cluster, one, now),

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast::backup_source;
-use holdfast_replica::node::{MemoryBackup, NodeConfig, RestoreConfig, RestoreProgress, Salvage, restore_alone};
+use holdfast_replica::node::{NodeConfig, RestoreConfig, RestoreProgress, Salvage, restore_alone};
 use holdfast_wire::replication::ListedRecord;
 
 use super::context::{SiteHandle, SitesPhase, text};
@@ -11,12 +10,8 @@ use super::model::key_number;
 use super::observer::differences;
 use super::operator::SitesOperator;
 use super::plan::{RecoveryMethod, SimSide};
+use crate::sim::backup::back_up;
 use crate::sim::cluster::{Cluster, Machine, Volume};
-
-/// How long the nodes keep unreferenced blobs for the backup, in milliseconds.
-const HOLD_MS: u32 = 5000;
-/// More than the rows of a group, or a blob, in bytes.
-const BODY_MAX: usize = 16 << 20;
 
 impl SitesOperator {
     pub(super) async fn recover(&self, method: RecoveryMethod) -> Result<(), String> {
@@ -102,23 +97,12 @@ fn first_may_lag(cluster: &Cluster) -> bool {
         || all.any(|other| !first.iter().any(|own| own.group == other.group && own.applied >= other.applied))
 }
 
-/// Sends the requests of `holdfast backup create`, and restores their responses to a new volume.
+/// Takes a backup, and restores it to a new volume.
 async fn restore(site: &SiteHandle, config: NodeConfig) -> Result<Volume, String> {
     let (cluster, seams) = (&site.admin.cluster, &site.seams);
     let volume = Volume::new(seams.random.next_u64(), seams.clock.clone());
     let (files, engine) = (Arc::new(volume.disk.process()), Arc::new(volume.engine.clone()));
-    backup_source::hold_blobs(cluster, None, HOLD_MS).await.map_err(text)?;
-    let view = cluster.view().ok_or("the shard map is not known yet")?;
-    let mut backup = MemoryBackup::new("sites", seams.clock.unix_millis());
-    // The root group is the first of the map, and a backup takes it last.
-    for group in view.layout.map.groups.iter().rev().map(|place| place.group) {
-        let (index, body) = backup_source::cut(cluster, group).await.map_err(text)?;
-        let rows = body.collect(BODY_MAX).await.map_err(text)?;
-        for blob in backup.add_group(group, index, rows).map_err(text)? {
-            let body = backup_source::blob(cluster, group, blob).await.map_err(text)?;
-            backup.blobs.insert(blob, body.collect(BODY_MAX).await.map_err(text)?);
-        }
-    }
+    let backup = back_up(cluster, seams.clock.unix_millis()).await?;
     let restore = RestoreConfig {
         source: Arc::new(backup),
         backup: None,
