@@ -163,7 +163,13 @@ async fn ask(
 
 /// Handles [`EXAMINE`].
 pub async fn examine(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<BlobFileState, CallError> {
-    Ok(custody.blobs.examine(group, blob).await?)
+    let file = custody.blobs.examine(group, blob).await?;
+    // The node that asks may be down by the time that its former disk can supply the blob.
+    let is_referenced = || custody.member.group(group).is_ok_and(|it| it.index().references(blob).is_ok_and(|n| n > 0));
+    if file == BlobFileState::Absent && is_referenced() {
+        custody.repair.want(group, blob);
+    }
+    Ok(file)
 }
 
 /// Copies the file that `predecessor` has, damaged or not. Returns `None` if that fails.
