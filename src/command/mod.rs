@@ -5,6 +5,7 @@ pub mod confirm;
 pub mod flags;
 pub mod input;
 pub mod output;
+pub mod pages;
 pub mod print;
 pub mod progress;
 pub mod table;

@@ -80,3 +80,40 @@ pub struct RetainedUsage {
     /// Their stored size in bytes.
     pub bytes: u64,
 }
+
+/// The path that takes a [`PurgedQuery`] and returns the [`PurgedKeys`] that a node knows of. Older releases refuse it.
+pub const PURGED: &str = "/undelete/purged";
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PurgedQuery {
+    pub bucket: BucketId,
+    pub prefix: String,
+}
+
+/// One key, or some of the keys in a range, whose newest retained objects were purged within the undelete window.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct PurgedKeys {
+    pub first: String,
+    pub last: String,
+    /// When the last of the objects was removed, in Unix milliseconds.
+    pub since_ms: u64,
+    /// Whether other objects exist under the keys.
+    pub covered: bool,
+    /// An upper bound on the number of keys.
+    pub count: u64,
+}
+
+impl PurgedKeys {
+    pub fn is_one_key(&self) -> bool {
+        self.first == self.last
+    }
+
+    /// Whether the range has room for a key with this prefix.
+    pub fn overlaps(&self, prefix: &str) -> bool {
+        self.first.starts_with(prefix) || self.contains(prefix)
+    }
+
+    pub fn contains(&self, key: &str) -> bool {
+        (self.first.as_str()..=self.last.as_str()).contains(&key)
+    }
+}

@@ -1,13 +1,14 @@
 //! Queries on deleted objects that are retained for undelete.
 
+use std::collections::BTreeSet;
+
 use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted};
 
-use super::IndexError;
-use super::apply;
 use super::engine::{KeySpace, behind};
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
 use super::record;
 use super::rows::{GroupRows, read};
+use super::{Index, IndexError, IndexReader, apply};
 
 /// Lists one page of retained objects.
 pub fn page(rows: GroupRows<'_>, list: &ListDeleted) -> Result<DeletedPage, IndexError> {
@@ -41,23 +42,51 @@ pub fn page(rows: GroupRows<'_>, list: &ListDeleted) -> Result<DeletedPage, Inde
     Ok(page)
 }
 
-/// The deletion time before which retained objects must be purged, oldest first, to free `bytes`. Considers at most
-/// `limit` objects, and returns `None` if there are none.
-pub fn crowding(rows: GroupRows<'_>, bytes: u64, limit: usize) -> Result<Option<u64>, IndexError> {
+impl Index {
+    /// A view without a half-applied entry, so that [`kept`](Self::kept) is at least as new afterwards.
+    pub fn settled_reader(&self) -> IndexReader {
+        let _writer = self.0.writer.lock();
+        self.reader()
+    }
+}
+
+/// The deletion time before which retained objects must be purged.
+pub struct PurgeCutoff {
+    pub before_ms: u64,
+    /// Whether that frees all the requested bytes.
+    pub is_enough: bool,
+}
+
+/// The cutoff with which `shards` free `bytes` together. Considers at most `limit` objects, and returns `None` if there
+/// are none.
+pub fn crowding(shards: &[IndexReader], bytes: u64, limit: usize) -> Result<Option<PurgeCutoff>, IndexError> {
+    let mut queues: Vec<_> = shards.iter().map(|shard| oldest_first(shard.rows())).collect();
+    let mut heads = BTreeSet::new();
+    for (at, queue) in queues.iter_mut().enumerate() {
+        heads.extend(queue.next().transpose()?.map(|head| (head, at)));
+    }
+
+    let mut freed = 0;
+    let mut before_ms = None;
+    for _ in 0..limit {
+        let Some(((time_ms, len), at)) = heads.pop_first().filter(|_| freed < bytes) else { break };
+        before_ms = Some(time_ms + 1);
+        freed += len;
+        heads.extend(queues[at].next().transpose()?.map(|head| (head, at)));
+    }
+    Ok(before_ms.map(|before_ms| PurgeCutoff { before_ms, is_enough: freed >= bytes }))
+}
+
+/// The deletion time and the stored size of each retained object.
+fn oldest_first(rows: GroupRows<'_>) -> impl Iterator<Item = Result<(u64, u64), IndexError>> {
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let times = key::table(Table::DeletedAt);
-    let (mut freed, mut before_ms) = (0, None);
-    for row in rows.range(KeySpace::Records, &times, &behind(&times)).take(limit) {
+    rows.range(KeySpace::Records, &times, &behind(&times)).map(move |row| {
         let ExpiryKey { time_ms, bucket, what } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
         let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
         let suffix = key::deleted(bucket, &name, seq);
         let value = rows.get(&suffix)?.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         let (_, object) = read(&suffix, record::decode_deleted(&value))?;
-        before_ms = Some(time_ms + 1);
-        freed += apply::kept_len(&object);
-        if freed >= bytes {
-            break;
-        }
-    }
-    Ok(before_ms)
+        Ok((time_ms, apply::kept_len(&object)))
+    })
 }

@@ -28,6 +28,7 @@ mod names;
 mod open_uploads;
 mod page;
 mod pending;
+mod purged;
 mod reader;
 mod rebootstrap;
 mod reconcile;
@@ -51,6 +52,7 @@ use std::sync::{Arc, OnceLock};
 pub use apply::{Effects, add_node, check_codable, check_replicas};
 pub use bucket_pool::BucketPool;
 use bytes::Bytes;
+pub use deleted::{PurgeCutoff, crowding};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{BlobId, BucketId, BucketName, ClusterId, Epoch, GroupId, ObjectKey, UploadId};
@@ -155,6 +157,7 @@ struct IndexInner {
     checkpoints: Mutex<checkpoints::Checkpoints>,
     bucket_pool: OnceLock<BucketPool>,
     identity_history: Mutex<IdentityHistory>,
+    purges: purged::PurgeState,
 }
 
 struct IndexWriter {
@@ -207,6 +210,7 @@ impl Index {
             checkpoints: Mutex::default(),
             bucket_pool: OnceLock::new(),
             identity_history: Mutex::default(),
+            purges: Default::default(),
         }))
     }
 
@@ -256,7 +260,7 @@ impl Index {
             CommittedEntry::Membership(members) => Some(members),
             CommittedEntry::Blank | CommittedEntry::Command(_) => None,
         };
-        let EntryChanges { records, bodies, mut resident, effects, blobs, .. } = changes;
+        let EntryChanges { records, bodies, mut resident, effects, blobs, purge, .. } = changes;
         if let Some(touched) = &mut writer.touched {
             touched.extend(records.keys().cloned());
         }
@@ -265,6 +269,9 @@ impl Index {
         blobs.into_iter().for_each(|(blob, before, after)| local.count.update(blob, before, after));
         batch.extend(local.journal(inner.group, position.index, &effects));
         batch.push(local.put(inner.group, generation, progress));
+        if let Some(purge) = purge {
+            batch.extend(self.note_purge(GroupRows::new(&*inner.engine, prefix), purge)?);
+        }
         let mut add = |space, suffix: &[u8], value: Option<Bytes>| {
             let mut key = Vec::with_capacity(PREFIX + suffix.len());
             key.extend_from_slice(&prefix);

@@ -13,7 +13,6 @@ use holdfast_wire::request::{GetObject, ListObjects, ListPage, ListUploads, List
 use holdfast_wire::usage::QuotaShare;
 
 use super::IndexError;
-use super::apply::BATCH_SIZE;
 use super::batch;
 use super::consistency;
 use super::deleted;
@@ -143,12 +142,6 @@ impl IndexReader {
     /// Checks the tables for consistency and describes the first few problems. Scans all rows.
     pub fn unsound(&self) -> Result<Vec<String>, IndexError> {
         consistency::problems(self.rows())
-    }
-
-    /// The deletion time before which retained objects must be purged, oldest first, to free `bytes`. Considers only as
-    /// many objects as one command purges.
-    pub fn crowding(&self, bytes: u64) -> Result<Option<u64>, IndexError> {
-        deleted::crowding(self.rows(), bytes, BATCH_SIZE)
     }
 
     /// Whether a bucket is still being reindexed for its lifecycle rules.

@@ -7,6 +7,7 @@ mod feed;
 mod join;
 mod peer;
 mod place;
+mod purged;
 mod read;
 pub(crate) mod readable;
 mod repeat;

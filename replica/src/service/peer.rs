@@ -11,6 +11,7 @@ use holdfast_wire::backup::BLOB_LOSS;
 use holdfast_wire::balance::{BALANCE, FIGURES};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::context;
+use holdfast_wire::deleted::PURGED;
 use holdfast_wire::encryption::key_report::{KEYS_FIND, KEYS_PUBLISH, KeyReport};
 use holdfast_wire::encryption::sign_in::SIGN_IN;
 use holdfast_wire::error::CallError;
@@ -23,7 +24,7 @@ use tokio::time::Instant;
 
 use super::place;
 use super::upload::{self, RECLAIM};
-use super::{Handler, backup, snapshot};
+use super::{Handler, backup, purged, snapshot};
 use crate::blob::{peer as blob_peer, verbatim};
 use crate::coordinator::inventory::{INVENTORY, inventory};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
@@ -77,6 +78,11 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         ABORT_BATCH => async move {
             let aborted = abort_batch(&handler.member, decode(&head)?).await?;
             Ok((encode(&aborted), Body::empty()))
+        }
+        .boxed(),
+        PURGED => async move {
+            let found = purged::find(&handler.member, decode(&head)?).await.map_err(CallError::unavailable)?;
+            Ok((encode(&found), Body::empty()))
         }
         .boxed(),
         AUDIT_PUBLISH => async move {

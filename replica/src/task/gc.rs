@@ -130,6 +130,10 @@ impl Worker for GarbageCollector {
             idle.scanned(group.id(), applied, now_ms, |ms| matches!(self.is_due_by(&group, ms), Ok(false)));
             self.state.idle = idle;
         }
+        let until = Instant::now() + PURGE_TIME_BUDGET;
+        if let Err(error) = undelete_budget::enforce(&self.custody, until, THROTTLE, activity).await {
+            activity.failed(error);
+        }
         // The time budget lets other groups take a turn. It must not limit the rate, or a busy shard would outrun it.
         if began.elapsed() >= PURGE_TIME_BUDGET { Next::Now } else { Next::Interval }
     }
@@ -166,12 +170,6 @@ impl GarbageCollector {
         live.any(|heartbeat| is_full(&self.custody.blobs, &heartbeat.load))
     }
 
-    /// The bytes that the deleted objects of one group may take.
-    fn undelete_limit(&self, group: &RaftGroup) -> u64 {
-        let groups = self.custody.member.running().count();
-        self.custody.blobs.space().map_or(0, |space| undelete_budget::of_group(space, groups, group.index().kept()))
-    }
-
     /// Whether the group's index has work for a round at the cluster time `at_ms`, provided that no disk is full.
     fn is_due_by(&self, group: &RaftGroup, at_ms: u64) -> Result<bool, IndexError> {
         let before = |age: Duration| at_ms.saturating_sub(age.as_millis() as u64);
@@ -179,8 +177,7 @@ impl GarbageCollector {
         // A change of leader applies an entry, so the group does not stay idle if this node becomes its leader.
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads()
-                && (index.kept().bytes > self.undelete_limit(group)
-                    || index.reader().forget_batch(before(self.settings.undelete))?.is_some()
+                && (index.reader().forget_batch(before(self.settings.undelete))?.is_some()
                     || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
 
@@ -191,6 +188,10 @@ impl GarbageCollector {
         {
             tracing::debug!(group = %group.id(), error, "failed to purge deleted objects; will retry");
             activity.failed_in(group.id(), error);
+        }
+        let purged = group.index().take_purge_count();
+        if group.leads() {
+            self.stats.forgotten.fetch_add(purged, Ordering::Relaxed);
         }
         if let Err(error) = self.empty_trash(group, full).await {
             tracing::warn!(group = %group.id(), error, "failed to delete unreferenced blobs; will retry");
@@ -204,27 +205,19 @@ impl GarbageCollector {
         }
     }
 
-    /// Purges deleted objects whose undelete window has passed, and the oldest ones if they take too much of the disk.
+    /// Purges deleted objects whose undelete window has passed.
     /// Purges all of them if a voter's disk is nearly full, because the client that deleted them needs the space.
     async fn purge_deleted(&self, group: &RaftGroup, full: bool) -> Result<(), String> {
         let full = full || self.a_voter_is_full(group);
         let grace = if full { 0 } else { self.settings.undelete.as_millis() as u64 };
         let overdue_ms = self.custody.member.now_ms().saturating_sub(grace);
-        let limit = self.undelete_limit(group);
         let until = Instant::now() + PURGE_TIME_BUDGET;
         while Instant::now() < until {
-            let (kept, reader) = (group.index().kept(), group.index().reader());
-            let crowding = match kept.bytes.saturating_sub(limit) {
-                0 => None,
-                excess => reader.crowding(excess).map_err(|error| error.to_string())?,
-            };
-            let before_ms = crowding.unwrap_or(0).max(overdue_ms);
-            let Some(before_ms) = reader.forget_batch(before_ms).map_err(|error| error.to_string())? else { break };
+            let batch = group.index().reader().forget_batch(overdue_ms).map_err(|error| error.to_string())?;
+            let Some(before_ms) = batch else { break };
             let deadline = Instant::now() + PROPOSAL_TIMEOUT;
             let forgotten = group.propose(None, Command::Forget { before_ms }, AckMode::Majority, deadline).await;
             forgotten.map_err(|error| error.to_string())?;
-            let purged = kept.objects.saturating_sub(group.index().kept().objects);
-            self.stats.forgotten.fetch_add(purged, Ordering::Relaxed);
             THROTTLE.pause().await;
         }
         Ok(())

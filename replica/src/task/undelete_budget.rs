@@ -1,17 +1,92 @@
 //! How much space deleted objects may take while they can be undeleted. Beyond that, the oldest are purged early.
+//!
+//! The shards of a node share one budget, because a deleted directory may be in a single shard. Each node enforces it for
+//! its own disk, also in the shards that it does not lead.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Throttle};
 use holdfast_wire::deleted::RetainedUsage;
+use holdfast_wire::error::CallError;
+use tokio::time::Instant;
 
+use crate::coordinator::push;
+use crate::custody::Custody;
 use crate::file::NodeSpace;
+use crate::group::RaftGroup;
+use crate::index::command::Command;
+use crate::index::{PurgeCutoff, crowding};
+use crate::member::Member;
 
+/// The number of objects that one step considers, in all shards together.
+const STEP_OBJECTS: usize = 4000;
+const PURGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// They may take a disk's space divided by this.
 const DISK_DIVISOR: u64 = 20;
 /// The most that one object is taken to keep in the index: the default of `inline-max`.
 const INLINE_BYTES: u64 = 64 << 10;
 
-/// The limit in bytes for one of a node's `groups`, which has `kept` these objects.
-pub fn of_group(space: NodeSpace, groups: usize, kept: RetainedUsage) -> u64 {
-    let part = |bytes: u64| bytes / DISK_DIVISOR / groups.max(1) as u64;
+/// Purges the node's oldest deleted objects until the others fit into the budget, or until the time is up.
+pub async fn enforce(custody: &Custody, until: Instant, throttle: Throttle, activity: &Activity) -> Result<(), String> {
+    let mut groups = custody.member.groups();
+    loop {
+        groups.retain(|group| group.index().kept().objects > 0);
+        if groups.is_empty() || Instant::now() >= until {
+            return Ok(());
+        }
+        let Some(PurgeCutoff { before_ms, is_enough }) = cutoff(custody, &groups)? else { return Ok(()) };
+
+        let results = join_all(groups.iter().map(|group| purge(&custody.member, group, before_ms, &throttle))).await;
+        // A shard that fails is left out, so that it neither stops the others nor makes them purge in its place.
+        for (group, result) in std::mem::take(&mut groups).into_iter().zip(results) {
+            match result {
+                Ok(()) => groups.push(group),
+                Err(error) => activity.failed_in(group.id(), error),
+            }
+        }
+        // What has been deleted meanwhile waits for the next round, or a busy node would purge object by object.
+        if is_enough {
+            return Ok(());
+        }
+        throttle.pause().await;
+    }
+}
+
+/// Returns `None` if all objects fit.
+fn cutoff(custody: &Custody, groups: &[Arc<RaftGroup>]) -> Result<Option<PurgeCutoff>, String> {
+    let space = custody.blobs.space().map_err(|error| error.to_string())?;
+    let excess = || {
+        let kept = groups.iter().map(|group| group.index().kept()).fold(RetainedUsage::default(), |sum, kept| {
+            RetainedUsage { objects: sum.objects + kept.objects, bytes: sum.bytes + kept.bytes }
+        });
+        kept.bytes.saturating_sub(of_node(space, kept))
+    };
+    if excess() == 0 {
+        return Ok(None);
+    }
+
+    // Other nodes purge the same shards. The totals are read after the rows, so that no excess is purged twice.
+    let readers: Vec<_> = groups.iter().map(|group| group.index().settled_reader()).collect();
+    crowding(&readers, excess(), STEP_OBJECTS).map_err(|error| error.to_string())
+}
+
+/// Purges batch by batch, and waits until this node has applied each.
+async fn purge(member: &Member, group: &RaftGroup, before_ms: u64, throttle: &Throttle) -> Result<(), CallError> {
+    loop {
+        let batch = group.index().reader().forget_batch(before_ms).map_err(CallError::unavailable)?;
+        let Some(before_ms) = batch else { return Ok(()) };
+        let deadline = Instant::now() + PURGE_TIMEOUT;
+        push(member, group.id(), &Command::Forget { before_ms }, deadline).await?;
+        group.wait_applied(group.read_index(deadline).await?, deadline).await?;
+        throttle.pause().await;
+    }
+}
+
+/// The limit in bytes for a node that has `kept` these objects.
+fn of_node(space: NodeSpace, kept: RetainedUsage) -> u64 {
+    let part = |bytes: u64| bytes / DISK_DIVISOR;
     // The bytes of inline bodies are not counted apart, so this is an upper bound.
     let inline = kept.bytes.min(kept.objects.saturating_mul(INLINE_BYTES));
     // A part of the free space, unlike one of the size, shrinks with what the other nodes on an index disk take.
@@ -29,10 +104,10 @@ mod tests {
     fn small_objects_count_against_the_index_disk_and_large_ones_against_the_blob_disk() {
         let disk = |gib: u64| DiskSpace { total: gib << 30, free: gib << 30 };
         let limit = |index, objects, gib: u64| {
-            of_group(NodeSpace { blobs: disk(16_000), index }, 2, RetainedUsage { objects, bytes: gib << 30 }) >> 30
+            of_node(NodeSpace { blobs: disk(16_000), index }, RetainedUsage { objects, bytes: gib << 30 }) >> 30
         };
-        assert_eq!(limit(None, 10_000_000, 100), 400);
-        assert_eq!(limit(Some(disk(400)), 1000, 100), 400);
-        assert_eq!(limit(Some(disk(400)), 10_000_000, 100), 10);
+        assert_eq!(limit(None, 10_000_000, 100), 800);
+        assert_eq!(limit(Some(disk(400)), 1000, 100), 800);
+        assert_eq!(limit(Some(disk(400)), 10_000_000, 100), 20);
     }
 }

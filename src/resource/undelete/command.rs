@@ -3,12 +3,13 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use http::Method;
-use serde_json::Value;
 
-use super::UndeleteRequest;
-use crate::command::api::{ApiArgs, encode};
-use crate::command::{CommandResult, Program, Run, examples, failed, output};
+use super::purged::PurgedView;
+use super::{DeletedView, LIST_MAX, UndeleteRequest, Undeleted};
+use crate::command::api::{ApiArgs, ApiConnection, encode};
+use crate::command::pages::PagePrinter;
+use crate::command::print::Stream::Stderr;
+use crate::command::{CommandResult, Program, Run, examples, failed};
 
 /// List or restore objects that were recently deleted or overwritten
 #[derive(Debug, Args)]
@@ -45,36 +46,100 @@ impl Run for UndeleteCommand {
         let bucket = format!("/v1/buckets/{}", encode(&name));
         api.run(async |api| {
             if list || keys.is_empty() && prefix.is_none() {
-                let query = prefix.map(|prefix| format!("?prefix={}", encode(&prefix))).unwrap_or_default();
-                return api.show(Method::GET, &format!("{bucket}/deleted{query}")).await;
+                return list_all(api, &bucket, &prefix.unwrap_or_default()).await;
             }
-            let request = UndeleteRequest { keys, prefix, version, replace };
-            let results: Vec<Value> = api.client.request(&format!("{bucket}/undelete"), &request).await?;
-            api.output.print(&results, |results| output::records(results))?;
-            failure(&results).map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
+            restore_all(api, &bucket, &UndeleteRequest { keys, prefix, version, replace }).await
         })
     }
 }
 
-/// The command succeeds only if it has restored something, and everything that was requested.
-fn failure(results: &[Value]) -> Option<String> {
-    match (results.len(), results.iter().filter(|result| result["back"] != true).count()) {
-        (0, _) => Some("nothing was restored: no deleted object matches (use --list to see them)".to_owned()),
-        (_, 0) => None,
-        (all, left) => Some(format!("{left} of {all} objects were not restored")),
+async fn list_all(api: &ApiConnection, bucket: &str, prefix: &str) -> CommandResult {
+    let prefix = encode(prefix);
+    let mut printer = PagePrinter::new(api.output);
+    let mut after = String::new();
+    loop {
+        let page: Vec<DeletedView> = api.client.get(&format!("{bucket}/deleted?prefix={prefix}{after}")).await?;
+        printer.print(&page)?;
+        let Some(last) = page.last().filter(|_| page.len() == LIST_MAX as usize) else { break };
+        after = format!("&after={}&after-version={}", encode(&last.key), encode(&last.version));
+    }
+    printer.finish();
+
+    // The list itself is complete, and an older release lacks this route.
+    match api.client.get::<Vec<PurgedView>>(&format!("{bucket}/purged?prefix={prefix}")).await {
+        Ok(purged) => purged.iter().for_each(|lost| Stderr.line(format!("gone: {}: {}", lost.key, lost.outcome))),
+        Err(error) => Stderr.line(format!("warning: it is unknown whether objects were purged early: {error}")),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn restore_all(api: &ApiConnection, bucket: &str, request: &UndeleteRequest) -> CommandResult {
+    let mut printer = PagePrinter::new(api.output);
+    let mut tally = RestoreTally::default();
+    let mut after = String::new();
+    let failure = loop {
+        let path = format!("{bucket}/undelete?step=true{after}");
+        let mut results: Vec<Undeleted> = match api.client.request(&path, request).await {
+            Ok(results) => results,
+            Err(error) if !printer.has_rows() => return Err(error.into()),
+            Err(error) => {
+                break Some(format!("the restore stopped after at least {} objects: {error}", tally.restored));
+            }
+        };
+        let next = results.pop_if(|last| last.more);
+        tally.add(&results);
+        // All pages of a table need the same columns.
+        results.iter_mut().for_each(|result| result.purged &= api.output.is_json());
+        printer.print(&results)?;
+
+        let Some(next) = next else { break tally.failure() };
+        after = format!("&after={}", encode(&next.key));
+    };
+    printer.finish();
+    failure.map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
+}
+
+#[derive(Default)]
+struct RestoreTally {
+    results: usize,
+    restored: usize,
+    purged: usize,
+}
+
+impl RestoreTally {
+    fn add(&mut self, results: &[Undeleted]) {
+        self.results += results.len();
+        self.restored += results.iter().filter(|result| result.back).count();
+        self.purged += results.iter().filter(|result| result.purged).count();
+    }
+
+    /// The command succeeds only if it has restored something, and everything that was requested.
+    fn failure(&self) -> Option<String> {
+        let Self { results, restored, purged } = *self;
+        match results - restored {
+            _ if results == 0 => {
+                Some("nothing was restored: no deleted object matches (use --list to see them)".to_owned())
+            }
+            0 => None,
+            left if purged == 0 => Some(format!("{left} of {results} objects were not restored")),
+            left => Some(format!(
+                "{restored} objects were restored, but {left} keys or ranges of keys were not: {purged} of them are \
+                 gone, because they were purged early to free disk space"
+            )),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn an_incomplete_restore_is_a_failure() {
-        let row = |back: bool| json!({ "key": "k", "back": back });
-        assert_eq!(failure(&[row(true)]), None);
-        assert!(failure(&[]).is_some_and(|reason| reason.contains("nothing was restored")));
-        assert_eq!(failure(&[row(true), row(false)]).as_deref(), Some("1 of 2 objects were not restored"));
+        let failure = |results, restored, purged| RestoreTally { results, restored, purged }.failure();
+        assert_eq!(failure(1, 1, 0), None);
+        assert!(failure(0, 0, 0).is_some_and(|reason| reason.contains("nothing was restored")));
+        assert_eq!(failure(2, 1, 0).as_deref(), Some("1 of 2 objects were not restored"));
+        assert!(failure(3, 1, 2).is_some_and(|reason| reason.contains("2 of them are gone")));
     }
 }

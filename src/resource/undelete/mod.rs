@@ -1,7 +1,11 @@
 //! Restores objects of unversioned buckets that were recently deleted or overwritten.
 
 pub mod command;
+mod purged;
 pub mod routes;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
@@ -10,7 +14,9 @@ use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::request::{Read, Refusal, Response, Write, WriteOutcome};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
+use self::purged::PurgedView;
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::cluster::OperationError;
 use crate::text::timestamp;
@@ -20,6 +26,11 @@ pub const LIST_MAX: u32 = 10_000;
 const VERSION: &str = "a version shown by --list, together with a single key";
 /// The number of concurrent writes.
 const CONCURRENCY: usize = 16;
+/// The number of objects that one read takes from a shard.
+const SHARD_PAGE: u32 = 1000;
+/// How long a step restores objects. It is well below the timeout of a client.
+const STEP_DURATION: Duration = Duration::from_secs(2);
+const CONTINUE: &str = "the keys after this one were not attempted: repeat the request with this key as `after`";
 
 /// The objects to restore: individual keys, or all deleted keys with a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -27,7 +38,7 @@ const CONCURRENCY: usize = 16;
 pub struct UndeleteRequest {
     #[serde(default)]
     pub keys: Vec<String>,
-    /// Restore the newest version of each key with this prefix, up to 10,000 keys.
+    /// Restore the newest version of each key with this prefix. After about 10,000 keys, the response ends with `more`.
     #[serde(default)]
     pub prefix: Option<String>,
     /// Restore this version, as shown in the list. It requires exactly one key.
@@ -39,7 +50,7 @@ pub struct UndeleteRequest {
 }
 
 /// A deleted or overwritten object that can be restored.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DeletedView {
     pub key: String,
     pub version: String,
@@ -55,12 +66,26 @@ pub struct DeletedView {
 }
 
 /// The result of restoring one key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Undeleted {
     pub key: String,
     pub back: bool,
     /// The new version number, or the reason why the key was not restored.
     pub outcome: String,
+    /// Whether this is a key, or the start of a range of keys, that was purged early to free disk space.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub purged: bool,
+    /// Marks a last entry that is no result: the keys after `key` were not attempted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub more: bool,
+}
+
+/// The part of a prefix that one request restores.
+pub struct RestoreSpan {
+    /// The key after which to continue. The named keys are then not restored again.
+    pub after: Option<String>,
+    /// Whether to respond after a few seconds.
+    pub is_step: bool,
 }
 
 fn view(found: DeletedObject) -> DeletedView {
@@ -79,11 +104,14 @@ fn invalid(what: &str, value: &str, expected: &'static str) -> AdminError {
     InvalidInput::Value { what: what.to_owned(), value: value.to_owned(), expected }.into()
 }
 
-/// Merges the pages of all shards, sorted by key and then newest first.
-fn merged(pages: Vec<DeletedPage>) -> Vec<DeletedObject> {
-    let mut all: Vec<_> = pages.into_iter().flat_map(|page| page.deleted).collect();
-    all.sort_by(|a, b| a.key.cmp(&b.key).then(b.seq.cmp(&a.seq)));
-    all
+/// Merges the pages of all shards, sorted by key and then newest first. The result ends with the first page that has a
+/// successor, because that shard may have keys that precede the rest.
+fn merged(pages: Vec<DeletedPage>) -> DeletedPage {
+    let end = pages.iter().filter(|page| page.more).filter_map(|page| Some(page.deleted.last()?.key.clone())).min();
+    let mut deleted: Vec<_> = pages.into_iter().flat_map(|page| page.deleted).collect();
+    deleted.retain(|found| end.as_ref().is_none_or(|end| found.key <= *end));
+    deleted.sort_by(|a, b| a.key.cmp(&b.key).then(b.seq.cmp(&a.seq)));
+    DeletedPage { deleted, more: end.is_some() }
 }
 
 /// The newest version of each key. Keys that have a current object are included only with `replace`.
@@ -103,17 +131,14 @@ async fn retained(
     bucket: &Bucket,
     prefix: &str,
     after: Option<(String, Seq)>,
-    limit: u32,
-) -> Result<Vec<DeletedObject>, AdminError> {
-    let list = ListDeleted { bucket: bucket.id, prefix: prefix.to_owned(), after, limit };
+) -> Result<DeletedPage, AdminError> {
+    let list = ListDeleted { bucket: bucket.id, prefix: prefix.to_owned(), after, limit: SHARD_PAGE };
     let answers = admin.cluster.every_shard(&Read::Deleted(list)).await?;
     let pages = answers.into_iter().map(|answer| match answer {
         Response::Deleted(page) => Ok(*page),
         _ => Err(AdminError::from(OperationError::UnexpectedResponse)),
     });
-    let mut all = merged(pages.collect::<Result<_, _>>()?);
-    all.truncate(limit as usize);
-    Ok(all)
+    Ok(merged(pages.collect::<Result<_, _>>()?))
 }
 
 /// Lists up to `limit` objects that can be restored. `after` is the key and version after which to continue.
@@ -121,19 +146,42 @@ pub async fn deleted(
     admin: &Admin,
     name: &str,
     prefix: &str,
-    after: Option<(String, String)>,
+    after: Option<(String, Option<String>)>,
     limit: u32,
 ) -> Result<Vec<DeletedView>, AdminError> {
     let bucket = admin.bucket(name).await?;
-    let behind = |(key, version): (String, String)| match version.parse::<Seq>() {
-        Ok(seq) => Ok((key, seq)),
-        Err(_) => Err(invalid("after-version", &version, "a version shown in the list")),
+    let behind = |(key, version): (String, Option<String>)| match version {
+        None => Ok(after_all_versions(key)),
+        Some(version) => match version.parse() {
+            Ok(seq) => Ok((key, seq)),
+            Err(_) => Err(invalid("after-version", &version, "a version shown in the list")),
+        },
     };
-    let kept = retained(admin, &bucket, prefix, after.map(behind).transpose()?, limit.min(LIST_MAX)).await?;
-    Ok(kept.into_iter().map(view).collect())
+    let mut after = after.map(behind).transpose()?;
+    let limit = limit.min(LIST_MAX) as usize;
+
+    let mut listed = Vec::new();
+    loop {
+        let page = retained(admin, &bucket, prefix, after).await?;
+        after = page.deleted.last().map(|last| (last.key.clone(), last.seq));
+        listed.extend(page.deleted.into_iter().take(limit - listed.len()).map(view));
+        if !page.more || listed.len() == limit {
+            return Ok(listed);
+        }
+    }
 }
 
-pub async fn undelete(admin: &Admin, name: &str, spec: &UndeleteRequest) -> Result<Vec<Undeleted>, AdminError> {
+/// Versions are listed newest first, and no object has the lowest sequence number.
+fn after_all_versions(key: String) -> (String, Seq) {
+    (key, Seq::default())
+}
+
+pub async fn undelete(
+    admin: &Admin,
+    name: &str,
+    spec: &UndeleteRequest,
+    span: RestoreSpan,
+) -> Result<Vec<Undeleted>, AdminError> {
     let bucket = admin.bucket(name).await?;
     let version = match &spec.version {
         None => None,
@@ -142,15 +190,99 @@ pub async fn undelete(admin: &Admin, name: &str, spec: &UndeleteRequest) -> Resu
         }
         Some(text) => return Err(invalid("version", text, VERSION)),
     };
-    let mut wanted: Vec<(String, Option<Seq>)> = spec.keys.iter().map(|key| (key.clone(), version)).collect();
+    if spec.keys.len() > LIST_MAX as usize {
+        return Err(invalid("keys", &format!("{} keys", spec.keys.len()), "at most 10000 at once"));
+    }
+    if let (Some(after), None) = (&span.after, &spec.prefix) {
+        return Err(invalid("after", after, "a key, together with a prefix"));
+    }
+
+    let mut results = Vec::new();
+    if span.after.is_none() {
+        let named = spec.keys.iter().map(|key| (key.clone(), version)).collect();
+        results = restore_all(admin, &bucket, named, spec.replace).await?;
+        explain_missing(admin, &bucket, &mut results).await;
+    }
     if let Some(prefix) = &spec.prefix {
-        let kept = retained(admin, &bucket, prefix, None, LIST_MAX).await?;
-        wanted.extend(newest(kept, spec.replace));
+        let end = restore_prefix(admin, &bucket, prefix, spec, &span, &mut results).await?;
+        // Purges are looked up last, because they go on during the restore.
+        let mut lost = purged::find(admin, &bucket, prefix).await?;
+        let handled: BTreeSet<&String> = results.iter().map(|result| &result.key).chain(&spec.keys).collect();
+        lost.retain(|keys| {
+            let is_in_span = Some(&keys.last) > span.after.as_ref() && end.as_ref().is_none_or(|end| keys.last <= *end);
+            is_in_span && (spec.replace || !keys.covered) && !(keys.is_one_key() && handled.contains(&keys.first))
+        });
+        results.extend(lost.iter().map(|keys| purged_result(PurgedView::of(keys, prefix))));
+        results.extend(end.map(|key| Undeleted {
+            key,
+            outcome: CONTINUE.to_owned(),
+            more: true,
+            ..Default::default()
+        }));
     }
-    if wanted.len() > LIST_MAX as usize {
-        return Err(invalid("keys", &format!("{} keys", wanted.len()), "at most 10000 at once"));
+    Ok(results)
+}
+
+fn purged_result(PurgedView { key, outcome, .. }: PurgedView) -> Undeleted {
+    Undeleted { key, outcome, purged: true, ..Default::default() }
+}
+
+/// Says which of the keys without a retained object were purged early. They have failed in any case.
+async fn explain_missing(admin: &Admin, bucket: &Bucket, results: &mut [Undeleted]) {
+    let not_kept = Refusal::NotKept.to_string();
+    if results.iter().all(|result| result.outcome != not_kept) {
+        return;
     }
-    let work = wanted.into_iter().map(|(key, seq)| restore(admin, &bucket, key, seq, spec.replace));
+    let Ok(lost) = purged::find(admin, bucket, "").await else { return };
+
+    let ranges: Vec<_> = lost.iter().filter(|keys| !keys.is_one_key()).collect();
+    for result in results.iter_mut().filter(|result| result.outcome == not_kept) {
+        if let Ok(at) = lost.binary_search_by_key(&(&result.key, &result.key), |keys| (&keys.first, &keys.last)) {
+            *result = purged_result(PurgedView::of(&lost[at], ""));
+        } else if ranges.iter().any(|keys| keys.contains(&result.key)) {
+            result.outcome += "; it may have been purged early to free disk space";
+        }
+    }
+}
+
+/// Adds to `results`, and returns the key after which to continue if it has not reached the end of the prefix.
+async fn restore_prefix(
+    admin: &Admin,
+    bucket: &Bucket,
+    prefix: &str,
+    spec: &UndeleteRequest,
+    span: &RestoreSpan,
+    results: &mut Vec<Undeleted>,
+) -> Result<Option<String>, AdminError> {
+    let began = Instant::now();
+    let is_over = |count: usize| count >= LIST_MAX as usize || span.is_step && began.elapsed() >= STEP_DURATION;
+    let named: BTreeSet<&String> = spec.keys.iter().collect();
+    let mut after = span.after.clone();
+    loop {
+        let page = retained(admin, bucket, prefix, after.map(after_all_versions)).await?;
+        after = page.deleted.last().filter(|_| page.more).map(|last| last.key.clone());
+        let mut wanted = newest(page.deleted, spec.replace);
+        wanted.retain(|(key, _)| !named.contains(key));
+
+        for (number, batch) in wanted.chunks(4 * CONCURRENCY).enumerate() {
+            if number > 0 && is_over(results.len()) {
+                return Ok(results.last().map(|last| last.key.clone()));
+            }
+            results.extend(restore_all(admin, bucket, batch.to_vec(), spec.replace).await?);
+        }
+        if after.is_none() || is_over(results.len()) {
+            return Ok(after);
+        }
+    }
+}
+
+async fn restore_all(
+    admin: &Admin,
+    bucket: &Bucket,
+    wanted: Vec<(String, Option<Seq>)>,
+    replace: bool,
+) -> Result<Vec<Undeleted>, AdminError> {
+    let work = wanted.into_iter().map(|(key, seq)| restore(admin, bucket, key, seq, replace));
     stream::iter(work).buffered(CONCURRENCY).collect::<Vec<_>>().await.into_iter().collect()
 }
 
@@ -172,7 +304,7 @@ async fn restore(
         Err(OperationError::Write(refusal)) => (false, refusal.to_string()),
         Err(error) => return Err(error.into()),
     };
-    Ok(Undeleted { key: name, back, outcome })
+    Ok(Undeleted { key: name, back, outcome, ..Default::default() })
 }
 
 #[cfg(test)]
@@ -196,12 +328,20 @@ mod tests {
     }
 
     #[test]
+    fn a_merged_page_ends_before_the_keys_that_a_shard_has_not_listed_yet() {
+        let page = |keys: [&str; 2], more| DeletedPage { deleted: keys.map(|key| gone(key, 1, false)).into(), more };
+        let merged = merged(vec![page(["a", "d"], true), page(["b", "f"], true), page(["c", "e"], false)]);
+        assert!(merged.more && merged.deleted.iter().map(|found| &found.key).eq(["a", "b", "c", "d"]));
+    }
+
+    #[test]
     fn the_newest_version_of_each_deleted_key_is_restored() {
         let page = |deleted| DeletedPage { deleted, more: false };
         let kept = merged(vec![
             page(vec![gone("a", 9, false), gone("a", 4, false), gone("c", 3, true)]),
             page(vec![gone("b", 5, false)]),
-        ]);
+        ])
+        .deleted;
         let keys = |found: Vec<(String, Option<Seq>)>| {
             found.into_iter().map(|(key, seq)| format!("{key}{}", seq.unwrap().index)).collect::<Vec<_>>()
         };

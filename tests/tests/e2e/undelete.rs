@@ -99,3 +99,30 @@ async fn undelete_restores_objects_with_their_data() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_with_more_versions_than_a_page_hides_no_other_key() {
+    on_cluster(Options { nodes: 1, ..Options::default() }, async |cluster| -> Test {
+        let mut s3 = client(cluster, 0);
+        expect(&mut s3, Call::bucket(Method::PUT, "bkt"), StatusCode::OK).await?;
+        let writers = (0..16).map(|_| client(cluster, 0)).map(async |mut s3| -> Test {
+            for _ in 0..64 {
+                expect(&mut s3, Call::object(Method::PUT, "bkt", "app/lock"), StatusCode::OK).await?;
+            }
+            Ok(())
+        });
+        futures::future::try_join_all(writers).await?;
+        let keys = ["app/a", "app/y", "app/z"];
+        for key in keys {
+            expect(&mut s3, Call::object(Method::PUT, "bkt", key), StatusCode::OK).await?;
+            expect(&mut s3, Call::object(Method::DELETE, "bkt", key), StatusCode::NO_CONTENT).await?;
+        }
+
+        assert_eq!(column(&undelete(cluster, 0, &["bkt", "--list"]).await?, "key").len(), 1023 + keys.len());
+        assert_eq!(column(&undelete(cluster, 0, &["bkt", "--prefix", "app/"]).await?, "key"), keys);
+        let replaced = undelete(cluster, 0, &["bkt", "--prefix", "app/", "--replace"]).await?;
+        assert_eq!(column(&replaced, "key"), ["app/lock"], "a key that spans two pages is restored once");
+        Ok(())
+    })
+    .await;
+}

@@ -25,6 +25,7 @@ use crate::index::IndexError;
 use crate::index::engine::{KeySpace, behind};
 use crate::index::feed::{Amount, Feed};
 use crate::index::key::{self, Suffix, Table};
+use crate::index::purged::Purge;
 use crate::index::record::{
     self, BlobRow, DeletionRecord, Lineage, MARK, RetainedUsage, RootRecord, ShardRecord, Splits, Usage,
 };
@@ -102,6 +103,8 @@ pub struct EntryChanges {
     pub blobs: Vec<(BlobId, Option<BlobRow>, BlobRow)>,
     /// The split to perform, and the quota round before which all rounds are obsolete.
     pub split: Option<(Split, u64)>,
+    /// The retained objects that the entry purges.
+    pub purge: Option<Purge>,
 }
 
 /// The changes of an entry that is being applied. Reads see these changes on top of the stored rows.
@@ -137,6 +140,10 @@ impl<'a> Draft<'a> {
             new_bodies: 0,
             newest: RefCell::default(),
         }
+    }
+
+    pub fn report_purge(&mut self, purge: Purge) {
+        self.changes.purge = Some(purge);
     }
 
     /// Discards all changes.

@@ -19,6 +19,7 @@ use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 use crate::index::engine::KeySpace;
 use crate::index::key::{self, ExpiryKey, ExpiryKind, Table};
+use crate::index::purged::{Purge, PurgedObject};
 use crate::index::record::{self, DeletionRecord};
 use crate::index::rows::read;
 
@@ -71,6 +72,7 @@ pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<CommandOutcome, I
     let corrupt = || IndexError::Corrupt { table: Table::DeletedAt as u8 };
     let to = key::timed_from(Table::DeletedAt, before_ms);
     let rows = draft.before().range(KeySpace::Records, &key::table(Table::DeletedAt), &to).take(BATCH_SIZE);
+    let mut objects = Vec::new();
     for row in rows {
         let ExpiryKey { bucket, what, .. } = key::read_expiry(&row?.0).ok_or_else(corrupt)?;
         let ExpiryKind::Version(name, seq) = what else { return Err(corrupt()) };
@@ -79,7 +81,9 @@ pub fn forget(draft: &mut Draft<'_>, before_ms: u64) -> Result<CommandOutcome, I
         let (leaving, object) = found.ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         remove(draft, bucket, &key, leaving, &object);
         draft.release(&object.detail.pieces)?;
+        objects.push(PurgedObject { bucket, key, seq, since_ms: leaving.since_ms });
     }
+    draft.report_purge(Purge { now_ms: draft.place.now_ms, objects });
     Ok(CommandOutcome::Done)
 }
 

@@ -9,6 +9,7 @@
 //! 02  Journal   log index u64             the blobs and seats that the entry has changed
 //! 03  Backlog   series u32 | blob u128    what is known about a blob that awaits repair
 //! 04  Trash     –                         the last row of the trash whose file was deleted
+//! 05  Purged    –                         the keys that were purged within the undelete window; see `purged`
 //! ```
 //!
 //! Snapshots, backups, splits and the state hash see only the active generation. Releases up to format 3 read only the
@@ -54,4 +55,8 @@ pub fn read_backlog(key: &[u8]) -> Option<BlobId> {
 
 pub fn trash(group: GroupId) -> Vec<u8> {
     local(group, 4, &[])
+}
+
+pub fn purged(group: GroupId) -> Vec<u8> {
+    local(group, 5, &[])
 }

@@ -1,7 +1,9 @@
 //! Deleted objects: retention, listing, undelete and purging.
 
+use std::time::Duration;
+
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::deleted::{DeletedObject, DeletionCause, ListDeleted, RetainedUsage};
+use holdfast_wire::deleted::{DeletedObject, DeletionCause, ListDeleted, PurgedKeys, PurgedQuery, RetainedUsage};
 use holdfast_wire::id::Seq;
 use holdfast_wire::request::{Refusal, WriteOutcome};
 use holdfast_wire::usage::Quota;
@@ -198,4 +200,69 @@ fn a_renamed_object_is_not_gone_and_what_it_replaced_is() {
     let shown: Vec<_> = gone(&index, "").into_iter().map(|gone| (gone.key, gone.why)).collect();
     assert_eq!(shown, [("b".to_owned(), DeletionCause::Overwritten)]);
     sound(&index);
+}
+
+const WINDOW: Duration = Duration::from_secs(1);
+
+fn purged(index: &Index, prefix: &str, now_ms: u64) -> Vec<PurgedKeys> {
+    index.purged_early(SHARD, &PurgedQuery { bucket: BucketId(1), prefix: prefix.to_owned() }, now_ms).unwrap()
+}
+
+#[test]
+fn a_purge_within_the_window_is_noted_until_the_window_ends_and_survives_a_restart() {
+    let (index, mut log) = begun();
+    index.set_undelete_window(WINDOW);
+    for name in ["overdue", "early", "busy", "replaced"] {
+        log.apply(&index, 2, put(name, inline("1")));
+    }
+    log.apply(&index, 3, delete(&["overdue"]));
+    log.apply(&index, 900, delete(&["early"]));
+    for (now_ms, name) in [(900, "replaced"), (900, "busy"), (1100, "busy")] {
+        log.apply(&index, now_ms, put(name, inline("2")));
+    }
+    log.apply(&index, 1200, Command::Forget { before_ms: 1000 });
+    assert_eq!(index.take_purge_count(), 4);
+
+    let index = Index::open(index.0.engine.clone(), SHARD).unwrap();
+    index.set_undelete_window(WINDOW);
+    let noted: Vec<_> = purged(&index, "", 1300).into_iter().map(|keys| (keys.first, keys.covered)).collect();
+    assert_eq!(noted, [("early".to_owned(), false), ("replaced".to_owned(), true)]);
+    assert_eq!(purged(&index, "e", 1899).len(), 1);
+    assert_eq!(purged(&index, "", 1900), []);
+
+    log.apply(&index, 5000, forget());
+    assert_eq!(purged(&index, "", 1300), [], "the next purge removes the row");
+}
+
+#[test]
+fn many_purged_keys_become_ranges_that_cover_them_and_spare_other_directories() {
+    let (index, mut log) = begun();
+    index.set_undelete_window(WINDOW);
+    let names: Vec<_> = (0..300).map(|number| format!("{}/{number:0900}", ["a", "c"][number % 2])).collect();
+    for batch in names.chunks(100) {
+        for name in batch {
+            log.apply(&index, 2, put(name, inline("1")));
+            log.apply(&index, 2, delete(&[name]));
+        }
+        log.apply(&index, 2, forget());
+    }
+
+    let ranges = purged(&index, "", 3);
+    assert!(ranges.len() < 100 && names.iter().all(|name| ranges.iter().any(|keys| keys.contains(name))));
+    assert_eq!(ranges.iter().map(|keys| keys.count).sum::<u64>(), 300);
+    assert_eq!(purged(&index, "b/", 3), []);
+}
+
+#[test]
+fn the_oldest_objects_of_all_shards_make_room_first() {
+    let shards = [[10, 40], [20, 30]].map(|times| {
+        let (index, mut log) = begun();
+        for now_ms in times {
+            log.apply(&index, now_ms, put("a", inline("12345")));
+            log.apply(&index, now_ms, delete(&["a"]));
+        }
+        index.reader()
+    });
+    let cutoff = |bytes| crowding(&shards, bytes, 10).unwrap().map(|cutoff| cutoff.before_ms);
+    assert_eq!([0, 5, 6, 15, 99].map(cutoff), [None, Some(11), Some(21), Some(31), Some(41)]);
 }

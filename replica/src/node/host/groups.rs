@@ -29,6 +29,7 @@ pub(super) struct GroupStarter {
     identity: NodeIdentity,
     layout: watch::Receiver<Arc<Layout>>,
     timings: Timings,
+    undelete: Duration,
     guards: Guards,
     rounds: ReadRounds,
     /// Reads the log for followers that are far behind.
@@ -75,6 +76,7 @@ impl GroupStarter {
             identity,
             layout: member.watch_layout(),
             timings,
+            undelete: config.undelete,
             guards: config.guards,
             rounds: ReadRounds::new(
                 member.id(),
@@ -119,6 +121,7 @@ impl GroupStarter {
             None => Index::open(hosted.engine.clone(), id).map_err(|error| error.to_string())?,
         };
         index.share_buckets(&hosted.bucket_pool);
+        index.set_undelete_window(self.undelete);
         let initial = self.identity.founding.as_ref().is_some_and(|founding| founding.layout.map.group(id).is_some());
         if !initial && !hosted.log.groups().contains(&id) {
             index.claim().map_err(|error| format!("group {id}: {error}"))?;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::index::command::Command;
 use holdfast_wire::bucket::AckMode;
-use holdfast_wire::deleted::Undelete;
+use holdfast_wire::deleted::{PURGED, PurgedKeys, PurgedQuery, Undelete};
 use holdfast_wire::request::{DeleteKey, Refusal};
 
 /// A collector that hardly rests.
@@ -74,10 +74,9 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
     let bucket = cluster.create_bucket("photos").await.id;
     let key = |number: u32| format!("a/{number}");
     let group = cluster.shard_of(bucket, &key(0).parse().unwrap());
-    let groups = cluster.running().next().unwrap().inner.host().unwrap().groups().len() as u64;
-    // Room for five in each group, and a little.
-    let most = 5 * LEN as u64 + 1000;
-    (0..3).for_each(|at| cluster.disks[at].set_capacity(most * groups * 20));
+    // A follower's disk has room for five and a little, which one shard may use up.
+    let follower = (0..3).find(|at| !cluster.host(*at).group(group).unwrap().leads()).unwrap();
+    cluster.disks[follower].set_capacity((5 * LEN as u64 + 1000) * 20);
     for number in 0..9 {
         cluster.put_blob(bucket, &key(number), Bytes::from(vec![number as u8; LEN])).await;
         let keys = vec![DeleteKey::current(key(number).parse().unwrap(), Default::default())];
@@ -102,6 +101,13 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
     // Many rounds later, too.
     sleep(Duration::from_secs(3)).await;
     assert!(kept());
+    cluster.put_blob(bucket, &key(0), Bytes::from(vec![0; LEN])).await;
+    sleep(Duration::from_secs(1)).await;
+    let query = PurgedQuery { bucket, prefix: "a/".to_owned() };
+    let purged: Vec<PurgedKeys> =
+        cluster.host(0).member().ask_peer(cluster.host(1).id(), PURGED, &query, Duration::from_secs(3)).await.unwrap();
+    let purged: Vec<_> = purged.into_iter().map(|keys| (keys.first, keys.covered)).collect();
+    assert_eq!(purged, [(key(0), true), (key(1), false), (key(2), false), (key(3), false)]);
     for (number, expected) in [(3, false), (4, true), (8, true)] {
         let key = key(number).parse().unwrap();
         let write = Write::Undelete(Undelete { bucket, key, seq: None, replace: false });

@@ -1,0 +1,139 @@
+//! Notes the keys whose retained objects were purged within the undelete window, so that a restore can say what is gone.
+//!
+//! Each node keeps one local row for each shard, and writes it together with the purge. Such purges happen when space is
+//! short, so the row is bounded: neighbouring keys are merged into ranges. It stays when the shard splits or moves away.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use holdfast_wire::deleted::{PurgedKeys, PurgedQuery};
+use holdfast_wire::id::{BucketId, GroupId, ObjectKey, Seq};
+
+use super::engine::{KeySpace, Mutation};
+use super::key::{self, local};
+use super::rows::GroupRows;
+use super::{Index, IndexError, record};
+
+/// The size of a shard's row, which its buckets share equally. Each of them keeps at least one range.
+const ROW_BYTES: usize = 128 << 10;
+/// The size of a range without its keys.
+const RANGE_BYTES: usize = 16;
+
+/// The ranges by bucket and by [`PurgedKeys::covered`].
+type PurgeNotes = BTreeMap<(BucketId, bool), Vec<PurgedKeys>>;
+
+/// What one entry has purged.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Purge {
+    pub now_ms: u64,
+    pub objects: Vec<PurgedObject>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct PurgedObject {
+    pub bucket: BucketId,
+    pub key: ObjectKey,
+    pub seq: Seq,
+    /// When it was removed, in Unix milliseconds.
+    pub since_ms: u64,
+}
+
+#[derive(Default)]
+pub(super) struct PurgeState {
+    window_ms: AtomicU64,
+    uncounted: AtomicU64,
+}
+
+impl Index {
+    /// Until this is called, no purge counts as early.
+    pub fn set_undelete_window(&self, window: Duration) {
+        self.0.purges.window_ms.store(window.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// The number of retained objects that were purged since the last call.
+    pub fn take_purge_count(&self) -> u64 {
+        self.0.purges.uncounted.swap(0, Ordering::Relaxed)
+    }
+
+    /// What this node has noted about `shard`, which need not be this index's group, and is still within the window.
+    pub fn purged_early(
+        &self,
+        shard: GroupId,
+        query: &PurgedQuery,
+        now_ms: u64,
+    ) -> Result<Vec<PurgedKeys>, IndexError> {
+        let notes = self.purge_notes(shard)?.into_iter().filter(|((bucket, _), _)| *bucket == query.bucket);
+        let ranges = notes.flat_map(|(_, ranges)| ranges);
+        Ok(ranges.filter(|keys| self.is_in_window(keys.since_ms, now_ms) && keys.overlaps(&query.prefix)).collect())
+    }
+
+    /// The change of the shard's row, if any. `rows` are those before the purge.
+    pub(super) fn note_purge(&self, rows: GroupRows<'_>, purge: Purge) -> Result<Option<Mutation>, IndexError> {
+        self.0.purges.uncounted.fetch_add(purge.objects.len() as u64, Ordering::Relaxed);
+        let before = self.purge_notes(self.group())?;
+        let mut notes = before.clone();
+        notes.retain(|_, ranges| {
+            ranges.retain(|keys| self.is_in_window(keys.since_ms, purge.now_ms));
+            !ranges.is_empty()
+        });
+
+        let early = purge.objects.into_iter().filter(|object| self.is_in_window(object.since_ms, purge.now_ms));
+        for PurgedObject { bucket, key, seq, since_ms } in early {
+            let name = key.as_str().as_bytes();
+            let newest = rows.under(&key::deleted_of(bucket, name)).next().transpose()?;
+            if newest.is_some_and(|(suffix, _)| suffix[..] == key::deleted(bucket, name, seq)[..]) {
+                let covered = rows.get(&key::object(bucket, name))?.is_some();
+                let keys = PurgedKeys { first: key.to_string(), last: key.into(), since_ms, covered, count: 1 };
+                notes.entry((bucket, covered)).or_default().push(keys);
+            }
+        }
+
+        let row = local::purged(self.group());
+        if notes == before {
+            return Ok(None);
+        }
+        if notes.is_empty() {
+            return Ok(Some(Mutation::Remove(KeySpace::Records, row)));
+        }
+        let share = ROW_BYTES / notes.len();
+        notes.values_mut().for_each(|ranges| shrink(ranges, share));
+        Ok(Some(Mutation::Put(KeySpace::Records, row, record::encode(&notes))))
+    }
+
+    fn is_in_window(&self, since_ms: u64, now_ms: u64) -> bool {
+        now_ms.saturating_sub(since_ms) < self.0.purges.window_ms.load(Ordering::Relaxed)
+    }
+
+    fn purge_notes(&self, shard: GroupId) -> Result<PurgeNotes, IndexError> {
+        let Some(value) = self.0.engine.get(KeySpace::Records, &local::purged(shard))? else {
+            return Ok(PurgeNotes::new());
+        };
+        record::decode(&value).map_err(|_| IndexError::Corrupt { table: 0 })
+    }
+}
+
+/// Merges the neighbours with the longest common prefixes until the ranges fit into `bytes`. A range then rarely spans
+/// a directory that has lost nothing.
+fn shrink(ranges: &mut Vec<PurgedKeys>, bytes: usize) {
+    let size = |keys: &PurgedKeys| keys.first.len() + keys.last.len() + RANGE_BYTES;
+    let shared = |a: &str, b: &str| a.bytes().zip(b.bytes()).take_while(|(a, b)| a == b).count();
+    ranges.sort();
+    while ranges.len() > 1 && ranges.iter().map(size).sum::<usize>() > bytes {
+        let mut gaps: Vec<usize> = (1..ranges.len()).collect();
+        gaps.sort_by_cached_key(|at| Reverse(shared(&ranges[at - 1].last, &ranges[*at].first)));
+        let closed: BTreeSet<usize> = gaps.into_iter().take(ranges.len().div_ceil(4)).collect();
+
+        for (at, next) in std::mem::take(ranges).into_iter().enumerate() {
+            match ranges.last_mut().filter(|_| closed.contains(&at)) {
+                Some(open) => {
+                    open.last = next.last.max(std::mem::take(&mut open.last));
+                    open.since_ms = open.since_ms.max(next.since_ms);
+                    open.count += next.count;
+                }
+                None => ranges.push(next),
+            }
+        }
+    }
+}

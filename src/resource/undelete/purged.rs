@@ -1,0 +1,92 @@
+//! Finds the objects that were purged within the undelete window, because space was short.
+
+use futures::future::join_all;
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::deleted::{PURGED, PurgedKeys, PurgedQuery};
+use holdfast_wire::error::CallError;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::admin::{Admin, AdminError};
+use crate::cluster::{OperationError, READ_TIMEOUT};
+use crate::text::timestamp;
+
+/// A key, or some of the keys in a range, whose objects can no longer be restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PurgedView {
+    /// The key, or the start of the range.
+    pub key: String,
+    /// Whether other objects have taken their place.
+    pub replaced: bool,
+    /// What is known about the loss.
+    pub outcome: String,
+}
+
+impl PurgedView {
+    /// It names no key outside `prefix`, which may be all that the caller is allowed to list.
+    pub(super) fn of(keys: &PurgedKeys, prefix: &str) -> Self {
+        let PurgedKeys { first, last, count, .. } = keys;
+        let time = timestamp::format(keys.since_ms);
+        let outcome = if keys.is_one_key() {
+            format!("purged early to free disk space; it was removed at {time}")
+        } else if first.starts_with(prefix) && last.starts_with(prefix) {
+            format!(
+                "up to {count} keys from here to \"{last}\", removed by {time}, were purged early to free disk space"
+            )
+        } else {
+            format!("keys from here on that were removed by {time} may have been purged early to free disk space")
+        };
+        Self { key: first.as_str().max(prefix).to_owned(), replaced: keys.covered, outcome }
+    }
+}
+
+pub async fn list(admin: &Admin, name: &str, prefix: &str) -> Result<Vec<PurgedView>, AdminError> {
+    let bucket = admin.bucket(name).await?;
+    Ok(find(admin, &bucket, prefix).await?.iter().map(|keys| PurgedView::of(keys, prefix)).collect())
+}
+
+/// Queries all live nodes, because a shard's leader may have received its copy after a purge. Every leader must respond.
+pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result<Vec<PurgedKeys>, AdminError> {
+    let view = admin.cluster.known_view()?;
+    let query = &PurgedQuery { bucket: bucket.id, prefix: prefix.to_owned() };
+    let leaders: Vec<_> = view.map().shards().filter_map(|place| Some(view.leader(place.group)?.node)).collect();
+    let nodes = view.nodes().filter(|node| node.alive(Instant::now()) || leaders.contains(&node.link.node));
+    let nodes: Vec<_> = nodes.map(|node| node.link.node).collect();
+    let calls =
+        nodes.iter().map(|node| admin.cluster.call_node::<_, Vec<PurgedKeys>>(*node, PURGED, query, READ_TIMEOUT));
+    let responses = join_all(calls).await;
+
+    let mut found = Vec::new();
+    for (node, response) in nodes.into_iter().zip(responses) {
+        match response {
+            Ok(keys) => found.extend(keys),
+            // An older release notes no purges.
+            Err(CallError::Malformed { reason }) if reason.starts_with("no such path") => {}
+            Err(error) if leaders.contains(&node) => {
+                let reason = format!("node {node} has not reported whether objects were purged early: {error}");
+                return Err(OperationError::Unanswered(reason).into());
+            }
+            Err(_) => {}
+        }
+    }
+
+    // The newest note about a key counts.
+    found.sort_by(|a, b| b.cmp(a));
+    found.dedup_by(|a, b| a.first == b.first && a.last == b.last && (a.is_one_key() || a.covered == b.covered));
+    found.reverse();
+    Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_reveals_no_key_outside_the_prefix() {
+        let keys = PurgedKeys { first: "a/x".into(), last: "c/y".into(), since_ms: 0, covered: false, count: 7 };
+        assert!(PurgedView::of(&keys, "").outcome.starts_with("up to 7 keys from here to \"c/y\""));
+        let inside = PurgedView::of(&keys, "b/");
+        assert!(inside.key == "b/" && inside.outcome.contains("may have") && !inside.outcome.contains("c/y"));
+    }
+}
