@@ -55,6 +55,9 @@ async fn all(
             return Err(ConsoleError::forbidden(format!("missing permission {action} on {}", place.arn())));
         }
     }
+    if actions.contains(&"s3:ListBucketVersions") && rights.is_withheld(asker, place.bucket).await {
+        return Err(ConsoleError::busy());
+    }
     Ok(())
 }
 

@@ -23,6 +23,7 @@ use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+pub(super) use self::standby::withholds_names;
 pub use self::standing::{FeedGrant, StandingAccess, StandingCaller};
 use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};
 use super::facts::CallerContext;
@@ -67,9 +68,7 @@ impl AccessChecker {
     /// Identifies the caller of a request whose signature by `access_key` is valid. Refuses it early, before its
     /// document is read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
-        if self.needs_current_rules(call, access_key, bucket) {
-            Box::pin(self.refresh_rules(call, access_key)).await?;
-        }
+        self.prepare_rules(call, access_key, bucket).await?;
         let (operation, who) = (call.operation, self.identify(call, access_key).await?);
         let refused = operation.row().support == OperationSupport::Refused;
         if !who.is_root() && (refused || (!call.head.method.is_safe() && is_decided_by_path(operation))) {
@@ -246,6 +245,9 @@ impl AccessChecker {
                 name if name == target.bucket => own.clone(),
                 name => self.bucket(context.who, name).await?,
             };
+            if let Some(bucket) = &bucket {
+                standby::check_rules_are_current(call, bucket)?;
+            }
             let (mut decision, judged) = self.decide(&context, &required, &intent.params, bucket.as_deref()).await?;
             if let Some(other) = alternative(call.operation, &required).filter(|_| !decision.is_denied()) {
                 let (second, _) = Box::pin(self.decide(&context, &other, &intent.params, bucket.as_deref())).await?;

@@ -7,6 +7,7 @@ use holdfast_gateway_iam::policy::{AccessQuery, Decision, PolicySet, evaluate};
 use holdfast_wire::bucket::Bucket;
 use http::HeaderMap;
 
+use super::access::withholds_names;
 use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};
 use super::facts::CallerContext;
 use super::keyring::Keyring;
@@ -61,6 +62,16 @@ impl Rights {
         let (context, required) = (self.context(asker), RequiredAction::new(action, place));
         let deciding = self.authorizer.decide(Some(&*self.buckets), &context, &required, &params, Some(&bucket));
         Ok(deciding.await?.0.is_allowed())
+    }
+
+    /// Whether a standby or fenced site must not show the caller the bucket's keys at present, although policies have
+    /// allowed it.
+    pub async fn is_withheld(&self, asker: Requester<'_>, bucket: &str) -> bool {
+        !asker.who.is_root()
+            && match self.buckets.find(bucket).await {
+                BucketLookup::Found(bucket) => withholds_names(&self.keyring, &bucket).await,
+                BucketLookup::Missing | BucketLookup::Unknown => true,
+            }
     }
 
     /// Whether the caller may list the bucket, or a prefix in it.

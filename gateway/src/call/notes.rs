@@ -22,6 +22,8 @@ pub struct CallNotes {
     pub argument: Option<BadArgument>,
     /// The settings under which a read at a standby site was authorized.
     pub settings: Option<SettingsVersion>,
+    /// Whether a read has no such settings, and so must not be served from a standby's bucket.
+    pub has_cached_rules: bool,
     /// The action of an IAM request.
     pub iam: Option<IamNote>,
 }

@@ -26,6 +26,9 @@ pub struct SiteFacts {
     pub oldest_bucket: Option<String>,
     /// The buckets that may lack writes of any age.
     pub incomplete_buckets: Vec<String>,
+    /// The buckets whose access rules are newer than their objects, so that a forced promotion may expose deleted ones.
+    #[serde(default)]
+    pub held_buckets: Vec<String>,
     pub last_contact: Option<String>,
     /// The role of the other site, if it has responded.
     pub partner_role: Option<String>,
@@ -64,6 +67,7 @@ impl SiteFacts {
             objects: facts.objects_ms.map(point),
             oldest_bucket: facts.oldest_bucket.as_ref().map(ToString::to_string),
             incomplete_buckets: facts.incomplete.iter().map(ToString::to_string).collect(),
+            held_buckets: facts.held.iter().map(ToString::to_string).collect(),
             last_contact: facts.contact_ms.map(timestamp::format),
             partner_role: facts.partner.as_ref().ok().map(ToString::to_string),
             partner_error: facts.partner.clone().err(),
@@ -82,6 +86,13 @@ impl SiteFacts {
         }));
         if !self.incomplete_buckets.is_empty() {
             all.push(format!("These buckets may lack writes of any age: {}.", abridged(&self.incomplete_buckets)));
+        }
+        if !self.held_buckets.is_empty() {
+            all.push(format!(
+                "These buckets may still have objects that were deleted before their access rules changed, and a \
+                 promotion makes those readable under the new rules: {}.",
+                abridged(&self.held_buckets)
+            ));
         }
         all.push(match (&self.partner_role, &self.partner_error) {
             (Some(role), _) => format!("The other site responds, and its role is {role}."),
@@ -124,5 +135,7 @@ mod tests {
         let text =
             SiteFacts { incomplete_buckets: vec!["logs".to_owned()], ..SiteFacts::default() }.sentences().concat();
         assert!(text.contains("unknown age") && text.contains("any age: logs") && !text.contains("ago"), "{text}");
+        let held = SiteFacts { held_buckets: vec!["reports".to_owned()], ..SiteFacts::default() };
+        assert!(held.sentences().concat().contains("readable under the new rules: reports"));
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
 use crate::id::BucketName;
 use crate::identity::{INLINE_RECORD, Identities, IdentityChange, KEY_RECORD, LDAP_USER_RECORD, RecordSubject};
+use crate::replication::SiteRole;
 
 impl SiteSettings {
     /// The holds after the adoption of `snapshot`, which makes these changes to the identities.
@@ -17,7 +18,9 @@ impl SiteSettings {
             let ours = own.get(&theirs.name).filter(|ours| theirs.is_copied_by(snapshot.from, ours))?;
             let access = AccessSettings::of(ours);
             let is_changed = access.owner != theirs.access.owner || access.documents != theirs.access.documents;
-            let until_ms = match grants || is_changed {
+            // Nobody could read a fenced copy, so a rejoin is a grant too.
+            let rejoins = SiteRole::of(ours) == Some(SiteRole::Fenced);
+            let until_ms = match grants || is_changed || rejoins {
                 true => behind_ms,
                 false => *self.link.as_ref()?.held.get(&theirs.name)?,
             };

@@ -3,6 +3,9 @@
 //! The primary sends an object only after the standby's root group has the settings that preceded it. A gateway caches
 //! those, so it refreshes them before a read, and checks afterwards that they have not changed in between.
 //! Rules can also be newer than an object whose delete is on its way, and then reads are held.
+//!
+//! A gateway caches the site's link and the buckets separately, so after a change of roles either can be the newer one.
+//! The record that authorizes a read therefore decides whether the read needed a refresh.
 
 use holdfast_gateway_protocol::error::{retry_later, slow_down};
 use holdfast_gateway_protocol::operation::Operation;
@@ -12,31 +15,48 @@ use holdfast_wire::replication::SiteRole;
 use s3s::S3Result;
 
 use super::{AccessChecker, denied};
+use crate::auth::Keyring;
+use crate::auth::authorize::BucketLookup;
 use crate::call::{Call, CallerIdentity};
 
 impl AccessChecker {
-    /// Whether the request may read a bucket that follows another site.
-    pub(super) fn needs_current_rules(&self, call: &Call, access_key: Option<&str>, bucket: &str) -> bool {
+    /// Refreshes the cached rules if the request may read a bucket that follows another site.
+    pub(super) async fn prepare_rules(&self, call: &Call, access_key: Option<&str>, bucket: &str) -> S3Result<()> {
+        if access_key.is_some_and(|key| self.keyring.root().is(key))
+            || call.operation == Operation::Replicate
+            || PlantedBug::StandbyCached.is_planted()
+        {
+            return Ok(());
+        }
+
+        if self.may_read_standby(call, bucket).await {
+            Box::pin(self.refresh_rules(call, access_key)).await?;
+        }
+        let mut notes = call.notes();
+        notes.has_cached_rules = reads(call) && notes.settings.is_none();
+        Ok(())
+    }
+
+    async fn may_read_standby(&self, call: &Call, bucket: &str) -> bool {
         let Some(site) = self.keyring.site() else { return false };
         let is_replicated = !bucket.is_empty() && !site.scope.excludes(bucket);
-        site.role == SiteRole::Standby
-            && !site.is_waiting()
-            && !PlantedBug::StandbyCached.is_planted()
-            && (is_replicated || call.head.headers.contains_key("x-amz-copy-source"))
-            && call.operation != Operation::Replicate
-            && !access_key.is_some_and(|key| self.keyring.root().is(key))
+        if site.role == SiteRole::Standby && !site.is_waiting() {
+            return is_replicated || call.head.headers.contains_key("x-amz-copy-source");
+        }
+
+        let Some(buckets) = self.buckets.as_ref().filter(|_| is_replicated && reads(call)) else { return false };
+        matches!(buckets.find(bucket).await, BucketLookup::Found(found) if site_role(&found) == Some(SiteRole::Standby))
     }
 
     /// Refreshes the cached rules, and notes their version if the request is a read or a copy.
-    pub(super) async fn refresh_rules(&self, call: &Call, access_key: Option<&str>) -> S3Result<()> {
+    async fn refresh_rules(&self, call: &Call, access_key: Option<&str>) -> S3Result<()> {
         let secret = || access_key.and_then(|key| self.keyring.mark(key));
         let verified_with = secret();
         // The signature was verified before the refresh. A key that no longer exists is refused later.
         if !self.keyring.confirm_now().await || secret().is_some_and(|now| Some(now) != verified_with) {
             return Err(slow_down());
         }
-        let reads = call.head.method.is_safe() || call.head.headers.contains_key("x-amz-copy-source");
-        let site = self.keyring.site().filter(|site| site.role == SiteRole::Standby && reads);
+        let site = self.keyring.site().filter(|site| site.role == SiteRole::Standby && reads(call));
         call.notes().settings = site.and_then(|site| site.adopted);
         Ok(())
     }
@@ -63,9 +83,35 @@ impl AccessChecker {
 
 /// The policy of a fenced copy may have been tightened at the other site.
 pub(super) fn check_not_fenced(who: &CallerIdentity, bucket: &Bucket) -> S3Result<()> {
-    let is_fenced = bucket.configuration.relations.site.is_some() && SiteRole::of(bucket) == Some(SiteRole::Fenced);
-    if is_fenced && !who.is_root() {
+    if site_role(bucket) == Some(SiteRole::Fenced) && !who.is_root() {
         return Err(denied("This copy of the bucket is fenced, and only the root key has access. Use the other site."));
     }
     Ok(())
+}
+
+/// Delays a read that began before this gateway knew that the site is a standby. It may have missed a hold.
+pub(super) fn check_rules_are_current(call: &Call, bucket: &Bucket) -> S3Result<()> {
+    if site_role(bucket) == Some(SiteRole::Standby) && call.notes().has_cached_rules {
+        return Err(retry_later("This site has just become a standby. Try again, or use the primary site."));
+    }
+    Ok(())
+}
+
+/// Whether only root may see the keys of the bucket, because it is fenced or may be held.
+pub async fn withholds_names(keyring: &Keyring, bucket: &Bucket) -> bool {
+    match site_role(bucket) {
+        Some(SiteRole::Standby) => {
+            !keyring.confirm_now().await || keyring.site().is_some_and(|site| site.held.contains_key(&bucket.name))
+        }
+        role => role == Some(SiteRole::Fenced),
+    }
+}
+
+/// The role of a bucket that is replicated with its whole site.
+fn site_role(bucket: &Bucket) -> Option<SiteRole> {
+    bucket.configuration.relations.site.and_then(|_| SiteRole::of(bucket))
+}
+
+fn reads(call: &Call) -> bool {
+    call.head.method.is_safe() || call.head.headers.contains_key("x-amz-copy-source")
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use holdfast_cluster::router::Router;
 use holdfast_gateway_iam::records;
+use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence, PromotionOutcome};
 use holdfast_gateway_sync::site::{ScopeOutcome, SiteError, SiteReplicator, SiteStart, status};
@@ -20,7 +21,11 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::assembly::{AssembledGateway, GatewaySettings, assemble};
+use crate::auth::access::AccessChecker;
 use crate::auth::directory::KEYS;
+use crate::auth::keyring::{IdentitySource, Keyring};
+use crate::call::{Call, ClientOrigin, Intent, ObjectName, SignedHead};
+use crate::guard::request_id::RequestIds;
 
 const PARTNER: &str = "partner";
 const SITE_KEY: (&str, &str) = ("AKSITE", "the-secret-of-both-sites");
@@ -301,4 +306,44 @@ async fn a_superseded_primary_rejoins_only_after_its_losses_are_named() {
     assert_eq!((kept.outcome, east.link().await.role), (DemotionOutcome::Rejoined, SiteRole::Standby));
     assert_eq!((east.as_root("GET", "/kept-photos/unsent").await, east.as_user("GET", "/").await), (200, 200));
     west.send_settings().await;
+}
+
+#[tokio::test]
+async fn a_gateway_with_an_outdated_link_serves_no_held_bucket() {
+    let (east, west) = paired().await;
+    // No worker refreshes these keyrings, so each keeps the link that it has last seen.
+    let new_keyring = || {
+        let source: Arc<dyn IdentitySource> = Arc::new(east.router.clone());
+        Arc::new(Keyring::new(east.parts.keyring.root().clone(), &east.secret, Seams::real().clock, Some(source)))
+    };
+    let [unpaired, primary, fenced] = [(); 3].map(|()| new_keyring());
+    primary.refresh().await;
+    west.control.promote(true).await.unwrap();
+    fenced.refresh().await;
+    let public = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:*",
+        "Resource":["arn:aws:s3:::photos","arn:aws:s3:::photos/*"]}}"#;
+    for (document, text) in [(Document::PublicAccessBlock, None), (Document::Policy, Some(public.to_owned()))] {
+        west.router.change_bucket("photos".parse().unwrap(), BucketChange::Document(document, text)).await.unwrap();
+    }
+    assert_eq!(east.control.demote(OnDivergence::Accept).await.unwrap().outcome, DemotionOutcome::Rejoined);
+
+    for keyring in [unpaired, primary, fenced] {
+        let access = AccessChecker::new(keyring, Some(Arc::new(east.router.clone())), String::new());
+        let head = http::Request::get("/photos/secret").body(()).unwrap().into_parts().0;
+        let origin = ClientOrigin { address: [127, 0, 0, 1].into(), secure: false };
+        let call = Call::new(RequestIds::new(&OsRandom).next(), Operation::GetObject, origin, SignedHead::of(&head));
+        access.admit(&call, None, ("photos", "secret")).await.unwrap();
+        let intent = Intent { target: ObjectName::new("photos", "secret"), ..Intent::default() };
+        let refusal = access.authorize(&call, intent).await.map(drop).unwrap_err();
+        assert!(refusal.message().is_some_and(|text| text.contains("standby")), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn a_rejoining_site_holds_its_buckets_although_no_rule_has_changed() {
+    let (east, west) = paired().await;
+    west.control.promote(true).await.unwrap();
+    assert_eq!(east.control.demote(OnDivergence::Report).await.unwrap().outcome, DemotionOutcome::Rejoined);
+    assert_eq!(east.as_user("GET", "/photos").await, 503);
+    assert_eq!(east.control.promotion_facts().await.unwrap().held, ["photos".parse().unwrap()]);
 }

@@ -23,6 +23,8 @@ pub struct SitePromotionFacts {
     pub oldest_bucket: Option<BucketName>,
     /// The buckets that may lack writes of any age, including those that this site could not create.
     pub incomplete: Vec<BucketName>,
+    /// The [held](SiteLink::held) buckets, which a promotion opens.
+    pub held: Vec<BucketName>,
     /// The number of buckets that are replicated with the site.
     pub buckets: u64,
     /// When the two sites were last in contact.
@@ -150,6 +152,7 @@ impl SiteReplicator {
             objects_ms: oldest.map(|(time_ms, _)| link.complete_ms.map_or(time_ms, |it| it.min(time_ms))),
             oldest_bucket: oldest.map(|(_, name)| name.clone()),
             incomplete: incomplete.chain(&link.blocked).cloned().collect(),
+            held: link.held.keys().cloned().collect(),
             buckets: members.len() as u64,
             contact_ms: link.contact_ms,
             partner: report.as_ref().map(|report| report.role).map_err(ToString::to_string),
