@@ -5,6 +5,7 @@ pub mod key_check;
 pub mod keys;
 pub mod machines;
 mod place;
+mod removed_voters;
 mod samplers;
 pub mod status;
 mod storage;

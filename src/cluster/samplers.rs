@@ -63,6 +63,7 @@ impl Worker for ProblemSampler {
                 .map(|node| async move { Some((node.id, cluster.unreachable(NodeId(node.id), &node.address).await?)) });
             let unreachable = join_all(calls).await.into_iter().flatten().collect();
             cluster.since.lock().silent(unreachable);
+            self.was_at_rest &= !cluster.find_removed_voters().await;
         }
         Next::Interval
     }

@@ -1,6 +1,7 @@
 //! The heartbeats that replicas send to every gateway and to each other, several times a second and on every role
 //! change.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -248,6 +249,30 @@ pub struct Layout {
     /// The replication factor, which applies as far as there are enough nodes; 0 before bootstrap.
     pub copies: u8,
 }
+
+impl Layout {
+    /// The nodes that a removal has taken out of the layout but that still vote, with their groups, according to the
+    /// heartbeats of `live` nodes. Only a listed node can vouch for a vote, because a node that returns after its removal
+    /// still believes that it has one.
+    pub fn removed_voters<'a>(
+        &self,
+        live: impl IntoIterator<Item = &'a Heartbeat>,
+    ) -> BTreeMap<NodeId, BTreeSet<GroupId>> {
+        let listed: BTreeSet<NodeId> = self.nodes.iter().map(|node| node.id).collect();
+        let witnesses = live.into_iter().filter(|heartbeat| listed.contains(&heartbeat.node.id));
+
+        let mut removed: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for status in witnesses.flat_map(|heartbeat| heartbeat.groups.iter()) {
+            for voter in status.voters.iter().filter(|voter| !listed.contains(voter)) {
+                removed.entry(*voter).or_default().insert(status.group);
+            }
+        }
+        removed
+    }
+}
+
+/// The path that takes a [`NodeId`] and returns that node's peer address, if it is known. Older releases refuse it.
+pub const ADDRESS: &str = "/address";
 
 /// The cluster as one process sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -121,16 +121,16 @@ impl MembershipView {
         nodes.filter(|node| !node.link.local).filter_map(|node| node.heard.as_ref())
     }
 
-    /// Whether a node belongs to the cluster. A removal can take it out of the layout before its groups have changed
-    /// their voters, and it belongs until they have. Only a listed node can vouch for that, because a node that returns
-    /// after its removal still believes that it votes.
+    /// See [`Layout::removed_voters`].
+    pub fn removed_voters(&self, now: Instant) -> BTreeMap<NodeId, BTreeSet<GroupId>> {
+        let live = self.nodes().filter(|node| node.alive(now)).filter_map(|node| node.heard.as_ref());
+        self.layout.removed_voters(live.map(|heard| &*heard.heartbeat))
+    }
+
+    /// Whether a node is in the layout, or is a removed voter that runs one of its groups.
     pub(super) fn belongs(&self, node: &KnownNode, now: Instant) -> bool {
-        let has_vote_in = |group: GroupId| {
-            let witnesses = self.nodes().filter(|other| other.listed && other.alive(now));
-            witnesses.filter_map(|other| other.status(group)).any(|status| status.voters.contains(&node.link.node))
-        };
-        let mut groups = node.heard.iter().flat_map(|heard| heard.heartbeat.groups.iter());
-        node.listed || groups.any(|status| has_vote_in(status.group))
+        let runs_any = |groups: &BTreeSet<GroupId>| groups.iter().any(|group| node.status(*group).is_some());
+        node.listed || self.removed_voters(now).get(&node.link.node).is_some_and(runs_any)
     }
 
     /// The newest heartbeat of a node, if it is alive and in the layout or still a voter.

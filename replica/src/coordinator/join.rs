@@ -53,7 +53,7 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
         return Err(CallError::unavailable(needed));
     }
     // The layout no longer has the name of a removed voter, so any new node may be that one without its volume.
-    if old.is_none() && removed_voters(&member.view(), Instant::now()).next().is_none() {
+    if old.is_none() && member.view().removed_voters(Instant::now()).is_empty() {
         return Ok(());
     }
     // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A
@@ -65,21 +65,12 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
         .map_err(|(shard, error)| CallError::unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
 }
 
-/// The voters that listed nodes report and the layout does not list, with their groups.
-fn removed_voters(view: &MembershipView, now: Instant) -> impl Iterator<Item = (GroupId, NodeId)> {
-    let listed = &view.layout().nodes;
-    let heartbeats = listed.iter().filter_map(move |node| view.alive(node.id, now));
-    let statuses = heartbeats.flat_map(|heartbeat| heartbeat.groups.iter());
-    let voters = statuses.flat_map(|status| status.voters.iter().map(|voter| (status.group, *voter)));
-    voters.filter(|(_, voter)| listed.iter().all(|node| node.id != *voter))
-}
-
 /// A removed node without which a group has no live majority, if there is one.
 pub fn needed_removed_voter(view: &MembershipView, now: Instant) -> Option<NodeId> {
-    let is_needed = |(group, voter): &(GroupId, NodeId)| {
-        view.layout().map.group(*group).is_some_and(|place| !has_quorum(view, place, *voter, now))
-    };
-    removed_voters(view, now).find(is_needed).map(|(_, voter)| voter)
+    view.removed_voters(now).into_iter().find_map(|(voter, groups)| {
+        let mut places = groups.into_iter().filter_map(|group| view.layout().map.group(group));
+        places.any(|place| !has_quorum(view, place, voter, now)).then_some(voter)
+    })
 }
 
 /// Lists the groups that have no live majority without `old` according to their heartbeats, if there are any.

@@ -15,6 +15,7 @@ use holdfast_wire::deleted::PURGED;
 use holdfast_wire::encryption::key_report::{KEYS_FIND, KEYS_PUBLISH, KeyReport};
 use holdfast_wire::encryption::sign_in::SIGN_IN;
 use holdfast_wire::error::CallError;
+use holdfast_wire::heartbeat::ADDRESS;
 use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, SCRUB_UNREADABLE};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
@@ -73,6 +74,11 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         .boxed(),
         ROUND => round(handler, head).boxed(),
         MARKS => async move { Ok((encode(&handler.marks.of(&handler.member, decode(&head)?)), Body::empty())) }.boxed(),
+        ADDRESS => async move {
+            let address = handler.member.peers().target(decode(&head)?).map(|target| target.address);
+            Ok((encode(&address), Body::empty()))
+        }
+        .boxed(),
         SHARD => shard(handler, head).boxed(),
         INVENTORY => async move { Ok((encode(&inventory(&handler.member, decode(&head)?)?), Body::empty())) }.boxed(),
         ABORT_BATCH => async move {

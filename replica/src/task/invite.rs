@@ -10,11 +10,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_wire::heartbeat::Layout;
-use holdfast_wire::id::NodeId;
 use holdfast_wire::transport::PeerTarget;
+use tokio::time::Instant;
 
-use crate::group::RaftGroup;
 use crate::member::Member;
 
 /// The path of an invitation, whose head is the sender's peer address. Older releases refuse it as an unknown path.
@@ -47,8 +45,8 @@ impl Worker for Inviter {
     }
 }
 
-/// Members that are silent or have an older layout, configured peers that are not members, and removed nodes that are
-/// still in a group. All members, while this node runs a group and the layout lacks it, or has an earlier address of it.
+/// Members that are silent or have an older layout, configured peers that are not members, and removed nodes that
+/// still vote. All members, while this node runs a group and the layout lacks it, or has an earlier address of it.
 fn addresses(member: &Member) -> BTreeSet<String> {
     let layout = member.layout();
     if layout.version == 0 {
@@ -65,15 +63,7 @@ fn addresses(member: &Member) -> BTreeSet<String> {
     let is_member = |name: &str| name == member.info().name || layout.nodes.iter().any(|node| node.name == name);
     let peers = member.configured_peers().iter().filter(|(name, _)| !is_member(name));
     let known = members.map(|node| &node.address).chain(peers.map(|(_, address)| address)).cloned();
-    let removed = removed_in_groups(member, &layout).filter_map(|node| member.peers().target(node));
+    let removed = member.view().removed_voters(Instant::now()).into_keys().filter(|node| *node != member.id());
+    let removed = removed.filter_map(|node| member.peers().target(node));
     known.chain(removed.map(|target| target.address)).collect()
-}
-
-/// The other nodes that the layout no longer lists, but that are still members of a group on this node.
-fn removed_in_groups(member: &Member, layout: &Layout) -> impl Iterator<Item = NodeId> {
-    // A shard that was just split off is not in the map yet.
-    let may_differ =
-        |group: &Arc<RaftGroup>| layout.map.group(group.id()).is_none_or(|place| !group.has_only(&place.voters));
-    let nodes = member.groups().into_iter().filter(may_differ).flat_map(|group| group.membership().nodes);
-    nodes.filter(|node| *node != member.id() && layout.nodes.iter().all(|listed| listed.id != *node))
 }

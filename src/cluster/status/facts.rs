@@ -8,7 +8,7 @@ use holdfast_wire::id::{Epoch, GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::planted::PlantedBug;
 
-use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive};
+use super::{MemberView, NodeLoad, NodeView, RaftGroupView, clocks, is_alive, leaving};
 
 impl From<Load> for NodeLoad {
     fn from(load: Load) -> Self {
@@ -69,11 +69,15 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
 /// A node's heartbeat, its status of one group, and whether the node is alive.
 type Report<'a> = (&'a Heartbeat, &'a GroupStatus, bool);
 
-/// The reports of the current nodes on all their groups.
+/// The reports of the current nodes on all their groups, and of leaving nodes on those in which they still vote.
 fn reports(view: &ClusterView) -> impl Iterator<Item = Report<'_>> {
-    let is_current = |id: NodeId| view.layout.nodes.iter().any(|node| node.id == id);
-    let current = view.heartbeats.iter().filter(move |(by, _)| is_current(by.node.id));
-    current.flat_map(|(by, age)| by.groups.iter().map(move |status| (by, status, is_alive(*age))))
+    let leaving = leaving::nodes(view);
+    view.heartbeats.iter().flat_map(move |(by, age)| {
+        let is_current = view.layout.nodes.iter().any(|node| node.id == by.node.id);
+        let votes = leaving.iter().find(|node| node.id == by.node.id.0).map_or(Vec::new(), |node| node.groups.clone());
+        let counted = by.groups.iter().filter(move |status| is_current || votes.binary_search(&status.group.0).is_ok());
+        counted.map(move |status| (by, status, is_alive(*age)))
+    })
 }
 
 /// The leader of a group: the live member that claims leadership in the highest term.

@@ -10,6 +10,7 @@ pub mod feeds;
 pub mod history;
 mod identity;
 mod keys;
+pub mod leaving;
 pub mod load;
 pub mod placement;
 pub mod rebuild;
@@ -29,6 +30,7 @@ use disks::DiskView;
 pub use facts::leader;
 use feeds::FeedView;
 use history::StatusHistory;
+use leaving::LeavingNodeView;
 use load::ClusterLoad;
 use rebuild::RebuildView;
 use replication::ReplicationStatus;
@@ -79,6 +81,9 @@ pub struct ClusterStatus {
     pub todo: Vec<String>,
     /// The current nodes, sorted by id.
     pub nodes: Vec<NodeView>,
+    /// The running nodes that are being removed. They are no longer in `nodes`, but still vote.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaving: Vec<LeavingNodeView>,
     /// The disks of the machines that have `disks`, sorted by machine and path.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disks: Vec<DiskView>,
@@ -262,6 +267,7 @@ impl ClusterStatus {
         let mut status = Self::undiagnosed(view, since, now_ms);
         status.add_disks(&since.machines);
         status.diagnose();
+        status.diagnose_leaving();
         status.diagnose_placement(&since.replacements, since.growth);
         status.add_rebuilds(&since.rebuilds, now_ms);
         status.diagnose_identities(view);
@@ -278,6 +284,7 @@ impl ClusterStatus {
             doing: Vec::new(),
             todo: Vec::new(),
             nodes: facts::nodes(view),
+            leaving: leaving::nodes(view),
             disks: Vec::new(),
             groups: facts::groups(view),
             rebuilds: Vec::new(),
@@ -319,10 +326,13 @@ impl ClusterStatus {
 
     /// The name and id of a node, for messages.
     fn name(&self, id: u64) -> String {
-        match self.nodes.iter().find(|node| node.id == id) {
-            Some(node) => format!("{} (id {id})", node.name),
-            None => format!("id {id}"),
-        }
+        self.name_of(id).map_or(format!("id {id}"), |name| format!("{name} (id {id})"))
+    }
+
+    /// The name of a current or leaving node.
+    pub fn name_of(&self, id: u64) -> Option<String> {
+        let current = self.nodes.iter().find(|node| node.id == id).map(|node| &node.name);
+        current.or_else(|| Some(&self.leaving_node(id)?.name)).cloned()
     }
 
     /// The titles of some groups, for messages.
@@ -331,12 +341,12 @@ impl ClusterStatus {
     }
 
     fn is_alive(&self, id: u64) -> bool {
-        self.nodes.iter().any(|node| node.id == id && node.alive)
+        self.nodes.iter().any(|node| node.id == id && node.alive) || self.leaving_node(id).is_some()
     }
 
     /// The name of a node, or its id if it has been removed.
     pub fn short(&self, id: u64) -> String {
-        self.nodes.iter().find(|node| node.id == id).map_or(format!("id {id}"), |node| node.name.clone())
+        self.name_of(id).unwrap_or_else(|| format!("id {id}"))
     }
 
     /// Whether a node is alive and serves a group. A node that is starting, or has an injected crash, reports no

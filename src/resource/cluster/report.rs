@@ -68,8 +68,7 @@ fn nodes(status: &ClusterStatus) -> String {
 }
 
 fn groups(status: &ClusterStatus) -> String {
-    let name =
-        |id: u64| status.nodes.iter().find(|node| node.id == id).map_or(id.to_string(), |node| node.name.clone());
+    let name = |id: u64| status.name_of(id).unwrap_or_else(|| id.to_string());
     let rows = status.groups.iter().map(|group| {
         let range = group.range.as_ref().map(|(first, last)| format!("{}…–{}…", &first[..4], &last[..4]));
         let voters: Vec<_> = group.voters.iter().map(|id| name(*id)).collect();

@@ -22,7 +22,7 @@ pub fn has_successors(status: &ClusterStatus, node: &NodeView) -> bool {
 /// The groups whose other voters are not a live majority without the node `id`.
 pub fn needed_for_quorum(status: &ClusterStatus, id: u64) -> Vec<u32> {
     let groups = status.groups.iter().filter(|group| {
-        let others = group.voters.iter().filter(|voter| **voter != id && status.serves(group, **voter));
+        let others = group.voters.iter().filter(|voter| **voter != id && status.keeps_serving(group, **voter));
         group.voters.contains(&id) && others.count() <= group.voters.len() / 2
     });
     groups.map(|group| group.id).collect()
@@ -47,8 +47,8 @@ pub fn fragments(status: &ClusterStatus, node: &NodeView, lose_data: bool) -> Re
         }
         // `lose_data` gives up the blobs that other voters lack, but not every coded object of the shard.
         let counts = |voter: u64| match lose_data {
-            true => voter != node.id && status.serves(group, voter),
-            false => voter != node.id && status.has_fragments(group, voter),
+            true => voter != node.id && status.keeps_serving(group, voter),
+            false => voter != node.id && status.keeps_serving(group, voter) && status.has_fragments(group, voter),
         };
         let left = group.voters.iter().filter(|voter| counts(**voter)).count();
         let is_rebuilt = votes && shard.needed > 1 && (lose_data || !status.serves(group, node.id));
@@ -66,7 +66,8 @@ pub fn check(status: &ClusterStatus, node: &NodeView) -> Result<(), RemovalRisk>
     let mut last_spare = Ok(());
     for group in status.groups.iter().filter(|group| group.voters.contains(&node.id)) {
         let staying = group.voters.iter().filter(|voter| **voter != node.id).count();
-        let living = group.voters.iter().filter(|voter| **voter != node.id && status.serves(group, **voter)).count();
+        let living =
+            group.voters.iter().filter(|voter| **voter != node.id && status.keeps_serving(group, **voter)).count();
         // A dead node cannot vote for its own removal, which needs a quorum of the old membership.
         let (serves, needed) = match status.serves(group, node.id) {
             true => (true, staying / 2 + 1),
@@ -77,7 +78,9 @@ pub fn check(status: &ClusterStatus, node: &NodeView) -> Result<(), RemovalRisk>
             let dead: Vec<String> = others.map(|voter| status.short(*voter)).collect();
             let home =
                 status.nodes.iter().any(|other| other.alive && !other.draining && !group.voters.contains(&other.id));
+            let has_leaver = group.voters.iter().any(|voter| status.leaving_node(*voter).is_some());
             let instead = match &dead[..] {
+                [] if has_leaver && serves => "Wait until the earlier removal has ended".into(),
                 _ if !serves => "Restart the down nodes with their disks. If the disks are permanently lost, use \
                      `holdfast salvage`"
                     .into(),
