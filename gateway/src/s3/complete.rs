@@ -11,14 +11,14 @@ use holdfast_gateway_protocol::document_limits::COMPLETION_PARTS;
 use holdfast_gateway_protocol::error::of_route;
 use holdfast_gateway_store::attributed;
 use holdfast_gateway_store::local::{LocalStore, authorize_decrypt, unexpected};
-use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::context;
 use holdfast_wire::encryption::Encryption;
 use holdfast_wire::feed::Actor;
-use holdfast_wire::id::{ObjectKey, UploadId};
-use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind, Part, Upload};
-use holdfast_wire::request::{CompleteUpload, NotRead, Refusal, Write, WriteOutcome};
+use holdfast_wire::id::{ObjectKey, Seq, UploadId};
+use holdfast_wire::object::{Checksum, ChecksumAlgorithm, ChecksumKind, Object, Part, Upload};
+use holdfast_wire::request::{CompleteUpload, GetObject, NotRead, Refusal, Write, WriteOutcome};
 use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, CompletedPart};
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
@@ -152,6 +152,7 @@ async fn finish(
     extensions: http::Extensions,
 ) -> S3Result<(WriteResult, Option<Encryption>, Option<ExpiryInputs>)> {
     let (mut seal, mut expires) = (None, None);
+    let mut is_retry = false;
     let (etag, checksum) = match store.all_parts(&bucket, &key, asked.upload).await {
         Ok((upload, stored)) => {
             // As in S3, only a request that involves checksums needs the key.
@@ -169,6 +170,7 @@ async fn finish(
             planned
         }
         Err(RouteError::NotRead(NotRead::NoSuchUpload) | RouteError::Refused(Refusal::NoSuchUpload)) => {
+            is_retry = true;
             let etag = combine::etag(asked.parts.iter().map(|part| part.etag.as_str()));
             (etag.ok_or_else(|| s3_error!(NoSuchUpload))?, None)
         }
@@ -185,7 +187,26 @@ async fn finish(
     };
     let once = Invocation::request_id_in(&extensions);
     let answer = store.router.write_as(once, &bucket, &key, modes, Write::CompleteUpload(complete)).await;
-    Ok((answer.map_err(of_route)?, seal, expires))
+    let answer = answer.map_err(of_route)?;
+
+    if is_retry
+        && let WriteOutcome::Stored { seq, .. } = answer.outcome
+        && let Some(object) = completed_object(&store, &bucket, key, seq).await?
+    {
+        expires = ExpiryInputs::of(&bucket, object.summary.size, &object.detail.tags);
+        seal = object.detail.seal;
+    }
+    Ok((answer, seal, expires))
+}
+
+/// The object that an earlier attempt has created, unless nothing is left of it.
+async fn completed_object(store: &LocalStore, bucket: &Bucket, key: ObjectKey, seq: Seq) -> S3Result<Option<Object>> {
+    let modes = RequestModes { read: Some(ReadMode::Strong), ..RequestModes::default() };
+    match store.router.get(bucket, modes, GetObject::record_of_write(bucket.id, key, seq)).await {
+        Ok(found) => Ok(Some(found.object)),
+        Err(RouteError::Absent(_) | RouteError::NotRead(_)) => Ok(None),
+        Err(error) => Err(of_route(error)),
+    }
 }
 
 pub async fn upload(

@@ -25,6 +25,12 @@ pub fn find(rows: GroupRows<'_>, get: &GetObject) -> Result<Result<Object, NotRe
             Some(current) if current.summary.seq == seq => Some(current),
             _ => at(seq)?.filter(|object| !object.summary.marker),
         };
+        if found.is_none() && get.includes_retained() {
+            let suffix = key::deleted(get.bucket, bytes, seq);
+            let row = rows.get(&suffix)?.map(|value| read(&suffix, record::decode_deleted(&value))).transpose()?;
+            let retained = row.map(|(_, object)| object).filter(|object| !object.summary.versioned);
+            return Ok(retained.ok_or(NotRead::NoSuchKey));
+        }
         return Ok(found.ok_or(NotRead::NoSuchKey));
     }
     let Some(id) = get.version else {

@@ -104,6 +104,20 @@ pub struct GetObject {
     pub seq: Option<Seq>,
 }
 
+impl GetObject {
+    /// Reads the metadata that the write `seq` has stored, even if the object is only retained for undelete by now. No
+    /// client's read takes this form for such an object, because its version ID is `null`.
+    pub fn record_of_write(bucket: BucketId, key: ObjectKey, seq: Seq) -> Self {
+        let version = Some(VersionId::Of(seq));
+        Self { bucket, key, head: true, range: RangeSpec::All, condition: Default::default(), version, seq: Some(seq) }
+    }
+
+    /// Whether this is a [`record_of_write`](Self::record_of_write).
+    pub fn includes_retained(&self) -> bool {
+        self.head && self.seq.is_some_and(|seq| self.version == Some(VersionId::Of(seq)))
+    }
+}
+
 /// The bytes of an object to read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RangeSpec {

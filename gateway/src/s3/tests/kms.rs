@@ -207,11 +207,15 @@ async fn parts_use_the_key_of_their_upload() {
     assert_eq!(gateway.as_root("GET", &path, &[], "").await.status, StatusCode::OK);
     let checksum = [("x-amz-checksum-crc64nvme", "AAAAAAAAAAA=")];
     assert_eq!(gateway.send("POST", &path, &checksum, document.clone()).await.status, StatusCode::FORBIDDEN);
-    let completed = gateway.as_root("POST", &path, &[], document).await;
+    let completed = gateway.as_root("POST", &path, &[], document.clone()).await;
     assert_eq!([&copied, &sent].map(reported), [expected; 2]);
     assert_eq!(reported(&completed), expected);
     assert!(!gateway.node.stored("d/parts").await.starts_with(&first[..24]));
     assert!(gateway.as_root("GET", "/bucket/d/parts", &[], "").await.body == [&first[..], &b"end"[..]].concat());
+
+    assert_eq!(reported(&gateway.as_root("POST", &path, &[], document.clone()).await), expected, "a retry");
+    assert_eq!(gateway.as_root("PUT", "/bucket/d/parts", &[], "other").await.status, StatusCode::OK);
+    assert_eq!(reported(&gateway.as_root("POST", &path, &[], document).await), expected, "a retry after an overwrite");
 }
 
 #[tokio::test]
