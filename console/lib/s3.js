@@ -57,6 +57,18 @@ export async function versions(bucket, prefix, { key, id, delimiter } = {}) {
   return { found, next };
 }
 
+/** One page of incomplete multipart uploads.
+ * @param {string} bucket @param {string} prefix @param {{key?: string, id?: string}} after */
+export async function openUploads(bucket, prefix, { key, id } = {}) {
+  const { xml } = await s3("GET", { bucket, uploads: "", prefix, "encoding-type": "url", "key-marker": key, "upload-id-marker": id });
+  const found = [...xml.getElementsByTagName("Upload")].map((entry) => ({
+    key: decoded(child(entry, "Key")),
+    id: child(entry, "UploadId"),
+    since: child(entry, "Initiated"),
+  }));
+  return { found, next: child(xml.documentElement, "IsTruncated") === "true" ? found[found.length - 1] : undefined };
+}
+
 /** Escapes text for XML.
  * @param {string} text */
 export function escaped(text) {

@@ -8,6 +8,26 @@ import { list, remove } from "./s3.js";
 
 /** Maximum number of keys in one request. */
 const AT_ONCE = 1000;
+/** Maximum size of the keys in one request to the admin API, which takes 64 KiB. */
+const KEY_BYTES = 60_000;
+
+/** Divides keys into requests to the admin API.
+ * @param {string[]} keys */
+function batches(keys) {
+  /** @type {string[][]} */
+  const all = [];
+  let room = 0;
+  for (const key of keys) {
+    const bytes = new TextEncoder().encode(JSON.stringify(key)).length + 1;
+    if (bytes > room || all[all.length - 1].length === AT_ONCE) {
+      all.push([]);
+      room = KEY_BYTES;
+    }
+    all[all.length - 1].push(key);
+    room -= bytes;
+  }
+  return all;
+}
 
 /** Deletes objects and whole folders. `moved` receives the number deleted so far.
  * @param {string} bucket @param {string[]} names keys; folders end with a slash @param {string[]} folders
@@ -54,8 +74,8 @@ export async function undo({ bucket, keys, markers }) {
     back += part.length - kept.length;
     why.push(...kept.map(({ message }) => message));
   }
-  for (let at = 0; at < keys.length; at += AT_ONCE) {
-    const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete`, { keys: keys.slice(at, at + AT_ONCE) });
+  for (const batch of batches(keys)) {
+    const answer = await call("POST", `v1/buckets/${encodeURIComponent(bucket)}/undelete`, { keys: batch });
     for (const { back: is, outcome } of answer) {
       if (is) back += 1;
       else why.push(outcome);

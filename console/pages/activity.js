@@ -29,9 +29,10 @@ export async function activity() {
   const refused = el("input", { type: "checkbox", onchange: () => load() });
   const load = () => attempt(body, async () => {
     replace(body, waiting());
-    const { records, everywhere } = await call("GET", url("activity", { refused: refused.checked ? "" : undefined }));
+    const { records, everywhere, more } = await call("GET", url("activity", { refused: refused.checked ? "" : undefined }));
     replace(body, !everywhere && el("p", { class: "trouble" }, "No storage node is responding, so only this gateway's records are shown."),
-      records.length ? el("ul", { class: "lines" }, records.map(entry)) : empty("check", refused.checked ? "No recent denied requests" : "No recent changes or denied requests"));
+      records.length ? el("ul", { class: "lines" }, records.map(entry)) : empty("check", refused.checked ? "No recent denied requests" : "No recent changes or denied requests"),
+      more && el("p", { class: "hint" }, "This is a selection of recent records. The audit log of each gateway has the others."));
   });
   tab("activity", el("div", { class: "head" }, el("label", { class: "check" }, refused, el("span", {}, "Denied only")), el("button", { type: "button", onclick: load }, "Refresh")), body);
   await load();

@@ -12,6 +12,8 @@ import { empty, page, trail, waiting } from "../parts/frame.js";
 /** @typedef {{key: string, size: number, gone: string, id?: string, replaced: boolean, why: string}} Gone */
 
 const PAGE = 1000;
+/** Number of purged keys that are named. */
+const NAMED = 20;
 
 /** One page of objects in the undelete window or, in a versioned bucket, behind delete markers.
  * @param {string} bucket @param {string} prefix @param {boolean} versioned @param {any} [after]
@@ -27,6 +29,17 @@ async function look(bucket, prefix, versioned, after) {
   const kept = await call("GET", url(`v1/buckets/${encodeURIComponent(bucket)}/deleted`, query));
   const found = kept.map(({ key, bytes, gone, replaced, why }) => ({ key, size: bytes, gone, replaced, why }));
   return { found, next: kept.length === PAGE ? kept[PAGE - 1] : undefined };
+}
+
+/** Names the deleted files that were purged within the undelete window.
+ * @param {string} bucket @param {string} prefix */
+async function purged(bucket, prefix) {
+  /** @type {{key: string, replaced: boolean, outcome: string}[]} */
+  const all = await call("GET", url(`v1/buckets/${encodeURIComponent(bucket)}/purged`, { prefix }));
+  const lost = all.filter(({ replaced }) => !replaced);
+  return lost.length > 0 && el("section", { class: "card" }, el("h2", {}, "Files that cannot be restored"),
+    el("ul", { class: "keys" }, lost.slice(0, NAMED).map(({ key, outcome }) => el("li", {}, el("span", {}, key, " ", el("small", {}, outcome))))),
+    lost.length > NAMED && el("p", { class: "hint" }, `There are ${lost.length - NAMED} more, which holdfast undelete --list names.`));
 }
 
 /** @param {string} bucket @param {string} prefix @param {AbortSignal} left */
@@ -65,14 +78,24 @@ export async function deleted(bucket, prefix, left) {
       more.hidden = !next;
     };
     await further();
+    const lost = !versioned && await purged(bucket, prefix).catch(trouble);
     if (left.aborted) return;
-    const free = all.filter(({ replaced }) => !replaced);
-    replace(acts, may && free.length > 1 && el("button", { type: "button", class: "primary", onclick: () => back(free) }, icon("undo"), `Restore ${several(free.length, "file")}`));
+    const restoreAll = () => attempt(wrong, async () => {
+      const every = [...all];
+      for (let after = next; after; ) {
+        const page = await look(bucket, prefix, versioned, after);
+        every.push(...page.found);
+        after = page.next;
+      }
+      await back(every.filter(({ replaced }) => !replaced));
+    });
+    const free = new Set(all.filter(({ replaced }) => !replaced).map(({ key }) => key)).size;
+    replace(acts, may && (free > 1 || !!next) && el("button", { type: "button", class: "primary", onclick: restoreAll }, icon("undo"), next ? "Restore all files" : `Restore ${several(free, "file")}`));
     const hint = versioned ? "In a versioned bucket, deleted files can be restored until their versions are deleted." : "Deleted and overwritten files can be restored for a limited time (one hour by default).";
-    replace(body, el("p", { class: "hint" }, hint), all.length || next
+    replace(body, el("p", { class: "hint" }, hint), lost, all.length || next
       ? [el("table", { class: "files gone" }, el("thead", {}, el("tr", {}, column("Name"), column(versioned ? el("span", { class: "unseen" }, "Size") : "Size", "number"),
         column("Deleted", "minor"), el("td", {}))), rows), more]
-      : empty("check", "No deleted files"));
+      : !lost && empty("check", "No deleted files"));
   };
   await load().catch((error) => left.aborted || replace(body, trouble(error)));
 }

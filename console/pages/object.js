@@ -86,8 +86,16 @@ async function look(bucket, key, bytes, kind, version) {
 
 /** @param {HTMLElement} into @param {string} bucket @param {string} key @param {import("../parts/actions.js").Place} there */
 async function past(into, bucket, key, there) {
-  const { found } = await versions(bucket, key);
-  const own = found.filter((version) => version.key === key);
+  /** @type {{key?: string, id?: string} | undefined} */
+  let after;
+  const more = el("button", { type: "button", class: "wide" }, "Show more");
+  const nextPage = async () => {
+    const { found, next } = await versions(bucket, key, after);
+    after = next;
+    more.hidden = next?.key !== key;
+    return found.filter((version) => version.key === key);
+  };
+  const own = await nextPage();
   if (own.length < 2) return;
   const wrong = el("div", {});
   const again = () => past(into, bucket, key, there);
@@ -123,6 +131,8 @@ async function past(into, bucket, key, there) {
       !marker && el("button", { type: "button", class: "quiet folds", title: "Download", "aria-label": "Download this version", onclick: () => attempt(wrong, () => download(bucket, key, id)) }, icon("download"), el("span", {}, "Download")),
       !marker && !latest && there.may.write && there.may.read_version && el("button", { type: "button", class: "quiet folds", title: "Make current", onclick: () => revive(id) }, icon("undo"), el("span", {}, "Make current")),
       !latest && there.may.delete_version && el("button", { type: "button", class: "quiet icon-only", "aria-label": "Delete this version", title: "Delete this version", onclick: () => drop(id) }, icon("trash")))));
+  const rows = el("tbody", {}, own.map(row));
+  more.addEventListener("click", () => attempt(wrong, async () => rows.append(...(await nextPage()).map(row))));
   replace(into, el("h2", {}, "Versions"), wrong, el("table", {},
-    el("thead", {}, el("tr", {}, column("Last modified"), column("Size", "number"), el("td", {}))), el("tbody", {}, own.map(row))));
+    el("thead", {}, el("tr", {}, column("Last modified"), column("Size", "number"), el("td", {}))), rows), more);
 }

@@ -28,7 +28,7 @@ async function lookUp(request, left) {
   for (let look = 0; look < LOOKS && !left.aborted; look++) {
     if (look) await new Promise((resolve) => setTimeout(resolve, 1000));
     const { records } = await call("GET", url("activity", { request }));
-    if (records.length) return Promise.all(records.slice(0, 5).map(explained));
+    if (records.length) return [await Promise.all(records.slice(0, 5).map(explained)), records.length > 5 && hint(`Showing 5 of ${records.length} records of this request.`)];
   }
   return empty("search", "No denied request with this ID", el("p", {}, "The request failed for another reason, was made by another user, or is too old."));
 }

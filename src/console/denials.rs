@@ -37,6 +37,7 @@ pub async fn activity(
     let filter =
         AuditFilter { who, request: ask.query("request"), refused: ask.query("refused").is_some(), limit: LINES };
     let AuditSearchResult { entries, everywhere } = activity.find(&filter).await;
+    let more = entries.len() == LINES;
     let mut records = Vec::new();
     for entry in entries {
         let Ok(mut record @ Value::Object(_)) = serde_json::from_str(&entry.record) else { continue };
@@ -48,7 +49,7 @@ pub async fn activity(
             records.push(record);
         }
     }
-    json(StatusCode::OK, &object!({ "records": records, "everywhere": everywhere }))
+    json(StatusCode::OK, &object!({ "records": records, "everywhere": everywhere, "more": more }))
 }
 
 /// Whether a record with the caller's ARN is about this very caller.

@@ -83,12 +83,21 @@ impl Imported {
             text.push('\n');
             text.extend(error.iter().map(|error| format!("  FAILED: {error}\n")));
             text.extend(orphans.iter().map(|key| format!("  deleted in the source: \"{key}\"\n")));
+            text += &unnamed(*orphaned, orphans.len(), "objects that were deleted in the source");
             text.extend(notes.iter().map(|note| format!("  note: {note}\n")));
         }
         for ImportFailure { bucket, key, reason } in &self.failures {
             text += &format!("{bucket}/{key}: {reason}\n");
         }
-        text
+        text + &unnamed(self.buckets.values().map(|counts| counts.failed).sum(), self.failures.len(), "failures")
+    }
+}
+
+/// The line that ends a list which names only some of `count` items.
+fn unnamed(count: u64, named: usize, what: &str) -> String {
+    match count.saturating_sub(named as u64) {
+        0 => String::new(),
+        rest => format!("  … and {rest} more {what}\n"),
     }
 }
 
@@ -104,5 +113,7 @@ mod tests {
         imported.failures.push(ImportFailure { bucket: "b".to_owned(), key: "k".to_owned(), reason: "no".to_owned() });
         assert_eq!(imported.text(), "b (created): 2 objects of 7 bytes copied, 1 up to date, 1 FAILED\nb/k: no\n");
         assert!(imported.shortfall().unwrap().starts_with("1 objects were not copied"));
+        imported.buckets.get_mut("b").unwrap().failed = 3;
+        assert!(imported.text().ends_with("and 2 more failures\n"));
     }
 }

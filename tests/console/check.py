@@ -198,6 +198,33 @@ def a_delete_is_undone(world):
         assert world.s3.get_object(Bucket=bucket, Key="one.txt")["Body"].read() == b"one.txt"
 
 
+def actions_on_all_reach_beyond_the_first_page(world):
+    bucket = world.bucket("pages")
+    world.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    for key in "abc":
+        world.s3.create_multipart_upload(Bucket=bucket, Key=key)
+        world.s3.put_object(Bucket=bucket, Key="often")
+        world.s3.put_object(Bucket=bucket, Key=key)
+        world.s3.delete_object(Bucket=bucket, Key=key)
+    page = world.page()
+    page.route(re.compile(r"[?&]versions\b"), lambda route: route.continue_(url=route.request.url + "&max-keys=2"))
+    page.route(re.compile(r"[?&]uploads\b"), lambda route: route.continue_(url=route.request.url + "&max-uploads=2"))
+
+    world.open(page, "deleted", bucket, "")
+    named(page, "button", "Restore all files").click()
+    expect(page.get_by_text("3 objects restored")).to_be_visible()
+
+    world.open(page, "object", bucket, "often")
+    named(page, "button", "Show more").click()
+    expect(named(page, "button", "Download this version")).to_have_count(3)
+
+    world.open(page, "browse", bucket, "")
+    expect(named(page, "button", "Show more")).to_be_visible()
+    named(page, "button", "Abort all").click()
+    expect(named(page, "heading", "Incomplete uploads")).to_be_hidden()
+    assert "Uploads" not in world.s3.list_multipart_uploads(Bucket=bucket)
+
+
 def a_restored_version_keeps_its_kms_key(world):
     bucket, page = world.bucket("kms"), world.root()
     world.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -418,6 +445,7 @@ CHECKS = [
     odd_names_do_no_harm,
     a_page_of_html_is_shown_as_text,
     a_delete_is_undone,
+    actions_on_all_reach_beyond_the_first_page,
     a_restored_version_keeps_its_kms_key,
     a_link_needs_no_session,
     who_may_see_one_bucket_sees_that_one,

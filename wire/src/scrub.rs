@@ -84,3 +84,6 @@ impl ScrubReport {
         Self { started_ms: now_ms, finished_ms: now_ms, ..Self::default() }
     }
 }
+
+/// The maximum number of lost or unreadable objects that a node names for each shard.
+pub const NAMED_PER_SHARD: usize = 100;

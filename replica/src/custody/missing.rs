@@ -21,7 +21,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// How long a request waits for a scan. A later request gets the result of a longer one.
 const WAIT: Duration = Duration::from_millis(500);
 /// The maximum number of objects reported per shard.
-const LIMIT: usize = 100;
+const LIMIT: usize = holdfast_wire::scrub::NAMED_PER_SHARD;
 /// The same for the objects that hold up a handover, which are listed in one sentence.
 const HANDOVER_LIMIT: usize = 10;
 

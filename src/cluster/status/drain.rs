@@ -137,7 +137,8 @@ pub fn describe(status: &ClusterStatus, pending: Vec<(GroupId, Result<Handover, 
     // Sort what needs the operator's attention first.
     waits.sort_by_key(|(rank, _)| *rank);
     let advice = waits.first().filter(|(rank, _)| *rank == 0).map(|_| UNCOPIED_ADVICE.to_owned());
-    waits.into_iter().take(DESCRIBED).map(|(_, wait)| wait).chain(advice).collect()
+    let rest = (waits.len() > DESCRIBED).then(|| format!("{} more groups are pending", waits.len() - DESCRIBED));
+    waits.into_iter().take(DESCRIBED).map(|(_, wait)| wait).chain(rest).chain(advice).collect()
 }
 
 impl fmt::Display for DrainProgress {

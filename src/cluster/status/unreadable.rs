@@ -59,7 +59,7 @@ impl ClusterStatus {
             let objects = self.unreadable.iter().filter(|object| object.lost == lost);
             let names: Vec<&str> = objects.map(|object| &object.object[..]).collect();
             let Some(problem) = self.unreadable_problem(lost).filter(|_| !names.is_empty()) else { continue };
-            let more = if names.len() > NAMED { ", and more (`-o json` lists them)" } else { "" };
+            let more = if names.len() > NAMED { ", and more (`-o json` lists about 100 for each shard)" } else { "" };
             if let Some(text) = self.problems.iter_mut().find(|text| **text == problem) {
                 *text += &format!(": {}{more}", names[..names.len().min(NAMED)].join(", "));
             }

@@ -1,11 +1,10 @@
 //! `holdfast lifecycle`.
 
 use clap::{Args, Subcommand};
-use http::Method;
 use serde_json::Value;
 
 use crate::command::api::{ApiArgs, encode};
-use crate::command::output::cell;
+use crate::command::output::{cell, records};
 use crate::command::{CommandResult, Program, Run, examples};
 
 /// Show lifecycle rules and preview expirations
@@ -42,10 +41,17 @@ impl Run for LifecycleCommand {
             LifecycleAction::Show { name } => api.show_as(&path(&name), text).await,
             LifecycleAction::DryRun { name, limit } => {
                 let query = limit.map(|limit| format!("?limit={limit}")).unwrap_or_default();
-                api.show(Method::GET, &format!("{}/due{query}", path(&name))).await
+                api.show_as(&format!("{}/due{query}", path(&name)), preview).await
             }
         })
     }
+}
+
+/// Formats the expirations as a table, followed by what it lacks.
+fn preview(response: &Value) -> String {
+    let mut rows = response.as_array().cloned().unwrap_or_default();
+    let omitted = rows.last_mut().and_then(|last| last.as_object_mut()?.remove("omitted"));
+    records(&rows) + &omitted.map(|what| format!("\nThe list is incomplete: {}.\n", cell(&what))).unwrap_or_default()
 }
 
 /// Formats a bucket's rules, one per line, followed by the statistics for all buckets.

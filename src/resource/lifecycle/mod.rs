@@ -20,6 +20,8 @@ use crate::text::timestamp;
 
 /// The maximum number of entries in a preview.
 pub const DUE_MAX: u32 = 10_000;
+const SEARCH_STOPPED: &str = "this bucket may have expirations that the preview cannot find, because a shard has too many \
+    earlier ones of other buckets or rules";
 
 /// A bucket's lifecycle rules, and expiration statistics for all buckets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -56,6 +58,9 @@ pub struct DueView {
     pub bytes: u64,
     /// Whether Object Lock will still protect it at that time, which delays the expiration.
     pub held: bool,
+    /// On the last entry of an incomplete list: what the list lacks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub omitted: Option<String>,
 }
 
 fn due_view(due: Due) -> DueView {
@@ -72,6 +77,7 @@ fn due_view(due: Due) -> DueView {
         id,
         bytes: due.size,
         held: due.held,
+        omitted: None,
     }
 }
 
@@ -120,9 +126,49 @@ pub async fn show(admin: &Admin, name: &str) -> Result<LifecycleView, AdminError
 /// The next `limit` expirations in a bucket, earliest first.
 pub async fn due(admin: &Admin, name: &str, limit: u32) -> Result<Vec<DueView>, AdminError> {
     let bucket = admin.bucket(name).await?;
-    let pages = due_pages(admin, &bucket, limit.min(DUE_MAX)).await?;
+    let limit = limit.min(DUE_MAX);
+    earliest(due_pages(admin, &bucket, limit + 1).await?, limit as usize)
+}
+
+/// Merges pages for which one entry more than `limit` was requested, and says what is left out.
+fn earliest(pages: Vec<DuePage>, limit: usize) -> Result<Vec<DueView>, AdminError> {
+    let has_stopped = pages.iter().any(|page| page.more && page.due.len() <= limit);
+    let is_indexing = pages.iter().any(|page| page.indexing);
     let mut due: Vec<Due> = pages.into_iter().flat_map(|page| page.due).collect();
     due.sort_by(|a, b| (a.due_ms, &a.key).cmp(&(b.due_ms, &b.key)));
-    due.truncate(limit as usize);
-    Ok(due.into_iter().map(due_view).collect())
+
+    let omitted = if has_stopped {
+        Some(SEARCH_STOPPED.to_owned())
+    } else if due.len() > limit {
+        Some(format!("more expirations follow these {limit}; the limit can be up to {DUE_MAX}"))
+    } else {
+        is_indexing.then(|| "the rules do not apply to all existing objects yet".to_owned())
+    };
+    let mut views: Vec<_> = due.into_iter().take(limit).map(due_view).collect();
+    match views.last_mut() {
+        Some(last) => last.omitted = omitted,
+        None if has_stopped => return Err(AdminError::conflict(SEARCH_STOPPED)),
+        None => {}
+    }
+    Ok(views)
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::id::VersionId;
+
+    use super::*;
+
+    #[test]
+    fn an_incomplete_preview_says_so() {
+        let omitted = |count: usize, more| {
+            let due = Due { due_ms: 1, key: "k".into(), what: DueKind::Object(VersionId::Null), size: 0, held: false };
+            let page = DuePage { due: vec![due; count], more, indexing: false, done: Default::default() };
+            earliest(vec![page], 2).map(|mut views| views.pop().and_then(|last| last.omitted))
+        };
+        assert_eq!(omitted(2, false).unwrap(), None);
+        assert!(omitted(3, true).unwrap().unwrap().starts_with("more expirations follow"));
+        assert_eq!(omitted(1, true).unwrap().unwrap(), SEARCH_STOPPED);
+        assert!(omitted(0, true).is_err());
+    }
 }

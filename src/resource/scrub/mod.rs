@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
-use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, ScrubCommand, ScrubReport, ScrubState};
+use holdfast_wire::scrub::{NAMED_PER_SHARD, SCRUB, SCRUB_LOST, ScrubCommand, ScrubReport, ScrubState};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -99,7 +99,13 @@ impl std::fmt::Display for ClusterScrub {
             ms => write!(f, "; all nodes have finished a scrub since {}", timestamp::format(*ms))?,
         }
         self.nodes.iter().try_for_each(|node| write!(f, "\n{node}"))?;
-        self.lost.iter().try_for_each(|object| write!(f, "\nLOST: no node can supply or rebuild the data of {object}"))
+        self.lost
+            .iter()
+            .try_for_each(|object| write!(f, "\nLOST: no node can supply or rebuild the data of {object}"))?;
+        if self.lost.len() >= NAMED_PER_SHARD {
+            write!(f, "\nMore objects may be lost: a node names at most {NAMED_PER_SHARD} of each shard at a time.")?;
+        }
+        Ok(())
     }
 }
 

@@ -220,7 +220,9 @@ async fn files_change_nothing_twice_and_rules_tell_what_goes(cluster: &Cluster) 
     must(told == [(&an_upload, &up, &none), (&object, &a, &ten), (&object, &b, &eleven)], due.to_string())?;
     must(due[0]["id"] == *upload && due[0]["due"].as_str() < due[1]["due"].as_str(), due.to_string())?;
     let one = holdfast(cluster, 2, &["lifecycle", "dry-run", "kept", "--limit", "1"]).await?;
-    must(one.as_array().is_some_and(|one| one.len() == 1) && one[0] == due[0], one.to_string())
+    let mut first = due[0].clone();
+    first["omitted"] = json!("more expirations follow these 1; the limit can be up to 10000");
+    must(one == json!([first]), one.to_string())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

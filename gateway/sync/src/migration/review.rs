@@ -34,10 +34,15 @@ impl Migrator {
                 }
             }
         }
-        let list =
+        let mut list =
             ListUploads { bucket: self.bucket.id, prefix: String::new(), delimiter: None, after: None, limit: ROWS };
-        for upload in self.local.router.list_uploads(&self.bucket, list).await?.0 {
-            record.changes.add(upload.key.as_str(), "an upload is open locally");
+        loop {
+            let (uploads, _, more) = self.local.router.list_uploads(&self.bucket, list.clone()).await?;
+            for upload in &uploads {
+                record.changes.add(upload.key.as_str(), "an upload is open locally");
+            }
+            let Some(last) = uploads.last().filter(|_| more) else { break };
+            list.after = Some((last.key.to_string(), Some(last.id)));
         }
         let bucket = self.local.router.bucket_now(&self.bucket.name).await?;
         let (now, was) = (&bucket.configuration, &record.settings);
