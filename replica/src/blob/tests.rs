@@ -89,6 +89,7 @@ async fn among_many_writers_each_holds_less() {
 async fn a_disk_that_takes_no_file_is_known_with_the_first_batch() {
     let rig = Rig::new().await;
     std::fs::remove_dir(rig.dir.path().join("blobs/staging")).unwrap();
+    std::fs::write(rig.dir.path().join("blobs/staging"), "not a directory").unwrap();
     let written = rig.store.create(GROUP, A).unwrap().write(bytes(BATCH + 1, 1)).await;
     assert!(matches!(written, Err(BlobError::Io { .. })), "{written:?}");
 }

@@ -16,6 +16,7 @@ use holdfast_wire::id::{BlobId, NodeId};
 use tokio::time::Instant;
 
 use super::fetch::{BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
+use super::pending::spot_check;
 use super::wanted::RepairOutcome;
 use super::{Custody, share};
 use crate::blob::{BlobFileState, BlobForm, verbatim};
@@ -165,9 +166,10 @@ async fn ask(
 pub async fn examine(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<BlobFileState, CallError> {
     let file = custody.blobs.examine(group, blob).await?;
     // The node that asks may be down by the time that its former disk can supply the blob.
-    let is_referenced = || custody.member.group(group).is_ok_and(|it| it.index().references(blob).is_ok_and(|n| n > 0));
-    if file == BlobFileState::Absent && is_referenced() {
-        custody.repair.want(group, blob);
+    if file == BlobFileState::Absent
+        && let Ok(group) = custody.member.group(group)
+    {
+        spot_check::suspect(custody, &group, blob).map_err(CallError::unavailable)?;
     }
     Ok(file)
 }

@@ -191,7 +191,7 @@ impl Scenario {
             // Every node stays up, so that the checker knows which homes there were to choose from.
             Self::Zones => vec![Self::Calm, Self::Transfer],
             Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
-            Self::Decay => vec![Self::Calm, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            Self::Decay => vec![Self::Calm, Self::Hang, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             one => vec![one],
         };
         if matches!(self, Self::Members | Self::Split | Self::Spread | Self::Operator | Self::Turnover | Self::Recode) {

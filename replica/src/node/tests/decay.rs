@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use holdfast_wire::bucket::AckMode;
 use holdfast_wire::handover::Unverified;
 
 use super::custody::{A_WHILE, CHILD, SHARD, Stand, body, soon};
@@ -9,6 +10,7 @@ use super::*;
 use crate::custody::proof;
 use crate::custody::wanted::RepairLimits;
 use crate::file::Files;
+use crate::index::command::Command;
 
 /// Only a handover can find damage in this cluster.
 fn without_samples() -> NodeConfig {
@@ -71,8 +73,16 @@ async fn a_node_that_restarts_with_files_of_a_shard_that_it_has_left_needs_a_new
 
 #[tokio::test(start_paused = true)]
 async fn an_orphan_is_kept_while_a_shard_on_other_nodes_has_no_intact_file_of_it() {
-    let stand = Stand::start(4, without_samples()).await;
+    let stand = Stand::start(4, NodeConfig { log_retain_entries: 2, ..without_samples() }).await;
     stand.split_unshown().await;
+
+    // The newcomer gets a snapshot, and so never runs the child.
+    let leader = stand.leader().unwrap();
+    let split_at = leader.applied();
+    for _ in 0..10 {
+        leader.propose(None, Command::Collect { before_ms: 0 }, AckMode::Majority, soon()).await.unwrap();
+    }
+    stand.cluster.until("the split has left the log", || leader.log().first_index() > split_at).await;
     stand.order_voters(&[0, 1, 2]).await;
     stand.until_voters(&[0, 1, 2]).await;
     sleep(A_WHILE).await;
