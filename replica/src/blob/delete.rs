@@ -90,6 +90,10 @@ impl BlobStore {
         loop {
             let shared = self.0.clone();
             let more = self.0.writing.run(move || shared.delete_batch(group)).await;
+            // A failing disk must not hold up its own drain. The next start finds the directory again.
+            if more.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
+                self.0.directories.lock().remove(&group);
+            }
             if !more.map_err(|source| BlobError::write("removing a group's blobs", source))? {
                 break;
             }

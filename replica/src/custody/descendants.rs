@@ -139,8 +139,12 @@ impl Descendants {
                 }
                 Ok::<(), ProofError>(())
             });
-            // The shard may have been split, or have moved to this node.
-            try_join_all(links).await.inspect_err(|_| drop(custody.heirs.0.lock().remove(&self.ancestor)))?;
+            let linked = try_join_all(links).await;
+            let has_arrived = || self.remote.iter().any(|(group, _)| custody.member.group(*group).is_ok());
+            if linked.as_ref().is_err_and(|error| matches!(error, ProofError::Changed) || has_arrived()) {
+                custody.heirs.0.lock().remove(&self.ancestor);
+            }
+            linked?;
         }
         Ok(())
     }

@@ -28,6 +28,11 @@ const TIMEOUT: Duration = Duration::from_millis(1200);
 /// A result that nobody asks for expires after this time, or after as long as it took if that is longer. A failure
 /// expires then even if it is asked for.
 const IDLE_MIN: Duration = Duration::from_secs(90);
+/// A command needs the results of many groups at once, and is held up by any of them. Its results therefore outlast this
+/// multiple of the time that they took, up to [`AGE_MAX`].
+const COMMAND_IDLE_FACTOR: u32 = 1000;
+/// A result that is older than this is no longer renewed for a node that is about to delete.
+const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Identifies one handover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -66,7 +71,7 @@ struct VerificationState {
 
 enum DemandState {
     Waiting { since: Instant },
-    Finished { result: Result<(), String>, lifetime: Duration, expires: Instant },
+    Finished { result: Result<(), String>, at: Instant, lifetime: Duration, expires: Instant },
 }
 
 impl Verifications {
@@ -82,8 +87,10 @@ impl Verifications {
                 self.work.notify_one();
                 Err(Unverified::Reading(blobs.saturating_sub(read)))
             }
-            DemandState::Finished { result: Ok(()), lifetime, expires } => {
-                *expires = now + *lifetime;
+            DemandState::Finished { result: Ok(()), at, lifetime, expires } => {
+                if demand.requester == Requester::Command || at.elapsed() < AGE_MAX {
+                    *expires = now + *lifetime;
+                }
                 Ok(())
             }
             DemandState::Finished { result: Err(error), .. } => Err(Unverified::Failed(error.clone())),
@@ -123,8 +130,11 @@ impl Verifications {
                 && demand.membership <= pass.membership
                 && let DemandState::Waiting { since } = *state
             {
-                let lifetime = IDLE_MIN.max(since.elapsed());
-                *state = DemandState::Finished { result: result.clone(), lifetime, expires: Instant::now() + lifetime };
+                let at = Instant::now();
+                let is_for_command = demand.requester == Requester::Command && result.is_ok();
+                let factor = if is_for_command { COMMAND_IDLE_FACTOR } else { 1 };
+                let lifetime = (factor * (at - since)).clamp(IDLE_MIN, AGE_MAX);
+                *state = DemandState::Finished { result: result.clone(), at, lifetime, expires: at + lifetime };
             }
         }
         self.finished.notify_waiters();
@@ -212,6 +222,18 @@ mod tests {
 
         advance(IDLE_MIN).await;
         assert_eq!(verifications.poll(DEMAND, 9), UNREAD);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_keeps_a_long_pass_through_an_interruption_and_a_deletion_does_not() {
+        let verifications = begun();
+        let deletion = Demand { requester: Requester::Node { started_ms: 1 }, ..DEMAND };
+        assert_eq!(verifications.poll(deletion, 9), UNREAD);
+        advance(Duration::from_secs(60)).await;
+        verifications.finish(Ok(()));
+
+        advance(Duration::from_secs(3600)).await;
+        assert_eq!([DEMAND, deletion].map(|demand| verifications.poll(demand, 9)), [Ok(()), UNREAD]);
     }
 
     #[tokio::test(start_paused = true)]

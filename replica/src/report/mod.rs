@@ -108,13 +108,17 @@ impl Reporter {
         {
             return Some(format!("the index cannot be read: {reason}"));
         }
-        let groups = self.member.groups();
+        // A group that has moved away no longer contacts this node, which keeps it until the handover is verified.
+        let layout = self.member.layout();
+        let mut groups = self.member.groups();
+        groups
+            .retain(|group| layout.map.group(group.id()).is_none_or(|place| place.voters.contains(&self.member.id())));
         let leaderless: Vec<String> =
             groups.iter().filter(|group| group.leader().is_none()).map(|group| group.id().to_string()).collect();
         if !leaderless.is_empty() {
             return Some(format!("{LEADERLESS} {}", leaderless.join(", ")));
         }
-        (self.member.layout().version == 0).then(|| "the cluster's layout is not known yet".to_owned())
+        (layout.version == 0).then(|| "the cluster's layout is not known yet".to_owned())
     }
 
     /// The log's sync time in microseconds: the mean, or the 99th percentile while the disk is slow.

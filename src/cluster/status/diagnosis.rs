@@ -54,9 +54,14 @@ impl ClusterStatus {
         }
     }
 
-    /// Without a quorum, or with unreachable objects, the disk of a node that is down may have the only copy of some data.
+    /// Without a quorum, with unreachable objects, or while another node doubts its files, the disk of a node that is
+    /// down may have the only copy of some data.
     pub(super) fn can_lose_disk(&self, node: &NodeView) -> bool {
-        self.groups.iter().filter(|group| group.voters.contains(&node.id)).all(|group| self.has_majority(group))
+        let is_safe = |group: &RaftGroupView| {
+            self.has_majority(group)
+                && group.members.iter().all(|member| member.node == node.id || member.unchecked_blobs == 0)
+        };
+        self.groups.iter().filter(|group| group.voters.contains(&node.id)).all(is_safe)
             && self.groups.iter().all(|group| self.unreachable_blobs(group) == 0)
     }
 

@@ -26,7 +26,7 @@ impl ClusterStatus {
         self.problem(Health::Degraded, problem);
 
         let otherwise = if self.can_lose_disk(node) {
-            "If the disk is broken, stop the node and start it on an empty one"
+            "If the disk is broken, stop the node and start it on an empty one. Keep the old disk until the status is ok"
         } else {
             "Do not erase the disk: it may have the only copy of some data"
         };

@@ -385,6 +385,7 @@ fn a_node_that_doubts_its_files_is_no_copy_and_is_not_said_to_lack_the_unchecked
     let status = ClusterStatus::of(&view);
     assert_eq!(status.health, Health::Degraded);
     assert_eq!(status.groups[1].copies, 2);
+    assert!(!status.can_lose_disk(&status.nodes[0]));
     let text = format!("{:?} {:?}", status.problems, status.doing);
     for expected in ["files have vanished from the disk of node n2", "is missing 15 blobs", "45 blobs are left"] {
         assert!(text.contains(expected), "{text}");

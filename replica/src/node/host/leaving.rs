@@ -87,7 +87,7 @@ impl DirectoryCleaner {
         drop(leaving);
 
         if let Err(error) = hosted.custody.blobs.delete(proof).await {
-            tracing::warn!(%shard, %error, "failed to delete the files of a shard on other nodes; will retry");
+            tracing::warn!(%shard, %error, "failed to delete the files of a shard on other nodes");
             activity.failed_in(shard, error);
         }
         hosted.changing.lock().await.swept.remove(&shard);
@@ -165,7 +165,7 @@ impl HostedGroups {
             if let Some(proof) = proof
                 && let Err(error) = hosted.custody.blobs.delete(proof).await
             {
-                tracing::warn!(%group, %error, "failed to delete a former group's blobs; will retry");
+                tracing::warn!(%group, %error, "failed to delete a former group's blobs; will retry after a restart");
             }
             hosted.changing.lock().await.swept.remove(&group);
         });

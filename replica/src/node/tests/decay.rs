@@ -108,7 +108,7 @@ async fn an_orphan_is_kept_while_a_shard_on_other_nodes_has_no_intact_file_of_it
 
 #[tokio::test(start_paused = true)]
 async fn a_voter_with_a_rotten_log_is_not_handed_the_only_copy() {
-    let stand = Stand::start(4, without_samples()).await;
+    let mut stand = Stand::start(4, without_samples()).await;
     let log = Path::new("/data/log");
     for file in stand.cluster.disks[1].read_dir(log).unwrap() {
         let flip = |bytes: &mut Vec<u8>| bytes.iter_mut().take(1 << 20).step_by(7).for_each(|byte| *byte ^= 4);
@@ -121,4 +121,10 @@ async fn a_voter_with_a_rotten_log_is_not_handed_the_only_copy() {
     let unverified = stand.handover(2).await.unverified.0.unwrap();
     assert!(matches!(&unverified[..], [(_, Unverified::Failed(why))] if why.contains("log")), "{unverified:?}");
     assert!(stand.has(2, SHARD) && stand.cluster.group(2).is_some());
+
+    // The wait may be long, so it must not hold up a rolling restart.
+    stand.cluster.stop_node(2).await;
+    stand.cluster.start_node(2).await;
+    stand.cluster.wait_ready().await;
+    assert!(stand.has(2, SHARD));
 }
