@@ -28,6 +28,7 @@ pub mod fanout;
 mod form_writer;
 pub mod format;
 pub mod fragment;
+mod inherit;
 mod lanes;
 pub mod marker;
 #[cfg(test)]

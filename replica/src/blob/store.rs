@@ -173,11 +173,15 @@ impl BlobStore {
         BlobWriter::create(&self.0, group, id, created_ms, StagingPurpose::Replace)
     }
 
-    /// Links blobs from the directories of older shards into that of `group`, durable on return.
+    /// Links blobs from the directories of older shards into that of `group`, durable on return. A damaged file
+    /// that is there already gives way to an intact one.
     pub async fn share(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<(), BlobError> {
         let shared = self.0.clone();
         let done = self.0.writing.run(move || shared.share(group, &blobs)).await;
-        done.map_err(|source| BlobError::write("linking blobs", source))
+        for blob in done.map_err(|source| BlobError::write("linking blobs", source))? {
+            Box::pin(self.inherit_intact(group, blob)).await?;
+        }
+        Ok(())
     }
 
     /// Records that `child` was split off `parent`, whose files it then prefers to those of other shards.
@@ -376,7 +380,7 @@ impl BlobStoreShared {
             return Ok(Some(file));
         }
         match lookup {
-            InheritedLookup::Link => self.share(group, &[id])?,
+            InheritedLookup::Link => drop(self.share(group, &[id])?),
             InheritedLookup::InPlace => {
                 for older in self.older_than(group) {
                     if let Some(file) = self.file_in(older, id)? {
@@ -398,29 +402,6 @@ impl BlobStoreShared {
         let ancestors = || std::iter::successors(parents.get(&group), |shard| parents.get(*shard));
         older.sort_by_key(|shard| ancestors().all(|ancestor| ancestor != shard));
         older
-    }
-
-    /// Links blobs of older shards into `group`. The links are durable on return, and the older name must not be
-    /// removed before that.
-    fn share(&self, group: GroupId, blobs: &[BlobId]) -> io::Result<()> {
-        let (mut dirs, older) = (BTreeSet::new(), self.older_than(group));
-        for &id in blobs {
-            let path = self.path(group, id);
-            for &source in &older {
-                if !self.is_there(source, id)? {
-                    continue;
-                }
-                self.prepare(group)?;
-                match self.in_directories(Some(group), || self.files.link(&self.path(source, id), &path)) {
-                    Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                    Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
-                    _ => {}
-                }
-                dirs.extend(path.parent().map(Path::to_owned));
-                break;
-            }
-        }
-        dirs.iter().try_for_each(|dir| self.sync_dir(dir))
     }
 
     /// Fails if less than the reserve is free.

@@ -128,3 +128,20 @@ async fn a_voter_with_a_rotten_log_is_not_handed_the_only_copy() {
     stand.cluster.wait_ready().await;
     assert!(stand.has(2, SHARD));
 }
+
+/// That is the state after a repair between the preparation of a split and the split itself.
+#[tokio::test(start_paused = true)]
+async fn a_rotten_link_of_a_child_is_replaced_before_the_intact_file_of_its_parent_goes() {
+    let stand = Stand::start(4, without_samples()).await;
+    stand.split_unshown().await;
+    sleep(A_WHILE).await;
+    stand.vanish(2, SHARD);
+    stand.store_copy(2, SHARD).await;
+    (1..=3).for_each(|at| stand.rot(at, CHILD));
+
+    let host = stand.cluster.host(2);
+    host.blobs().unpin(SHARD, stand.blob);
+    let proof = proof::unreferenced(&host.handler.custody, &host.group(SHARD).unwrap(), &[stand.blob]).await.unwrap();
+    host.blobs().delete(proof).await.unwrap();
+    assert!(!stand.has(2, SHARD) && stand.is_intact(2, CHILD));
+}

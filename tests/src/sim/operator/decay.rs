@@ -61,6 +61,7 @@ impl JobContext {
 
     /// `holdfast scrub start --wait`, which finds the damage that no job has met.
     pub(super) async fn scrub(&self) {
+        self.await_cluster("splits", |site| site.cluster.split_step().map(|_| "one is under way".to_owned())).await;
         for (_, node) in self.with_cluster(|site| site.staying()).await {
             let mut command = ScrubCommand::Start;
             loop {
