@@ -8,6 +8,7 @@ use holdfast_gateway_iam::records;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_sync::feed::delivery::Delivery;
 use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence, PromotionOutcome};
+use holdfast_gateway_sync::replication::job::ReplicationJob;
 use holdfast_gateway_sync::site::{ScopeOutcome, SiteError, SiteReplicator, SiteStart, status};
 use holdfast_test_node::{BUCKET, TestNode, store};
 use holdfast_wire::configuration::{BucketChange, Document};
@@ -16,7 +17,7 @@ use holdfast_wire::identity::{AccessKey, IdentityChange, User};
 use holdfast_wire::remote::{self, Remote};
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::seam::OsRandom;
-use holdfast_wire::site::{SITE_USER, SiteAdoption, SiteChange, SiteLink, SiteScope};
+use holdfast_wire::site::{SITE_USER, SiteAdoption, SiteChange, SiteConfirmation, SiteLink, SiteScope};
 use tokio::time::{sleep, timeout};
 
 use super::*;
@@ -346,4 +347,41 @@ async fn a_rejoining_site_holds_its_buckets_although_no_rule_has_changed() {
     assert_eq!(east.control.demote(OnDivergence::Report).await.unwrap().outcome, DemotionOutcome::Rejoined);
     assert_eq!(east.as_user("GET", "/photos").await, 503);
     assert_eq!(east.control.promotion_facts().await.unwrap().held, ["photos".parse().unwrap()]);
+}
+
+/// Checks that west holds `photos` although east has no backlog, and that a pass ends the hold.
+async fn assert_held_until_a_pass(east: &Site, west: &Site) {
+    east.send_settings().await;
+    assert_eq!(west.as_user("GET", "/photos").await, 503);
+
+    let job = ReplicationJob::new(east.parts.service.replicator().unwrap());
+    let workers = config(Limits::default()).workers;
+    workers.spawn(job.worker(Seams::real()));
+    let is_released = async || {
+        east.send_settings().await;
+        west.as_user("GET", "/photos").await == 200
+    };
+    eventually("the hold ends", is_released).await;
+}
+
+#[tokio::test]
+async fn a_standby_that_was_fenced_is_held_until_a_pass() {
+    let (east, west) = paired().await;
+    west.router.change_site(SiteChange::Fence).await.unwrap();
+    assert_eq!(west.control.demote(OnDivergence::Accept).await.unwrap().outcome, DemotionOutcome::Rejoined);
+    assert_held_until_a_pass(&east, &west).await;
+}
+
+#[tokio::test]
+async fn a_standby_that_has_lost_a_grant_is_held_until_a_pass() {
+    let (east, west) = paired().await;
+    let user = User { enabled: true, policies: ["all".to_owned()].into() };
+    east.node.change_identities(vec![IdentityChange::User("bob".to_owned(), Some(user))]).await;
+
+    // East has a confirmation of settings that west lacks, as after a rollback of west.
+    let standby = west.router.cluster().unwrap();
+    let version = east.link().await.version();
+    let confirmation = SiteConfirmation { standby, version, read_ms: 0, partners: Vec::new() };
+    east.router.change_site(SiteChange::Confirm(confirmation)).await.unwrap();
+    assert_held_until_a_pass(&east, &west).await;
 }

@@ -4,9 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_wire::bucket::Bucket;
-use holdfast_wire::id::BucketName;
-use holdfast_wire::replication::{ReplicationBacklog, ReplicationLink, ReplicationProgress};
+use futures::{StreamExt, stream};
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::id::{BucketId, BucketName, ClusterId};
+use holdfast_wire::replication::{
+    PassCause, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
+};
 use holdfast_wire::site::{SiteChange, SiteLink, SiteMember, SitePeer};
 
 use super::partner::SitePartner;
@@ -17,12 +20,45 @@ use super::{SiteError, SiteReplicator};
 /// How long the shards have to report their backlogs. Revocations wait meanwhile.
 const BACKLOG_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The number of passes that are requested at the same time.
+const REQUESTS_MAX: usize = 32;
+
 impl SiteReplicator {
+    /// Records a gap for each copy at the cluster `standby`, which may have lost writes that it had confirmed. The
+    /// buckets are then behind until a pass has ended. This precedes the snapshot, whose adoption erases the evidence.
+    pub(super) async fn record_gaps(&self, link: &SiteLink, standby: ClusterId) -> Result<(), SiteError> {
+        // Nothing is sent in an era before its settings, so the pass that a forced promotion began is still valid.
+        let has_sent = link.adopted.is_some_and(|version| version.era == link.era);
+        let doubtful_round = |bucket: &Bucket| {
+            let own = ReplicationLink::of(bucket)?;
+            let is_active_member = bucket.state == BucketState::Active && SiteMember::of(bucket).is_some();
+            let is_doubtful = own.role.sends() && own.partner?.cluster == standby && (own.complete || has_sent);
+            (is_active_member && is_doubtful).then_some((bucket.id, own.round))
+        };
+        let buckets = self.router().buckets().await?;
+        let rounds: BTreeMap<BucketId, u64> = buckets.iter().filter_map(doubtful_round).collect();
+
+        let mut requests = Vec::new();
+        for id in rounds.keys() {
+            let pass = ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 };
+            requests.push(self.router().change_replication(*id, pass));
+        }
+        let results: Vec<_> = stream::iter(requests).buffer_unordered(REQUESTS_MAX).collect().await;
+        let Some(error) = results.into_iter().find_map(Result::err) else { return Ok(()) };
+
+        // Only the root group has to know, so a shard that is down does not stop revocations.
+        let buckets = self.router().buckets().await?;
+        let is_missed = buckets.iter().filter_map(doubtful_round).any(|(id, round)| rounds.get(&id) == Some(&round));
+        if is_missed { Err(error.into()) } else { Ok(()) }
+    }
+
     /// See [`SiteSnapshot::behind`](holdfast_wire::site::SiteSnapshot::behind). A backlog that is unknown counts.
-    pub(super) async fn behind(&self, buckets: &[Bucket]) -> BTreeMap<BucketName, u64> {
+    /// So does a copy at another cluster than `standby`, as after a restore. The confirmation begins its pass.
+    pub(super) async fn behind(&self, buckets: &[Bucket], standby: ClusterId) -> BTreeMap<BucketName, u64> {
         let (now_ms, backlogs) = (self.now_ms(), backlogs_within(self.router(), buckets, BACKLOG_TIMEOUT).await);
         let is_behind = |(bucket, backlog): &(&Bucket, Option<ReplicationBacklog>)| {
-            let is_complete = ReplicationLink::of(bucket).is_some_and(|link| link.complete);
+            let is_complete = ReplicationLink::of(bucket)
+                .is_some_and(|link| link.complete && link.partner.is_none_or(|copy| copy.cluster == standby));
             SiteMember::of(bucket).is_some() && !(is_complete && backlog.as_ref().is_some_and(|it| it.is_empty()))
         };
         buckets.iter().zip(backlogs).filter(is_behind).map(|(bucket, _)| (bucket.name.clone(), now_ms)).collect()

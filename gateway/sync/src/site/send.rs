@@ -52,6 +52,10 @@ impl SiteReplicator {
         let report = partner.probe().await.inspect_err(|_| *self.sent.lock() = None)?;
         let is_lacking = link.needs_snapshot(&report) || link.partner != Some(report.cluster);
         if report.follows(own) && report.era <= link.era && is_lacking {
+            // The link was read before the probe, so a concurrent exchange cannot look like a rollback.
+            if report.adopted < link.adopted {
+                Box::pin(self.record_gaps(&link, report.cluster)).await?;
+            }
             return match Box::pin(self.send_snapshot(&partner, report)).await {
                 Err(SiteError::Refused(SiteRefusal::Role(_))) => self.link().await,
                 result => result,
@@ -152,7 +156,7 @@ impl SiteReplicator {
         let (read_ms, settings) = (self.now_ms(), self.router().site_settings().await?);
         let role = settings.link.as_ref().ok_or(SiteError::NotPaired)?.role;
         let mut snapshot = settings.bare_snapshot(read_ms).ok_or(SiteRefusal::Role(role))?;
-        snapshot.behind = Box::pin(self.behind(&settings.buckets)).await;
+        snapshot.behind = Box::pin(self.behind(&settings.buckets, report.cluster)).await;
         let link = self.transition(SiteChange::Meet { report, offer: Some(snapshot.version) }).await?;
         if !link.role.sends() {
             return Err(SiteRefusal::Role(link.role).into());

@@ -84,7 +84,11 @@ impl SiteReplicator {
             }
             SiteCall::Rehearse => return Ok(SiteAnswer::Rehearsed(self.rehearse_site(link, &root_key).await)),
             SiteCall::Survey => return Ok(SiteAnswer::Surveyed(self.survey().await)),
-            SiteCall::Pull(report) => return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?))),
+            SiteCall::Pull(report) => {
+                // The caller is fenced, and may have been salvaged or rolled back.
+                Box::pin(self.record_gaps(link, report.cluster)).await?;
+                return Ok(SiteAnswer::Snapshot(Box::new(self.offer(report).await?)));
+            }
         };
         self.transition(change).await.map(|_| SiteAnswer::Done)
     }
