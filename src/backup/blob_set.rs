@@ -67,6 +67,14 @@ impl Window {
     }
 }
 
+/// Where the blobs go that exceed the fixed amount of memory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum BlobOverflow {
+    Scratch,
+    ScratchIfWritable,
+    Memory,
+}
+
 /// A set that is first filled and then read.
 pub struct BlobSet<'a> {
     store: &'a dyn BackupStore,
@@ -76,19 +84,25 @@ pub struct BlobSet<'a> {
     runs: [u32; 256],
     /// The first ID of the next window; `None` after the last.
     next: Option<u128>,
+    overflow: BlobOverflow,
 }
 
 impl<'a> BlobSet<'a> {
     pub fn new(store: &'a dyn BackupStore, seams: &Seams) -> Self {
         let scratch = format!("{SCRATCH}{}-{:016x}/", seams.clock.unix_millis(), seams.random.next_u64());
-        Self { store, scratch, buffer: Vec::new(), runs: [0; 256], next: Some(0) }
+        Self { store, scratch, buffer: Vec::new(), runs: [0; 256], next: Some(0), overflow: BlobOverflow::Scratch }
+    }
+
+    /// Lets the set grow in memory if its first scratch files cannot be written.
+    pub fn allow_read_only(&mut self) {
+        self.overflow = BlobOverflow::ScratchIfWritable;
     }
 
     pub async fn extend(&mut self, blobs: Vec<ListedBlob>) -> Result<(), BackupError> {
         for blob in blobs {
             self.buffer.push(blob);
             if self.buffer.len() == 2 * WINDOW && sort(&mut self.buffer) > WINDOW {
-                self.spill().await?;
+                self.make_room().await?;
             }
         }
         Ok(())
@@ -149,6 +163,22 @@ impl<'a> BlobSet<'a> {
     pub async fn discard_abandoned(store: &dyn BackupStore, before_ms: u64) -> Result<(), BackupError> {
         let started_ms = |path: &str| path.strip_prefix(SCRATCH)?.split('-').next()?.parse::<u64>().ok();
         remove_all(store, SCRATCH, |path| started_ms(path).is_none_or(|started| started < before_ms)).await
+    }
+
+    async fn make_room(&mut self) -> Result<(), BackupError> {
+        match self.overflow {
+            BlobOverflow::Scratch => self.spill().await?,
+            BlobOverflow::ScratchIfWritable => {
+                self.overflow = BlobOverflow::Scratch;
+                if let Err(error) = self.spill().await {
+                    Stderr.line(format!("warning: cannot write scratch files, so blobs are listed in memory: {error}"));
+                    self.runs = [0; 256];
+                    self.overflow = BlobOverflow::Memory;
+                }
+            }
+            BlobOverflow::Memory => {}
+        }
+        Ok(())
     }
 
     /// Empties the sorted buffer into scratch files.

@@ -1,5 +1,7 @@
 //! The manifest and file layout of a backup.
 
+use std::collections::BTreeSet;
+
 use futures::TryStreamExt;
 use holdfast_replica::node::format::NEWEST;
 use holdfast_wire::id::BlobId;
@@ -71,7 +73,13 @@ impl Manifest {
         let path = Self::path(name);
         let bytes = whole(store, &path).await?.ok_or_else(|| BackupError::NoSuchBackup(name.to_owned()))?;
         let manifest: Option<Self> = serde_json::from_slice(&bytes).ok();
-        manifest.filter(|it| (1..=NEWEST).contains(&it.format)).ok_or(BackupError::Manifest { name: path })
+        manifest.filter(|it| it.is_valid_for(name)).ok_or_else(|| BackupError::Manifest { name: name.to_owned() })
+    }
+
+    /// A manifest has no checksum. A damaged name or group ID would lead to intact rows, but to the wrong ones.
+    fn is_valid_for(&self, name: &str) -> bool {
+        let ids: BTreeSet<u32> = self.groups.iter().map(|group| group.id).collect();
+        (1..=NEWEST).contains(&self.format) && self.name == name.trim_end_matches('/') && ids.len() == self.groups.len()
     }
 }
 

@@ -133,14 +133,17 @@ pub async fn last_holders(
         for backup in &retained {
             keys.extend(load(store, backup).await?.into_iter().map(|object| (object.bucket, object.key)));
         }
+
+        // Backups share their files, so a blob that one lacks is also missing from the older ones, which follow it here.
+        let mut lacking = BTreeSet::new();
         for backup in retained {
-            take_readable(store, backup, &mut keys).await?;
+            take_readable(store, backup, &mut keys, &mut lacking).await?;
         }
 
         for backup in candidates {
-            match take_readable(store, backup, &mut keys).await {
+            match take_readable(store, backup, &mut keys, &mut lacking).await {
                 Ok(true) => holders.push(backup.name.clone()),
-                // Nothing can be restored from a backup whose metadata is damaged.
+                // Nothing can be restored from a backup whose rows are damaged.
                 Ok(false) | Err(BackupError::Damaged { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -149,17 +152,24 @@ pub async fn last_holders(
     Ok(holders)
 }
 
-/// Removes the keys whose current version the backup has saved. Returns whether there were any.
+/// Removes the keys whose current version the backup has saved, and adds the blobs that it lacks to `lacking`.
+/// Returns whether it may have any of the keys.
 async fn take_readable(
     store: &dyn BackupStore,
     backup: &Manifest,
     keys: &mut BTreeSet<(String, String)>,
+    lacking: &mut BTreeSet<BlobId>,
 ) -> Result<bool, BackupError> {
     if keys.is_empty() {
         return Ok(false);
     }
 
-    let lacking: BTreeSet<BlobId> = load(store, backup).await?.iter().flat_map(MissingObject::blob_ids).collect();
+    let unsaved = match load(store, backup).await {
+        Err(BackupError::Damaged { .. }) => None,
+        objects => Some(objects?),
+    };
+    lacking.extend(unsaved.iter().flatten().flat_map(MissingObject::blob_ids));
+
     let mut readable = BTreeSet::new();
     let visit = |entry: SnapshotEntry| {
         let key = (entry.bucket, entry.reference.key.as_str().to_owned());
@@ -169,7 +179,10 @@ async fn take_readable(
     };
     scan(store, backup, visit).await?;
 
-    keys.retain(|key| !readable.contains(key));
+    // Without its list the backup can still be restored, but it may lack these keys, so the search goes on.
+    if unsaved.is_some() {
+        keys.retain(|key| !readable.contains(key));
+    }
     Ok(!readable.is_empty())
 }
 

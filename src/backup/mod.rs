@@ -104,7 +104,11 @@ pub enum BackupError {
     Removing(String),
     #[error("there is no backup in {0}")]
     Empty(String),
-    #[error("{name}: the file is not a manifest of a known version")]
+    #[error(
+        "backups/{name}/manifest.json: the file is not a manifest of a known version. Unless a newer release wrote it, \
+         it is damaged: delete that backup with `holdfast backup remove LOCATION {name}`. The others can still be \
+         verified and restored by name"
+    )]
     Manifest { name: String },
     /// The data directory is in use.
     #[error(transparent)]

@@ -153,19 +153,22 @@ async fn collect(
     let mut unfinished = Vec::new();
 
     for (name, files) in listing {
+        let mut unlisted: BTreeSet<u32> = files.keys().filter_map(|path| manifest::group_at(path)).collect();
         if files.contains_key(&Manifest::path(name)) {
             for group in Manifest::load(store, name).await?.groups {
+                unlisted.remove(&group.id);
                 if let Err(error) = referenced.extend_from_rows(name, group.id, &bar).await {
                     // The manifest is gone too if another command is deleting the backup.
                     Manifest::load(store, name).await?;
                     return Err(error);
                 }
             }
-            continue;
+        } else {
+            unfinished.push(name.clone());
         }
 
-        unfinished.push(name.clone());
-        for group in files.keys().filter_map(|path| manifest::group_at(path)) {
+        // Rows protect their blobs even if no manifest lists them.
+        for group in unlisted {
             match referenced.extend_from_rows(name, group, &bar).await {
                 // Without these rows, it can never become a backup that can be restored.
                 Err(BackupError::Damaged { .. }) => {}

@@ -60,6 +60,7 @@ async fn check(
     seams: &Seams,
     blobs: &mut BlobSet<'_>,
 ) -> Result<VerifiedBackup, BackupError> {
+    blobs.allow_read_only();
     let bar = progress::bar("rows", backup.groups.iter().map(|group| group.rows_bytes).sum());
     for group in &backup.groups {
         blobs.extend_from_rows(&backup.name, group.id, &bar).await?;

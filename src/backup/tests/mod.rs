@@ -166,3 +166,20 @@ async fn the_marker_of_an_earlier_release_blocks_backups_only_for_some_hours() {
     back_up(store, &FakeCluster::of([1])).await.unwrap();
     assert!(store.read("removing").await.unwrap().is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_manifest_that_leads_to_the_wrong_rows_costs_no_blob() {
+    let store = &MemoryStore::new(1).await;
+    let intact = back_up(store, &FakeCluster::of([1])).await.unwrap().manifest;
+    let renamed = Manifest { name: "another".to_owned(), ..intact.clone() };
+    let repeated = Manifest { groups: vec![intact.groups[0].clone(); 2], ..intact.clone() };
+    for damaged in [renamed, repeated] {
+        store.put(&Manifest::path(&intact.name), serde_json::to_vec(&damaged).unwrap().into()).await.unwrap();
+        assert!(matches!(verify(store, None, 0.0, &store.seams).await, Err(BackupError::Manifest { .. })));
+        assert!(prune(store).await.unwrap_err().to_string().contains("backup remove"));
+    }
+
+    let emptied = Manifest { groups: Vec::new(), ..intact };
+    emptied.save(store).await.unwrap();
+    assert_eq!(prune(store).await.unwrap().blobs, 0);
+}
