@@ -1,7 +1,8 @@
 //! How much space deleted objects may take while they can be undeleted. Beyond that, the oldest are purged early.
 //!
 //! The shards of a node share one budget, because a deleted directory may be in a single shard. Each node enforces it for
-//! its own disk, also in the shards that it does not lead.
+//! its own disk, also in the shards that it does not lead. Only shards with more than an equal share are purged, so that
+//! one busy key does not empty the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,14 +37,14 @@ pub async fn enforce(custody: &Custody, until: Instant, throttle: Throttle, acti
         if groups.is_empty() || Instant::now() >= until {
             return Ok(());
         }
-        let Some(PurgeCutoff { before_ms, is_enough }) = cutoff(custody, &groups)? else { return Ok(()) };
+        let Some((crowded, PurgeCutoff { before_ms, is_enough })) = cutoff(custody, &groups)? else { return Ok(()) };
 
-        let results = join_all(groups.iter().map(|group| purge(&custody.member, group, before_ms, &throttle))).await;
+        let results = join_all(crowded.iter().map(|group| purge(&custody.member, group, before_ms, &throttle))).await;
         // A shard that fails is left out, so that it neither stops the others nor makes them purge in its place.
-        for (group, result) in std::mem::take(&mut groups).into_iter().zip(results) {
-            match result {
-                Ok(()) => groups.push(group),
-                Err(error) => activity.failed_in(group.id(), error),
+        for (group, result) in crowded.iter().zip(results) {
+            if let Err(error) = result {
+                activity.failed_in(group.id(), error);
+                groups.retain(|other| other.id() != group.id());
             }
         }
         // What has been deleted meanwhile waits for the next round, or a busy node would purge object by object.
@@ -54,22 +55,33 @@ pub async fn enforce(custody: &Custody, until: Instant, throttle: Throttle, acti
     }
 }
 
+/// The shards to purge, and how far.
+type PurgeStep = (Vec<Arc<RaftGroup>>, PurgeCutoff);
+
 /// Returns `None` if all objects fit.
-fn cutoff(custody: &Custody, groups: &[Arc<RaftGroup>]) -> Result<Option<PurgeCutoff>, String> {
+fn cutoff(custody: &Custody, groups: &[Arc<RaftGroup>]) -> Result<Option<PurgeStep>, String> {
     let space = custody.blobs.space().map_err(|error| error.to_string())?;
+    let total = || {
+        groups.iter().map(|group| group.index().kept()).fold(RetainedUsage::default(), |sum, kept| RetainedUsage {
+            objects: sum.objects + kept.objects,
+            bytes: sum.bytes + kept.bytes,
+        })
+    };
     let excess = || {
-        let kept = groups.iter().map(|group| group.index().kept()).fold(RetainedUsage::default(), |sum, kept| {
-            RetainedUsage { objects: sum.objects + kept.objects, bytes: sum.bytes + kept.bytes }
-        });
+        let kept = total();
         kept.bytes.saturating_sub(of_node(space, kept))
     };
     if excess() == 0 {
         return Ok(None);
     }
 
+    let share = of_node(space, total()) / groups.len() as u64;
+    let crowded: Vec<_> = groups.iter().filter(|group| group.index().kept().bytes > share).cloned().collect();
+
     // Other nodes purge the same shards. The totals are read after the rows, so that no excess is purged twice.
-    let readers: Vec<_> = groups.iter().map(|group| group.index().settled_reader()).collect();
-    crowding(&readers, excess(), STEP_OBJECTS).map_err(|error| error.to_string())
+    let readers: Vec<_> = crowded.iter().map(|group| group.index().settled_reader()).collect();
+    let found = crowding(&readers, excess(), STEP_OBJECTS).map_err(|error| error.to_string())?;
+    Ok(found.map(|cutoff| (crowded, cutoff)))
 }
 
 /// Purges batch by batch, and waits until this node has applied each.
