@@ -90,7 +90,7 @@ pub struct PurgedQuery {
     pub prefix: String,
 }
 
-/// One key, or some of the keys in a range, whose newest retained objects were purged within the undelete window.
+/// One key, or some of the keys in a range, whose newest retained objects were recently purged.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PurgedKeys {
     pub first: String,
@@ -101,6 +101,8 @@ pub struct PurgedKeys {
     pub covered: bool,
     /// An upper bound on the number of keys.
     pub count: u64,
+    /// Whether their undelete window had ended. Otherwise they were purged early.
+    pub expired: bool,
 }
 
 impl PurgedKeys {

@@ -2,6 +2,8 @@
 //!
 //! Each node keeps one local row for each shard, and writes it together with the purge. Such purges happen when space is
 //! short, so the row is bounded: neighbouring keys are merged into ranges. It stays when the shard splits or moves away.
+//!
+//! Deleted keys that expire normally are noted too. That happens all the time, so they have a much smaller row.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +20,9 @@ use super::{Index, IndexError, record};
 
 /// The size of a shard's row, which its buckets share equally. Each of them keeps at least one range.
 const ROW_BYTES: usize = 128 << 10;
+/// The size of the row of expired keys, and the number of buckets in it.
+const EXPIRED_BYTES: usize = 4 << 10;
+const EXPIRED_BUCKETS: usize = 32;
 /// The size of a range without its keys.
 const RANGE_BYTES: usize = 16;
 
@@ -57,57 +62,93 @@ impl Index {
         self.0.purges.uncounted.swap(0, Ordering::Relaxed)
     }
 
-    /// What this node has noted about `shard`, which need not be this index's group, and is still within the window.
-    pub fn purged_early(
-        &self,
-        shard: GroupId,
-        query: &PurgedQuery,
-        now_ms: u64,
-    ) -> Result<Vec<PurgedKeys>, IndexError> {
-        let notes = self.purge_notes(shard)?.into_iter().filter(|((bucket, _), _)| *bucket == query.bucket);
+    /// What this node has noted about `shard`, which need not be this index's group.
+    pub fn purged_keys(&self, shard: GroupId, query: &PurgedQuery, now_ms: u64) -> Result<Vec<PurgedKeys>, IndexError> {
+        let early = self.purge_notes(&local::purged(shard))?;
+        let expired = self.purge_notes(&local::expired(shard))?;
+        let notes = early.into_iter().chain(expired).filter(|((bucket, _), _)| *bucket == query.bucket);
         let ranges = notes.flat_map(|(_, ranges)| ranges);
-        Ok(ranges.filter(|keys| self.is_in_window(keys.since_ms, now_ms) && keys.overlaps(&query.prefix)).collect())
+        Ok(ranges.filter(|keys| self.is_recent(keys.since_ms, now_ms) && keys.overlaps(&query.prefix)).collect())
     }
 
-    /// The change of the shard's row, if any. `rows` are those before the purge.
-    pub(super) fn note_purge(&self, rows: GroupRows<'_>, purge: Purge) -> Result<Option<Mutation>, IndexError> {
-        self.0.purges.uncounted.fetch_add(purge.objects.len() as u64, Ordering::Relaxed);
-        let before = self.purge_notes(self.group())?;
-        let mut notes = before.clone();
-        notes.retain(|_, ranges| {
-            ranges.retain(|keys| self.is_in_window(keys.since_ms, purge.now_ms));
-            !ranges.is_empty()
-        });
+    /// The changes of the shard's rows. `rows` are those before the purge.
+    pub(super) fn note_purge(&self, rows: GroupRows<'_>, purge: Purge) -> Result<Vec<Mutation>, IndexError> {
+        let Purge { now_ms, mut objects } = purge;
+        self.0.purges.uncounted.fetch_add(objects.len() as u64, Ordering::Relaxed);
+        objects.retain(|object| self.is_recent(object.since_ms, now_ms));
 
-        let early = purge.objects.into_iter().filter(|object| self.is_in_window(object.since_ms, purge.now_ms));
-        for PurgedObject { bucket, key, seq, since_ms } in early {
+        let mut early = PurgeNotes::new();
+        let mut overdue = PurgeNotes::new();
+        for PurgedObject { bucket, key, seq, since_ms } in objects {
             let name = key.as_str().as_bytes();
+            let expired = !self.is_in_window(since_ms, now_ms);
+            let covered = rows.get(&key::object(bucket, name))?.is_some();
+            if expired && covered {
+                continue;
+            }
             let newest = rows.under(&key::deleted_of(bucket, name)).next().transpose()?;
             if newest.is_some_and(|(suffix, _)| suffix[..] == key::deleted(bucket, name, seq)[..]) {
-                let covered = rows.get(&key::object(bucket, name))?.is_some();
-                let keys = PurgedKeys { first: key.to_string(), last: key.into(), since_ms, covered, count: 1 };
+                let keys =
+                    PurgedKeys { first: key.to_string(), last: key.into(), since_ms, covered, count: 1, expired };
+                let notes = if expired { &mut overdue } else { &mut early };
                 notes.entry((bucket, covered)).or_default().push(keys);
             }
         }
 
-        let row = local::purged(self.group());
-        if notes == before {
-            return Ok(None);
+        let mut changes = Vec::new();
+        changes.extend(self.add_notes(local::purged(self.group()), early, now_ms, ROW_BYTES, usize::MAX)?);
+        changes.extend(self.add_notes(
+            local::expired(self.group()),
+            overdue,
+            now_ms,
+            EXPIRED_BYTES,
+            EXPIRED_BUCKETS,
+        )?);
+        Ok(changes)
+    }
+
+    /// The change of `row`, if any. It is not rewritten merely to drop some old notes.
+    fn add_notes(
+        &self,
+        row: Vec<u8>,
+        added: PurgeNotes,
+        now_ms: u64,
+        bytes_max: usize,
+        buckets_max: usize,
+    ) -> Result<Option<Mutation>, IndexError> {
+        let mut notes = self.purge_notes(&row)?;
+        let exists = !notes.is_empty();
+        notes.retain(|_, ranges| {
+            ranges.retain(|keys| self.is_recent(keys.since_ms, now_ms));
+            !ranges.is_empty()
+        });
+        if added.is_empty() {
+            return Ok((exists && notes.is_empty()).then_some(Mutation::Remove(KeySpace::Records, row)));
         }
-        if notes.is_empty() {
-            return Ok(Some(Mutation::Remove(KeySpace::Records, row)));
+
+        for (bucket, ranges) in added {
+            notes.entry(bucket).or_default().extend(ranges);
         }
-        let share = ROW_BYTES / notes.len();
+        let mut newest_first: Vec<_> = notes.into_iter().collect();
+        newest_first.sort_by_cached_key(|(_, ranges)| Reverse(ranges.iter().map(|keys| keys.since_ms).max()));
+        let mut notes: PurgeNotes = newest_first.into_iter().take(buckets_max).collect();
+
+        let share = bytes_max / notes.len();
         notes.values_mut().for_each(|ranges| shrink(ranges, share));
         Ok(Some(Mutation::Put(KeySpace::Records, row, record::encode(&notes))))
+    }
+
+    /// A note lasts for two windows, because the rest of a long deletion can still be restored after the first.
+    fn is_recent(&self, since_ms: u64, now_ms: u64) -> bool {
+        now_ms.saturating_sub(since_ms) / 2 < self.0.purges.window_ms.load(Ordering::Relaxed)
     }
 
     fn is_in_window(&self, since_ms: u64, now_ms: u64) -> bool {
         now_ms.saturating_sub(since_ms) < self.0.purges.window_ms.load(Ordering::Relaxed)
     }
 
-    fn purge_notes(&self, shard: GroupId) -> Result<PurgeNotes, IndexError> {
-        let Some(value) = self.0.engine.get(KeySpace::Records, &local::purged(shard))? else {
+    fn purge_notes(&self, row: &[u8]) -> Result<PurgeNotes, IndexError> {
+        let Some(value) = self.0.engine.get(KeySpace::Records, row)? else {
             return Ok(PurgeNotes::new());
         };
         record::decode(&value).map_err(|_| IndexError::Corrupt { table: 0 })

@@ -1,4 +1,4 @@
-//! Reports the keys whose deleted objects this node has seen purged within the undelete window.
+//! Reports the keys whose deleted objects this node has recently seen purged.
 
 use holdfast_wire::deleted::{PurgedKeys, PurgedQuery};
 use holdfast_wire::id::ObjectKey;
@@ -18,7 +18,7 @@ pub async fn find(member: &Member, query: PurgedQuery) -> Result<Vec<PurgedKeys>
     };
 
     for place in &view.map().groups {
-        for mut keys in index.purged_early(place.group, &query, member.now_ms())? {
+        for mut keys in index.purged_keys(place.group, &query, member.now_ms())? {
             // The key may have been written again since.
             if keys.is_one_key()
                 && !keys.covered

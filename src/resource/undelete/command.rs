@@ -27,6 +27,9 @@ pub struct UndeleteCommand {
     /// Restore all deleted keys with this prefix; with --list, list only those
     #[arg(long, value_name = "TEXT")]
     prefix: Option<String>,
+    /// Continue an interrupted restore of a prefix after this key
+    #[arg(long, value_name = "KEY", requires = "prefix", conflicts_with_all = ["keys", "list", "version"])]
+    after: Option<String>,
     /// Restore this version, as shown by --list, instead of the newest
     #[arg(long, value_name = "SEQ", conflicts_with = "prefix")]
     version: Option<String>,
@@ -42,13 +45,13 @@ pub struct UndeleteCommand {
 
 impl Run for UndeleteCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let Self { name, keys, prefix, version, replace, list, api } = self;
+        let Self { name, keys, prefix, after, version, replace, list, api } = self;
         let bucket = format!("/v1/buckets/{}", encode(&name));
         api.run(async |api| {
             if list || keys.is_empty() && prefix.is_none() {
                 return list_all(api, &bucket, &prefix.unwrap_or_default()).await;
             }
-            restore_all(api, &bucket, &UndeleteRequest { keys, prefix, version, replace }).await
+            restore_all(api, &bucket, &UndeleteRequest { keys, prefix, version, replace }, after).await
         })
     }
 }
@@ -73,17 +76,26 @@ async fn list_all(api: &ApiConnection, bucket: &str, prefix: &str) -> CommandRes
     Ok(ExitCode::SUCCESS)
 }
 
-async fn restore_all(api: &ApiConnection, bucket: &str, request: &UndeleteRequest) -> CommandResult {
+async fn restore_all(
+    api: &ApiConnection,
+    bucket: &str,
+    request: &UndeleteRequest,
+    mut after: Option<String>,
+) -> CommandResult {
     let mut printer = PagePrinter::new(api.output);
     let mut tally = RestoreTally::default();
-    let mut after = String::new();
     let failure = loop {
-        let path = format!("{bucket}/undelete?step=true{after}");
+        let position = after.as_ref().map(|key| format!("&after={}", encode(key))).unwrap_or_default();
+        let path = format!("{bucket}/undelete?step=true{position}");
         let mut results: Vec<Undeleted> = match api.client.request(&path, request).await {
             Ok(results) => results,
             Err(error) if !printer.has_rows() => return Err(error.into()),
             Err(error) => {
-                break Some(format!("the restore stopped after at least {} objects: {error}", tally.restored));
+                let advice = how_to_continue(&after.unwrap_or_default(), request.replace);
+                break Some(format!(
+                    "the restore stopped after at least {} objects: {error}. {advice}",
+                    tally.restored
+                ));
             }
         };
         let next = results.pop_if(|last| last.more);
@@ -93,10 +105,19 @@ async fn restore_all(api: &ApiConnection, bucket: &str, request: &UndeleteReques
         printer.print(&results)?;
 
         let Some(next) = next else { break tally.failure() };
-        after = format!("&after={}", encode(&next.key));
+        after = Some(next.key);
     };
     printer.finish();
     failure.map_or(Ok(ExitCode::SUCCESS), |reason| Err(failed(reason)))
+}
+
+fn how_to_continue(after: &str, replace: bool) -> String {
+    let mut advice = format!("Continue with --after='{}'", after.replace('\'', r"'\''"));
+    if replace {
+        advice += ". Check --list first: later keys that were overwritten just now are already restored, and \
+                   --replace would undo that";
+    }
+    advice
 }
 
 #[derive(Default)]
@@ -124,7 +145,7 @@ impl RestoreTally {
             left if purged == 0 => Some(format!("{left} of {results} objects were not restored")),
             left => Some(format!(
                 "{restored} objects were restored, but {left} keys or ranges of keys were not: {purged} of them are \
-                 gone, because they were purged early to free disk space"
+                 gone, because they were purged early to free disk space or have expired"
             )),
         }
     }
@@ -141,5 +162,10 @@ mod tests {
         assert!(failure(0, 0, 0).is_some_and(|reason| reason.contains("nothing was restored")));
         assert_eq!(failure(2, 1, 0).as_deref(), Some("1 of 2 objects were not restored"));
         assert!(failure(3, 1, 2).is_some_and(|reason| reason.contains("2 of them are gone")));
+    }
+
+    #[test]
+    fn the_key_to_continue_after_is_quoted_for_a_shell() {
+        assert_eq!(how_to_continue("it's $x", false), r"Continue with --after='it'\''s $x'");
     }
 }

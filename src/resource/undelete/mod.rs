@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted, Undelete};
+use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted, PurgedKeys, Undelete};
 use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::request::{Read, Refusal, Response, Write, WriteOutcome};
 use schemars::JsonSchema;
@@ -26,8 +26,11 @@ pub const LIST_MAX: u32 = 10_000;
 const VERSION: &str = "a version shown by --list, together with a single key";
 /// The number of concurrent writes.
 const CONCURRENCY: usize = 16;
-/// The number of objects that one read takes from a shard.
-const SHARD_PAGE: u32 = 1000;
+/// The bounds on the number of objects that one read takes from a shard. Within them, the shards share [`LIST_MAX`].
+const SHARD_PAGE_MIN: u32 = 50;
+const SHARD_PAGE_MAX: u32 = 1000;
+/// An expired object counts as part of the deletion that is undone if it was removed at most this long before the rest.
+const SAME_DELETION_MS: u64 = 60_000;
 /// How long a step restores objects. It is well below the timeout of a client.
 const STEP_DURATION: Duration = Duration::from_secs(2);
 const CONTINUE: &str = "the keys after this one were not attempted: repeat the request with this key as `after`";
@@ -72,7 +75,7 @@ pub struct Undeleted {
     pub back: bool,
     /// The new version number, or the reason why the key was not restored.
     pub outcome: String,
-    /// Whether this is a key, or the start of a range of keys, that was purged early to free disk space.
+    /// Whether this is a key, or the start of a range of keys, that was purged early or has just expired.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub purged: bool,
     /// Marks a last entry that is no result: the keys after `key` were not attempted.
@@ -86,6 +89,30 @@ pub struct RestoreSpan {
     pub after: Option<String>,
     /// Whether to respond after a few seconds.
     pub is_step: bool,
+}
+
+/// The part of a prefix that one request has handled.
+#[derive(Default)]
+struct HandledSpan {
+    after: Option<String>,
+    /// The key after which to continue; `None` at the end of the prefix.
+    end: Option<String>,
+    /// The earliest time at which one of the objects to restore was removed.
+    oldest_ms: Option<u64>,
+}
+
+impl HandledSpan {
+    /// Whether this request has to report the loss of `keys`.
+    fn lacks(&self, keys: &PurgedKeys) -> bool {
+        let reaches = |key: &String| self.end.as_ref().is_none_or(|end| key <= end);
+        if Some(&keys.last) <= self.after.as_ref() {
+            return false;
+        }
+        if keys.expired {
+            return reaches(&keys.first) && self.oldest_ms.is_some_and(|ms| ms <= keys.since_ms + SAME_DELETION_MS);
+        }
+        reaches(&keys.last)
+    }
 }
 
 fn view(found: DeletedObject) -> DeletedView {
@@ -132,7 +159,9 @@ async fn retained(
     prefix: &str,
     after: Option<(String, Seq)>,
 ) -> Result<DeletedPage, AdminError> {
-    let list = ListDeleted { bucket: bucket.id, prefix: prefix.to_owned(), after, limit: SHARD_PAGE };
+    let shards = admin.cluster.known_view()?.map().shards().count().max(1) as u32;
+    let limit = (LIST_MAX / shards).clamp(SHARD_PAGE_MIN, SHARD_PAGE_MAX);
+    let list = ListDeleted { bucket: bucket.id, prefix: prefix.to_owned(), after, limit };
     let answers = admin.cluster.every_shard(&Read::Deleted(list)).await?;
     let pages = answers.into_iter().map(|answer| match answer {
         Response::Deleted(page) => Ok(*page),
@@ -204,16 +233,19 @@ pub async fn undelete(
         explain_missing(admin, &bucket, &mut results).await;
     }
     if let Some(prefix) = &spec.prefix {
-        let end = restore_prefix(admin, &bucket, prefix, spec, &span, &mut results).await?;
+        let done = restore_prefix(admin, &bucket, prefix, spec, &span, &mut results).await?;
         // Purges are looked up last, because they go on during the restore.
-        let mut lost = purged::find(admin, &bucket, prefix).await?;
+        let mut lost = purged::find(admin, &bucket, prefix).await.unwrap_or_else(|error| {
+            let outcome = format!("it is unknown whether objects with this prefix are gone: {error}");
+            results.push(Undeleted { key: prefix.clone(), outcome, ..Default::default() });
+            Vec::new()
+        });
         let handled: BTreeSet<&String> = results.iter().map(|result| &result.key).chain(&spec.keys).collect();
         lost.retain(|keys| {
-            let is_in_span = Some(&keys.last) > span.after.as_ref() && end.as_ref().is_none_or(|end| keys.last <= *end);
-            is_in_span && (spec.replace || !keys.covered) && !(keys.is_one_key() && handled.contains(&keys.first))
+            done.lacks(keys) && (spec.replace || !keys.covered) && !(keys.is_one_key() && handled.contains(&keys.first))
         });
         results.extend(lost.iter().map(|keys| purged_result(PurgedView::of(keys, prefix))));
-        results.extend(end.map(|key| Undeleted {
+        results.extend(done.end.map(|key| Undeleted {
             key,
             outcome: CONTINUE.to_owned(),
             more: true,
@@ -233,7 +265,8 @@ async fn explain_missing(admin: &Admin, bucket: &Bucket, results: &mut [Undelete
     if results.iter().all(|result| result.outcome != not_kept) {
         return;
     }
-    let Ok(lost) = purged::find(admin, bucket, "").await else { return };
+    let Ok(mut lost) = purged::find(admin, bucket, "").await else { return };
+    lost.retain(|keys| !keys.expired);
 
     let ranges: Vec<_> = lost.iter().filter(|keys| !keys.is_one_key()).collect();
     for result in results.iter_mut().filter(|result| result.outcome == not_kept) {
@@ -245,7 +278,7 @@ async fn explain_missing(admin: &Admin, bucket: &Bucket, results: &mut [Undelete
     }
 }
 
-/// Adds to `results`, and returns the key after which to continue if it has not reached the end of the prefix.
+/// Adds to `results`, and returns how far it got.
 async fn restore_prefix(
     admin: &Admin,
     bucket: &Bucket,
@@ -253,26 +286,36 @@ async fn restore_prefix(
     spec: &UndeleteRequest,
     span: &RestoreSpan,
     results: &mut Vec<Undeleted>,
-) -> Result<Option<String>, AdminError> {
+) -> Result<HandledSpan, AdminError> {
+    let mut page = retained(admin, bucket, prefix, span.after.clone().map(after_all_versions)).await?;
+    let mut done = HandledSpan { after: span.after.clone(), ..HandledSpan::default() };
+    // The previous step saw more objects, so they may all have expired since.
+    if span.after.is_some() && page.deleted.is_empty() {
+        done.oldest_ms = Some(0);
+    }
+
     let began = Instant::now();
     let is_over = |count: usize| count >= LIST_MAX as usize || span.is_step && began.elapsed() >= STEP_DURATION;
     let named: BTreeSet<&String> = spec.keys.iter().collect();
-    let mut after = span.after.clone();
     loop {
-        let page = retained(admin, bucket, prefix, after.map(after_all_versions)).await?;
-        after = page.deleted.last().filter(|_| page.more).map(|last| last.key.clone());
+        let after = page.deleted.last().filter(|_| page.more).map(|last| last.key.clone());
+        let latest = page.deleted.chunk_by(|a, b| a.key == b.key).map(|versions| &versions[0]);
+        let times = latest.filter(|found| !found.covered).map(|found| found.since_ms);
+        done.oldest_ms = times.chain(done.oldest_ms).min();
+
         let mut wanted = newest(page.deleted, spec.replace);
         wanted.retain(|(key, _)| !named.contains(key));
 
         for (number, batch) in wanted.chunks(4 * CONCURRENCY).enumerate() {
             if number > 0 && is_over(results.len()) {
-                return Ok(results.last().map(|last| last.key.clone()));
+                return Ok(HandledSpan { end: results.last().map(|last| last.key.clone()), ..done });
             }
             results.extend(restore_all(admin, bucket, batch.to_vec(), spec.replace).await?);
         }
         if after.is_none() || is_over(results.len()) {
-            return Ok(after);
+            return Ok(HandledSpan { end: after, ..done });
         }
+        page = retained(admin, bucket, prefix, after.map(after_all_versions)).await?;
     }
 }
 
@@ -347,5 +390,16 @@ mod tests {
         };
         assert_eq!(keys(newest(kept.clone(), false)), ["a9", "b5"]);
         assert_eq!(keys(newest(kept, true)), ["a9", "b5", "c3"]);
+    }
+
+    #[test]
+    fn expired_keys_are_a_loss_only_if_they_were_deleted_with_the_restored_ones() {
+        let keys =
+            PurgedKeys { first: "a".into(), last: "c".into(), since_ms: 5, covered: false, count: 3, expired: true };
+        let span = |oldest_ms| HandledSpan { oldest_ms, ..HandledSpan::default() };
+        assert!(span(Some(5 + SAME_DELETION_MS)).lacks(&keys));
+        assert!(!span(Some(6 + SAME_DELETION_MS)).lacks(&keys));
+        assert!(!span(None).lacks(&keys));
+        assert!(span(None).lacks(&PurgedKeys { expired: false, ..keys }));
     }
 }

@@ -1,4 +1,4 @@
-//! Finds the objects that were purged within the undelete window, because space was short.
+//! Finds the objects that were purged within the undelete window, because space was short, or have just expired.
 
 use futures::future::join_all;
 use holdfast_wire::bucket::Bucket;
@@ -28,7 +28,13 @@ impl PurgedView {
     pub(super) fn of(keys: &PurgedKeys, prefix: &str) -> Self {
         let PurgedKeys { first, last, count, .. } = keys;
         let time = timestamp::format(keys.since_ms);
-        let outcome = if keys.is_one_key() {
+        let outcome = if keys.expired && keys.is_one_key() {
+            format!("its undelete window has ended; it was removed at {time}")
+        } else if keys.expired {
+            format!(
+                "keys from here on that were removed by {time} may be gone, because their undelete window has ended"
+            )
+        } else if keys.is_one_key() {
             format!("purged early to free disk space; it was removed at {time}")
         } else if first.starts_with(prefix) && last.starts_with(prefix) {
             format!(
@@ -43,7 +49,12 @@ impl PurgedView {
 
 pub async fn list(admin: &Admin, name: &str, prefix: &str) -> Result<Vec<PurgedView>, AdminError> {
     let bucket = admin.bucket(name).await?;
-    Ok(find(admin, &bucket, prefix).await?.iter().map(|keys| PurgedView::of(keys, prefix)).collect())
+    Ok(find(admin, &bucket, prefix)
+        .await?
+        .iter()
+        .filter(|keys| !keys.expired)
+        .map(|keys| PurgedView::of(keys, prefix))
+        .collect())
 }
 
 /// Queries all live nodes, because a shard's leader may have received its copy after a purge. Every leader must respond.
@@ -73,7 +84,9 @@ pub(super) async fn find(admin: &Admin, bucket: &Bucket, prefix: &str) -> Result
 
     // The newest note about a key counts.
     found.sort_by(|a, b| b.cmp(a));
-    found.dedup_by(|a, b| a.first == b.first && a.last == b.last && (a.is_one_key() || a.covered == b.covered));
+    found.dedup_by(|a, b| {
+        a.first == b.first && a.last == b.last && (a.is_one_key() || a.covered == b.covered && a.expired == b.expired)
+    });
     found.reverse();
     Ok(found)
 }
@@ -84,7 +97,14 @@ mod tests {
 
     #[test]
     fn a_range_reveals_no_key_outside_the_prefix() {
-        let keys = PurgedKeys { first: "a/x".into(), last: "c/y".into(), since_ms: 0, covered: false, count: 7 };
+        let keys = PurgedKeys {
+            first: "a/x".into(),
+            last: "c/y".into(),
+            since_ms: 0,
+            covered: false,
+            count: 7,
+            expired: false,
+        };
         assert!(PurgedView::of(&keys, "").outcome.starts_with("up to 7 keys from here to \"c/y\""));
         let inside = PurgedView::of(&keys, "b/");
         assert!(inside.key == "b/" && inside.outcome.contains("may have") && !inside.outcome.contains("c/y"));

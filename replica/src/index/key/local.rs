@@ -10,6 +10,7 @@
 //! 03  Backlog   series u32 | blob u128    what is known about a blob that awaits repair
 //! 04  Trash     –                         the last row of the trash whose file was deleted
 //! 05  Purged    –                         the keys that were purged within the undelete window; see `purged`
+//! 06  Expired   –                         the deleted keys whose undelete window has recently ended
 //! ```
 //!
 //! Snapshots, backups, splits and the state hash see only the active generation. Releases up to format 3 read only the
@@ -59,4 +60,8 @@ pub fn trash(group: GroupId) -> Vec<u8> {
 
 pub fn purged(group: GroupId) -> Vec<u8> {
     local(group, 5, &[])
+}
+
+pub fn expired(group: GroupId) -> Vec<u8> {
+    local(group, 6, &[])
 }

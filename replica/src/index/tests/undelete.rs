@@ -205,11 +205,11 @@ fn a_renamed_object_is_not_gone_and_what_it_replaced_is() {
 const WINDOW: Duration = Duration::from_secs(1);
 
 fn purged(index: &Index, prefix: &str, now_ms: u64) -> Vec<PurgedKeys> {
-    index.purged_early(SHARD, &PurgedQuery { bucket: BucketId(1), prefix: prefix.to_owned() }, now_ms).unwrap()
+    index.purged_keys(SHARD, &PurgedQuery { bucket: BucketId(1), prefix: prefix.to_owned() }, now_ms).unwrap()
 }
 
 #[test]
-fn a_purge_within_the_window_is_noted_until_the_window_ends_and_survives_a_restart() {
+fn a_purge_is_noted_for_two_windows_and_survives_a_restart() {
     let (index, mut log) = begun();
     index.set_undelete_window(WINDOW);
     for name in ["overdue", "early", "busy", "replaced"] {
@@ -226,9 +226,10 @@ fn a_purge_within_the_window_is_noted_until_the_window_ends_and_survives_a_resta
     let index = Index::open(index.0.engine.clone(), SHARD).unwrap();
     index.set_undelete_window(WINDOW);
     let noted: Vec<_> = purged(&index, "", 1300).into_iter().map(|keys| (keys.first, keys.covered)).collect();
-    assert_eq!(noted, [("early".to_owned(), false), ("replaced".to_owned(), true)]);
-    assert_eq!(purged(&index, "e", 1899).len(), 1);
-    assert_eq!(purged(&index, "", 1900), []);
+    assert_eq!(noted, [("early".to_owned(), false), ("replaced".to_owned(), true), ("overdue".to_owned(), false)]);
+    assert!(purged(&index, "", 1300).iter().all(|keys| keys.expired == (keys.first == "overdue")));
+    assert_eq!(purged(&index, "e", 2899).len(), 1);
+    assert_eq!(purged(&index, "", 2900), []);
 
     log.apply(&index, 5000, forget());
     assert_eq!(purged(&index, "", 1300), [], "the next purge removes the row");
