@@ -34,6 +34,13 @@ const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 /// `body.len` is the length that the gateway announced.
 pub async fn upload(handler: &Handler, id: GroupId, blob: BlobId, body: Body) -> Result<Response, CallError> {
     let group = handler.member.group(id)?;
+    // A stalled disk cannot store the vote for a successor, so only heartbeats show that this node no longer leads.
+    if handler.reporter.watchdog.stall().is_some()
+        && let Some(leader) = handler.member.leading_peer(id)
+    {
+        return Err(CallError::NotLeader { leader: Some(leader.node.id) });
+    }
+
     let (membership, sets) = (group.membership().id, group.voter_sets());
     if !group.leads() {
         let leader = group.leader().filter(|leader| *leader != handler.member.id());
