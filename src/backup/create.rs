@@ -19,7 +19,7 @@ use tokio::sync::Mutex;
 use super::blob_set::{BlobSet, ListedBlob};
 use super::chunk::ChunkDecoder;
 use super::copy::copy_blobs;
-use super::draft::{self, BackupDraft};
+use super::draft::BackupDraft;
 use super::manifest::{self, Manifest, ManifestGroup};
 use super::missing::{self, MissingObject};
 use super::origin::BackupOrigin;
@@ -118,7 +118,7 @@ async fn make(
         },
         Err(error) => error,
     };
-    if let Err(error) = draft::delete(store, &draft.name).await {
+    if let Err(error) = draft.discard(store).await {
         Stderr.line(format!("warning: failed to delete the unfinished backup {}: {error}", draft.name));
     }
     Err(error)

@@ -24,7 +24,7 @@ pub struct BackupDraft {
 
 impl BackupDraft {
     /// Claims the name of the current second. Of two runs that claim one name, at least one sees the other and takes a
-    /// later name.
+    /// later name. So does a run that a later backup has overtaken, because a prune may be deleting that name.
     pub async fn begin(store: &dyn BackupStore, cluster: &str, seams: &Seams) -> Result<Self, BackupError> {
         for _ in 0..CLAIM_ATTEMPTS {
             let created_ms = seams.clock.unix_millis();
@@ -33,7 +33,14 @@ impl BackupDraft {
             let claim = format!("{directory}{CLAIM}{cluster}-{:016x}", seams.random.next_u64());
 
             store.put(&claim, Bytes::new()).await?;
-            if store.list(&directory).await?.iter().all(|(path, _)| *path == claim) {
+            let files = store.list(manifest::BACKUPS).await?;
+            let now = name_of(seams.clock.unix_millis());
+            let is_shared = files.iter().any(|(path, _)| path.starts_with(&directory) && *path != claim);
+            let is_overtaken = files.iter().any(|(path, _)| {
+                let later = manifest::backup_at(path).filter(|other| *other > name.as_str() && *other <= now.as_str());
+                later.is_some_and(|later| *path == Manifest::path(later))
+            });
+            if !is_shared && !is_overtaken {
                 return Ok(Self { name, created_ms, claim });
             }
 
@@ -49,6 +56,17 @@ impl BackupDraft {
         self.check_files(store, manifest).await?;
         manifest.save(store).await?;
         self.check_files(store, manifest).await
+    }
+
+    /// Deletes the files of a run that has failed. The claim goes last, because another run may then take the name.
+    pub async fn discard(&self, store: &dyn BackupStore) -> Result<(), BackupError> {
+        store.remove(&Manifest::path(&self.name)).await?;
+        for (path, _) in store.list(&manifest::directory(&self.name)).await? {
+            if claimed_for(&path).is_none() {
+                store.remove(&path).await?;
+            }
+        }
+        Ok(store.remove(&self.claim).await?)
     }
 
     async fn check_files(&self, store: &dyn BackupStore, manifest: &Manifest) -> Result<(), BackupError> {

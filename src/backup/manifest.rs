@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use futures::TryStreamExt;
 use holdfast_replica::node::format::NEWEST;
 use holdfast_wire::id::BlobId;
+use holdfast_wire::seam::Clock;
 use serde::{Deserialize, Serialize};
 
 use super::store::BackupStore;
@@ -12,6 +13,7 @@ use super::{BackupError, FORMAT, order};
 
 const MARKER: &str = "holdfast-backup";
 pub const BACKUPS: &str = "backups/";
+const LIST_ATTEMPTS: usize = 3;
 
 /// The manifest of a backup. Fields may be added, but never removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,27 +133,34 @@ pub async fn check(store: &dyn BackupStore, make: bool) -> Result<(), BackupErro
 }
 
 /// The manifest of the backup `name`, or of the newest.
-pub async fn select(store: &dyn BackupStore, name: Option<&str>, now_ms: u64) -> Result<Manifest, BackupError> {
-    check(store, false).await?;
-    match name {
-        Some(name) => Manifest::load(store, name).await,
-        None => order::newest(&list(store).await?, now_ms)
-            .cloned()
-            .ok_or_else(|| BackupError::Empty(store.url().to_owned())),
+pub async fn select(store: &dyn BackupStore, name: Option<&str>, clock: &dyn Clock) -> Result<Manifest, BackupError> {
+    if let Some(name) = name {
+        check(store, false).await?;
+        return Manifest::load(store, name).await;
     }
+
+    let backups = list(store).await?;
+    order::newest(&backups, clock.unix_millis()).cloned().ok_or_else(|| BackupError::Empty(store.url().to_owned()))
 }
 
 /// Lists all backups, oldest first.
 pub async fn list(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError> {
     check(store, false).await?;
+    for _ in 1..LIST_ATTEMPTS {
+        match load_all(store).await {
+            // It has been pruned since the listing, perhaps in favour of one that the listing lacks.
+            Err(BackupError::NoSuchBackup(_)) => {}
+            manifests => return manifests,
+        }
+    }
+    load_all(store).await
+}
+
+async fn load_all(store: &dyn BackupStore) -> Result<Vec<Manifest>, BackupError> {
     let mut manifests = Vec::new();
     for (path, _) in store.list("backups/").await? {
         if let Some(name) = path.strip_prefix("backups/").and_then(|path| path.strip_suffix("/manifest.json")) {
-            match Manifest::load(store, name).await {
-                // It has been pruned since the listing.
-                Err(BackupError::NoSuchBackup(_)) => {}
-                manifest => manifests.push(manifest?),
-            }
+            manifests.push(Manifest::load(store, name).await?);
         }
     }
     manifests.sort_by_key(|manifest| manifest.created_ms);

@@ -118,7 +118,7 @@ impl Location {
 
     /// The manifest of the backup `name`, or of the newest.
     async fn manifest(&self, name: Option<&str>) -> Result<Manifest, BackupError> {
-        manifest::select(self.store()?, name, self.clock.unix_millis()).await
+        manifest::select(self.store()?, name, &*self.clock).await
     }
 
     /// Describes an object of the blob if the backup records that it could not save it.

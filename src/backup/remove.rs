@@ -98,8 +98,9 @@ async fn pass(
     let selected = match selection {
         BackupSelection::Named(names) => names.iter().filter(|name| !removed.backups.contains(name)).cloned().collect(),
         BackupSelection::AllBut(keep) => {
-            let now_ms = seams.clock.unix_millis();
             let finished = manifest::list(store).await?;
+            // With an earlier reading of the clock, a backup made during a pause would seem to be dated in the future.
+            let now_ms = seams.clock.unix_millis();
             let mut expired = order::expired(&finished, *keep, now_ms);
             removed.last_holders = missing::last_holders(store, &finished, &expired, now_ms).await?;
             expired.retain(|name| !removed.last_holders.contains(name));

@@ -43,7 +43,7 @@ pub async fn verify(
     percent: f64,
     seams: &Seams,
 ) -> Result<VerifiedBackup, BackupError> {
-    let backup = manifest::select(store, name, seams.clock.unix_millis()).await?;
+    let backup = manifest::select(store, name, &*seams.clock).await?;
     let mut blobs = BlobSet::new(store, seams);
     let verified = check(store, &backup, percent, seams, &mut blobs).await;
     blobs.discard().await;
