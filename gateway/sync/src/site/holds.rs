@@ -20,7 +20,10 @@ use super::{SiteError, SiteReplicator};
 /// How long the shards have to report their backlogs. Revocations wait meanwhile.
 const BACKLOG_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The number of passes that are requested at the same time.
+/// How long the buckets have to compare their histories after an interruption. Revocations wait meanwhile.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The number of buckets for which requests are under way at the same time.
 const REQUESTS_MAX: usize = 32;
 
 impl SiteReplicator {
@@ -50,6 +53,26 @@ impl SiteReplicator {
         let buckets = self.router().buckets().await?;
         let is_missed = buckets.iter().filter_map(doubtful_round).any(|(id, round)| rounds.get(&id) == Some(&round));
         if is_missed { Err(error.into()) } else { Ok(()) }
+    }
+
+    /// Records a gap for each copy at the cluster `standby` that has gone back to an older state. The buckets' own jobs
+    /// would notice that only after a grant has reached the standby.
+    pub(super) async fn find_gaps(&self, standby: ClusterId) -> Result<(), SiteError> {
+        let buckets = self.router().buckets().await?;
+        let mut checks = Vec::new();
+        for bucket in buckets.iter().filter(|bucket| SiteMember::of(bucket).is_some()) {
+            let Some(link) = ReplicationLink::of(bucket) else { continue };
+            if link.role.sends() && link.complete && link.partner.is_some_and(|copy| copy.cluster == standby) {
+                // The bucket's job repeats a check that fails, and reports its error.
+                checks.push(async move { drop(Box::pin(self.replicator.check_history(bucket, &link)).await) });
+            }
+        }
+
+        let all = stream::iter(checks).buffer_unordered(REQUESTS_MAX).collect::<()>();
+        if tokio::time::timeout(HISTORY_TIMEOUT, all).await.is_err() {
+            tracing::warn!("not all buckets were compared with the standby in time; sending the settings regardless");
+        }
+        Ok(())
     }
 
     /// See [`SiteSnapshot::behind`](holdfast_wire::site::SiteSnapshot::behind). A backlog that is unknown counts.

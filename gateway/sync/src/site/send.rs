@@ -53,8 +53,11 @@ impl SiteReplicator {
         let is_lacking = link.needs_snapshot(&report) || link.partner != Some(report.cluster);
         if report.follows(own) && report.era <= link.era && is_lacking {
             // The link was read before the probe, so a concurrent exchange cannot look like a rollback.
+            let follows_an_interruption = self.sent.lock().is_none();
             if report.adopted < link.adopted {
                 Box::pin(self.record_gaps(&link, report.cluster)).await?;
+            } else if follows_an_interruption && link.role == SiteRole::Primary {
+                Box::pin(self.find_gaps(report.cluster)).await?;
             }
             return match Box::pin(self.send_snapshot(&partner, report)).await {
                 Err(SiteError::Refused(SiteRefusal::Role(_))) => self.link().await,

@@ -1,16 +1,22 @@
-//! A primary that has gone back to an older state must bring back neither a revoked key nor an older object.
+//! A site that has gone back to an older state must bring back neither a revoked key nor an older object.
+
+use std::time::Duration;
 
 use holdfast_tests::client::sign::Keys;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::Sites;
+use tokio::time::{Instant, sleep};
 
-use super::{BUCKET, add_user, comes_to, create_filled, everything, in_sync, is_revoked, on_sites, pair, until};
+use super::{
+    BUCKET, add_user, anonymous, bucket_policy, comes_to, create_filled, everything, in_sync, is_revoked, on_sites,
+    pair, until,
+};
 use crate::backup::holdfast;
 use crate::events::single;
 use crate::remote::{Test, done, must, refused};
 use crate::replication::page::{RECOVERY, follow};
 use crate::replication::snapshot::DiskSnapshot;
-use crate::replication::{get, put, reads, small};
+use crate::replication::{delete, get, put, reads, small};
 
 /// Returns a key that [`go_on`] revokes.
 async fn set_up(sites: &Sites) -> Result<Keys, Failure> {
@@ -70,6 +76,36 @@ async fn a_primary_whose_volume_is_rolled_back_follows_the_newer_site() {
         go_on(sites, &keys).await?;
         older.restore(&mut sites.east).await?;
         recover(sites, &keys, "A primary went back to an older state").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standby_that_has_lost_only_a_delete_does_not_serve_the_object_under_a_later_grant() {
+    on_sites(small(), small(), async |sites| -> Test {
+        set_up(sites).await?;
+        let older = DiskSnapshot::take(&mut sites.west).await?;
+        done(&mut sites.east.client(), delete(BUCKET, "k")).await?;
+        sites.east.drained(BUCKET).await?;
+        // A pass begins with an announcement, whose time is in whole seconds.
+        sleep(Duration::from_secs(1)).await;
+        sites.east.run("replicate verify --all").await?;
+
+        sites.west.cluster.node(0).kill();
+        done(&mut sites.east.client(), bucket_policy(BUCKET, "Allow", "")).await?;
+        older.restore(&mut sites.west).await?;
+
+        let mut west = sites.west.client();
+        let deadline = Instant::now() + Duration::from_secs(90);
+        while west.call(get(BUCKET, "k")).await?.status != 404 {
+            must(
+                west.call(anonymous(get(BUCKET, "k"))).await?.status != 200,
+                "the deleted object is public".to_owned(),
+            )?;
+            must(Instant::now() < deadline, "the standby was not repaired".to_owned())?;
+            sleep(Duration::from_millis(10)).await;
+        }
+        Ok(())
     })
     .await;
 }

@@ -84,7 +84,7 @@ impl StandbyMemory {
 
 impl Replicator {
     /// Fails if the standby is ahead, after fencing both sites. Records a gap if the standby has gone back itself.
-    pub(in crate::replication) async fn check_history(
+    pub(crate) async fn check_history(
         &self,
         bucket: &Bucket,
         link: &ReplicationLink,
