@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::purged::PurgedView;
 use super::{DeletedView, LIST_MAX, UndeleteRequest, Undeleted};
+use crate::admin::client::ClientError;
 use crate::command::api::{ApiArgs, ApiConnection, encode};
 use crate::command::pages::PagePrinter;
 use crate::command::print::Stream::Stderr;
@@ -89,6 +90,10 @@ async fn restore_all(
         let path = format!("{bucket}/undelete?step=true{position}");
         let mut results: Vec<Undeleted> = match api.client.request(&path, request).await {
             Ok(results) => results,
+            // The first step may have restored some keys before its response was lost.
+            Err(error @ ClientError::Unreachable { .. }) if request.replace && !printer.has_rows() => {
+                return Err(failed(format!("{error}. {}", how_to_continue(&after.unwrap_or_default(), true))));
+            }
             Err(error) if !printer.has_rows() => return Err(error.into()),
             Err(error) => {
                 let advice = how_to_continue(&after.unwrap_or_default(), request.replace);
