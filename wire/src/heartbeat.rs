@@ -128,17 +128,19 @@ pub struct Heartbeat {
     pub takes_unhashed: bool,
     /// Sent next, so it is empty for older releases.
     #[serde(skip)]
-    pub files: BlobFiles,
+    pub files: FileFindings,
 }
 
-/// What a node knows about its blob files beyond the status of its groups.
+/// What a node knows about its files beyond the status of its groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BlobFiles {
+pub struct FileFindings {
     /// The shards that it compares with its disk because files have vanished, each with the number of its missing blobs
     /// that are only unchecked.
     pub doubted: Vec<(GroupId, u64)>,
     /// The shards that do not run on it, and of which it still keeps a directory.
     pub kept: Vec<GroupId>,
+    /// The damage to its log or index that a verification has found.
+    pub damage: Option<String>,
 }
 
 /// What identifies a node's program and data beyond its version.

@@ -54,7 +54,7 @@ pub(crate) struct Custody {
     pub blobs: BlobStore,
     pub repair: Arc<wanted::Repair>,
     pub unreduced: Arc<unreduced::UnreducedCopies>,
-    pub verifications: verification::Verifications,
+    pub verifications: Arc<verification::Verifications>,
     /// Identifies this process in handover tests.
     requester: Requester,
     /// Runs long scans of the index.

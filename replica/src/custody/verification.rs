@@ -67,6 +67,8 @@ struct VerificationState {
     demands: BTreeMap<Demand, DemandState>,
     /// The pass that is under way, and the number of blobs that it has read.
     running: Option<(Pass, u64)>,
+    /// The groups whose last pass has failed, and why.
+    failures: BTreeMap<GroupId, String>,
 }
 
 enum DemandState {
@@ -124,6 +126,10 @@ impl Verifications {
     pub fn finish(&self, result: Result<(), String>) {
         let mut state = self.state.lock();
         let Some((pass, _)) = state.running.take() else { return };
+        match &result {
+            Ok(()) => state.failures.remove(&pass.group),
+            Err(error) => state.failures.insert(pass.group, error.clone()),
+        };
 
         for (demand, state) in &mut state.demands {
             if demand.group == pass.group
@@ -140,10 +146,16 @@ impl Verifications {
         self.finished.notify_waiters();
     }
 
+    /// Why the last pass over one of the groups has failed, if any has.
+    pub fn failure(&self) -> Option<String> {
+        self.state.lock().failures.values().next().cloned()
+    }
+
     /// Drops the demands and the pass of a group that this node has left.
     pub fn forget(&self, group: GroupId) {
         let mut state = self.state.lock();
         state.demands.retain(|demand, _| demand.group != group);
+        state.failures.remove(&group);
         state.running.take_if(|(pass, _)| pass.group == group);
     }
 }

@@ -10,7 +10,7 @@ use futures::stream::BoxStream;
 use holdfast_cluster::worker::Grid;
 use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{
-    BlobFiles, CLOCK_UNKNOWN, ClusterView, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING,
+    CLOCK_UNKNOWN, ClusterView, FileFindings, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING,
     UnreadableBlobs,
 };
 use holdfast_wire::request::TrailingField;
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::blob::BlobStore;
 use crate::custody::unreduced::UnreducedCopies;
+use crate::custody::verification::Verifications;
 use crate::custody::wanted::Repair;
 use crate::erasure::state::CodingState;
 use crate::file::Files;
@@ -48,6 +49,7 @@ pub struct Reporter {
     pub watchdog: Arc<DiskWatchdog>,
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
+    pub verifications: Arc<Verifications>,
     pub unreduced: Arc<UnreducedCopies>,
     pub coding: Arc<CodingState>,
     pub format: Arc<Format>,
@@ -149,7 +151,7 @@ impl Reporter {
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
             takes_unhashed: true,
-            files: BlobFiles { doubted: self.repair.doubted(), kept },
+            files: FileFindings { doubted: self.repair.doubted(), kept, damage: self.verifications.failure() },
             unreadable: unreadable.into_iter().flatten().collect(),
             build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),
             layout,

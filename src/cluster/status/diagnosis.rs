@@ -109,6 +109,7 @@ impl ClusterStatus {
             }
         }
         self.diagnose_vanished(node);
+        self.diagnose_damage(node);
         if node.draining
             && let Some(progress) = drain::progress(self, &node.id.to_string())
         {
@@ -133,25 +134,6 @@ impl ClusterStatus {
                 node.name
             ));
         }
-    }
-
-    /// Reports a node that doubts its files because some have vanished.
-    fn diagnose_vanished(&mut self, node: &NodeView) {
-        let members = self.groups.iter().flat_map(|group| &group.members).filter(|member| member.node == node.id);
-        let unchecked: u64 = members.map(|member| member.unchecked_blobs).sum();
-        if unchecked == 0 {
-            return;
-        }
-
-        let short = &node.name;
-        let problem =
-            format!("files have vanished from the disk of node {}, and more may be missing", self.name(node.id));
-        self.problem(Health::Degraded, problem);
-        self.doing(format!("{short} is comparing its index with its disk: about {unchecked} blobs are left to check"));
-        self.todo(format!(
-            "find out what removed files from the disk of {short}. Stop no other node and replace no other disk until \
-             the comparison has ended"
-        ));
     }
 
     /// Reports under-replicated groups, with one sentence for all that have the same number of copies since the same

@@ -1,4 +1,4 @@
-//! The nodes that report a hung disk or an I/O error.
+//! The nodes that report a hung disk, an I/O error, vanished files, or a damaged log or index.
 
 use holdfast_wire::heartbeat::{DISK_ERROR, DISK_HUNG};
 
@@ -12,6 +12,34 @@ impl NodeView {
 }
 
 impl ClusterStatus {
+    /// Reports a node that doubts its files because some have vanished.
+    pub(super) fn diagnose_vanished(&mut self, node: &NodeView) {
+        let members = self.groups.iter().flat_map(|group| &group.members).filter(|member| member.node == node.id);
+        let unchecked: u64 = members.map(|member| member.unchecked_blobs).sum();
+        if unchecked == 0 {
+            return;
+        }
+
+        let short = &node.name;
+        let problem =
+            format!("files have vanished from the disk of node {}, and more may be missing", self.name(node.id));
+        self.problem(Health::Degraded, problem);
+        self.doing(format!("{short} is comparing its index with its disk: about {unchecked} blobs are left to check"));
+        self.todo(format!(
+            "find out what removed files from the disk of {short}. Stop no other node and replace no other disk until \
+             the comparison has ended"
+        ));
+    }
+
+    pub(super) fn diagnose_damage(&mut self, node: &NodeView) {
+        let Some(damage) = &node.damage else { return };
+        self.problem(Health::Degraded, format!("node {} cannot verify its data, because {damage}", self.name(node.id)));
+        self.todo(format!(
+            "replace the disk of {} while the other nodes are up, and keep the old disk until the status is ok",
+            node.name
+        ));
+    }
+
     /// Returns whether the node has such a fault, which then explains its other symptoms.
     pub(super) fn diagnose_disk_fault(&mut self, node: &NodeView) -> bool {
         let Some(reason) = &node.not_ready else { return false };
@@ -52,6 +80,16 @@ mod tests {
             *age_ms = 2000;
         }
         ClusterStatus::of(&view)
+    }
+
+    #[test]
+    fn a_damaged_index_degrades_the_cluster() {
+        let mut view = healthy();
+        view.heartbeats[0].0.files.damage = Some("its index is damaged".to_owned());
+
+        let status = ClusterStatus::of(&view);
+        assert_eq!(status.health, Health::Degraded);
+        assert!(status.problems[0].ends_with("its index is damaged"), "{:?}", status.problems);
     }
 
     #[test]

@@ -57,6 +57,7 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 format: build.map(|build| build.format),
                 custody: said.is_some_and(|said| said.custody),
                 kept_shards: said.iter().flat_map(|said| &said.files.kept).map(|shard| shard.0).collect(),
+                damage: said.and_then(|said| said.files.damage.clone()),
                 clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
                 load: said.map(|said| said.load.into()),
             }

@@ -153,6 +153,9 @@ pub struct NodeView {
     /// The shards that do not run on the node, and of which it still keeps files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_shards: Vec<u32>,
+    /// The damage to its log or index that it has found while verifying its data for a handover.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub damage: Option<String>,
     /// How far its clock is ahead of the median of all nodes, or absent if it is down.
     pub clock_ahead_ms: Option<i64>,
     /// The load in its last heartbeat.

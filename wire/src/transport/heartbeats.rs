@@ -173,7 +173,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::heartbeat::{BlobFiles, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs};
+    use crate::heartbeat::{FileFindings, IndexDisk, NodeBuild, NodeInfo, UnreadableBlobs};
     use crate::id::{ClusterId, Epoch, GroupId, NodeId};
     use crate::placement::{GroupPlacement, HashRange, ShardMap};
 
@@ -265,24 +265,30 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 7], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 8], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 7], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None).as_ref(), Some(&new));
         let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None).as_ref(), Some(&new));
         let new = Heartbeat { load: Load { index_disk: Some(IndexDisk { free: 1, total: 2 }), ..new.load }, ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&new));
         let newest = Heartbeat { takes_unhashed: true, ..new.clone() };
         let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None), Some(new));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 2], None).as_ref(), Some(&newest));
-        let newest =
-            Heartbeat { files: BlobFiles { doubted: vec![(GroupId(1), 5)], kept: vec![GroupId(2)] }, ..newest };
+        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None), Some(new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 3], None).as_ref(), Some(&newest));
+        let newest = Heartbeat {
+            files: FileFindings {
+                doubted: vec![(GroupId(1), 5)],
+                kept: vec![GroupId(2)],
+                damage: Some("its log is damaged".into()),
+            },
+            ..newest
+        };
         let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None), Some(newest));
 

@@ -109,6 +109,7 @@ impl Host {
             divergence: Arc::default(),
             latest: Default::default(),
             repair: custody.repair.clone(),
+            verifications: custody.verifications.clone(),
             unreduced: custody.unreduced.clone(),
             coding: erasure.coding.clone(),
             format: format.clone(),

@@ -121,6 +121,7 @@ async fn a_voter_with_a_rotten_log_is_not_handed_the_only_copy() {
     let unverified = stand.handover(2).await.unverified.0.unwrap();
     assert!(matches!(&unverified[..], [(_, Unverified::Failed(why))] if why.contains("log")), "{unverified:?}");
     assert!(stand.has(2, SHARD) && stand.cluster.group(2).is_some());
+    assert!(stand.cluster.host(1).reporter().heartbeat().files.damage.is_some());
 
     // The wait may be long, so it must not hold up a rolling restart.
     stand.cluster.stop_node(2).await;
