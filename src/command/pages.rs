@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::output::{OutputArgs, plain};
 use super::print::Stream::Stdout;
 use super::{CommandError, failed};
-use crate::text::{printable_json, printable_value};
+use crate::text::printable_value;
 
 pub struct PagePrinter {
     output: OutputArgs,
@@ -27,9 +27,9 @@ impl PagePrinter {
         }
         let rows = serde_json::to_value(rows).map_err(failed)?;
         if self.output.is_json() {
-            let array = printable_json(&format!("{rows:#}"));
-            Stdout.verbatim(if self.has_rows { "," } else { "[" });
-            Stdout.verbatim(array[1..array.len() - 1].trim_end());
+            let array = format!("{rows:#}");
+            Stdout.json_part(if self.has_rows { "," } else { "[" });
+            Stdout.json_part(array[1..array.len() - 1].trim_end());
         } else {
             let table = plain(&printable_value(&rows));
             Stdout.lines(table.split_once('\n').filter(|_| self.has_rows).map_or(&table, |(_header, body)| body));
@@ -40,7 +40,7 @@ impl PagePrinter {
 
     pub fn finish(self) {
         if self.output.is_json() {
-            Stdout.verbatim(if self.has_rows { "\n]\n" } else { "[]\n" });
+            Stdout.json_part(if self.has_rows { "\n]\n" } else { "[]\n" });
         }
     }
 }

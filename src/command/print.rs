@@ -31,6 +31,11 @@ impl Stream {
         self.verbatim(&(printable_json(&json.to_string()) + "\n"));
     }
 
+    /// Prints a part of a JSON document.
+    pub fn json_part(self, json: &str) {
+        self.verbatim(&printable_json(json));
+    }
+
     /// Like [`lines`](Self::lines), for a caller that outlives a closed stream.
     pub fn try_lines(self, text: &str) -> io::Result<()> {
         self.write(&with_line_breaks(text))
