@@ -2,15 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_wire::bucket::AckMode;
 use holdfast_wire::handover::Unverified;
 
-use super::custody::{A_WHILE, CHILD, SHARD, Stand, body, soon};
+use super::custody::{A_WHILE, CHILD, SHARD, Stand, body};
 use super::*;
+use crate::custody::descendants::Descendants;
 use crate::custody::proof;
 use crate::custody::wanted::RepairLimits;
 use crate::file::Files;
-use crate::index::command::Command;
 
 /// Only a handover can find damage in this cluster.
 fn without_samples() -> NodeConfig {
@@ -72,37 +71,27 @@ async fn a_node_that_restarts_with_files_of_a_shard_that_it_has_left_needs_a_new
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_orphan_is_kept_while_a_shard_on_other_nodes_has_no_intact_file_of_it() {
-    let stand = Stand::start(4, NodeConfig { log_retain_entries: 2, ..without_samples() }).await;
+async fn a_shard_on_other_nodes_gets_a_link_only_if_its_own_files_are_bad() {
+    let stand = Stand::start(4, without_samples()).await;
     stand.split_unshown().await;
-
-    // The newcomer gets a snapshot, and so never runs the child.
-    let leader = stand.leader().unwrap();
-    let split_at = leader.applied();
-    for _ in 0..10 {
-        leader.propose(None, Command::Collect { before_ms: 0 }, AckMode::Majority, soon()).await.unwrap();
-    }
-    stand.cluster.until("the split has left the log", || leader.log().first_index() > split_at).await;
-    stand.order_voters(&[0, 1, 2]).await;
-    stand.until_voters(&[0, 1, 2]).await;
     sleep(A_WHILE).await;
+    let custody = stand.cluster.host(0).handler.custody.clone();
+    let heirs = Descendants::search(&custody, stand.leader().unwrap().index().last_split().unwrap()).await.unwrap();
+
+    // This keeps the node from cleaning up the directories of shards that it does not run.
     let host = stand.cluster.host(0);
-    let parent = host.group(SHARD).unwrap();
-    parent.confirm(soon()).await.unwrap();
-    assert!(host.group(CHILD).is_err());
+    let _paused = host.hosted.changing.lock().await;
+    stand.store_copy(0, SHARD).await;
+    heirs.link(&custody, &[stand.blob]).await.unwrap();
+    assert!(!stand.has(0, CHILD));
 
-    for is_needed in [false, true] {
-        if !stand.has(0, SHARD) {
-            stand.store_copy(0, SHARD).await;
-        }
-        host.blobs().unpin(SHARD, stand.blob);
-        (1..=3).filter(|_| is_needed).for_each(|at| stand.rot(at, CHILD));
+    // Without these claims, the voters would repair their files from this node while they are being asked.
+    let claims = [1, 2, 3].map(|at| stand.cluster.host(at).blobs().claim(CHILD, stand.blob).unwrap());
+    (1..=3).for_each(|at| stand.rot(at, CHILD));
+    heirs.link(&custody, &[stand.blob]).await.unwrap();
+    assert!(stand.has(0, CHILD));
 
-        let proof = proof::unreferenced(&host.handler.custody, &parent, &[stand.blob]).await.unwrap();
-        host.blobs().delete(proof).await.unwrap();
-        assert!(!stand.has(0, SHARD));
-        assert_eq!(stand.has(0, CHILD), is_needed);
-    }
+    drop(claims);
     stand.cluster.until("the child is repaired", || (1..=3).all(|at| stand.is_intact(at, CHILD))).await;
 }
 
