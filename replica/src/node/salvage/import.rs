@@ -87,7 +87,24 @@ impl Salvage {
                 return Ok(Some(NewestReplica { source, index, imported_bytes: Some(bytes) }));
             }
         }
+
+        let own = match (own, range) {
+            (None, Some(range)) if mode == SalvageMode::Preview && !self.others.is_empty() => self.unsplit(range)?,
+            (own, _) => own,
+        };
         Ok(own.map(|index| NewestReplica { source: &self.own, index, imported_bytes: None }))
+    }
+
+    /// The replica of the salvaged directory that has missed a split and still holds `range`. A preview cannot split it,
+    /// so it counts the blobs of both halves.
+    fn unsplit(&self, range: HashRange) -> Result<Option<Index>, SalvageError> {
+        for group in self.own.log.groups() {
+            let index = self.own.applied(group, false)?;
+            if index.as_ref().and_then(Index::range).is_some_and(|held| held.contains(range.first)) {
+                return Ok(index);
+            }
+        }
+        Ok(None)
     }
 
     /// Gives the salvaged directory the newest replica of a group, and returns its index; `None` if there is none.

@@ -68,7 +68,8 @@ async fn absent_and_outdated_groups_come_from_other_directories_even_after_an_in
         cluster.engines[3] = copy_of(&engine);
         cluster.disks[3].crash_after(step);
         let first = salvage_with(&cluster, 3, &[0, 1]).await;
-        cluster.cut_power(3);
+        cluster.disks[3].power_cut(PowerCut::Clean);
+        cluster.engines[3].cut_power(0);
         match &first {
             Ok(preview) => assert!(preview.groups[1..].iter().all(|group| group.source.is_some()), "{preview:?}"),
             Err(_) => drop(salvage_with(&cluster, 3, &[0, 1]).await.unwrap()),
