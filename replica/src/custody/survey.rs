@@ -164,11 +164,8 @@ async fn ask(
 
 /// Handles [`EXAMINE`].
 pub async fn examine(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<BlobFileState, CallError> {
-    let mut file = custody.blobs.examine(group, blob).await?;
-    let is_bad = matches!(file, BlobFileState::Damaged { .. } | BlobFileState::Unknown);
-    if is_bad && Box::pin(custody.blobs.inherit_intact(group, blob)).await? {
-        file = custody.blobs.examine(group, blob).await?;
-    }
+    Box::pin(custody.blobs.inherit_intact(group, blob)).await?;
+    let file = custody.blobs.examine(group, blob).await?;
 
     // The node that asks may be down by the time that its former disk can supply the blob.
     if file == BlobFileState::Absent

@@ -172,7 +172,11 @@ impl ScrubWorker {
             self.save(activity);
         }
         let mut index_is_damaged = None;
-        for group in &groups {
+        // A shard that is split off meanwhile has a higher ID than its parent, and gets its turn too.
+        let following = |done: &Arc<RaftGroup>| self.custody.member.groups().into_iter().find(|it| it.id() > done.id());
+        let mut current = None;
+        while let Some(next) = current.as_ref().map_or_else(|| groups.first().cloned(), following) {
+            let group = &*current.insert(next);
             let after = match resume_at {
                 Some((of, _)) if group.id() < of => continue,
                 Some((of, blob)) if group.id() == of => Some(blob),

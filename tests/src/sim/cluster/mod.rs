@@ -1,6 +1,7 @@
 //! The simulated topology: replica nodes with their disks, gateways, and the clients' host.
 
 mod machine;
+pub mod rot;
 mod seams;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +52,7 @@ pub struct Cluster {
     pub lost: BTreeMap<NodeId, SimulatedFiles>,
     /// The blobs that have lost files unnoticed. Only the invariant *last copy* holds for them.
     pub decayed: BTreeSet<BlobId>,
+    pub rotten: rot::RottenFiles,
     /// Machines whose two disks do not belong together, with the id under which their node must not run.
     pub unpaired: BTreeMap<usize, NodeId>,
     /// Machines whose volume was replaced since this list was last cleared.
@@ -178,6 +180,7 @@ impl Cluster {
             machines: Vec::new(),
             lost: BTreeMap::new(),
             decayed: BTreeSet::new(),
+            rotten: Default::default(),
             unpaired: BTreeMap::new(),
             swapped: Vec::new(),
             setup,

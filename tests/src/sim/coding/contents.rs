@@ -82,7 +82,10 @@ impl UploadedBlobs {
     pub fn check(&mut self, cluster: &Cluster) -> Result<Vec<NewFragment>, String> {
         let mut fragments = Vec::new();
         for (at, machine) in cluster.machines.iter().enumerate() {
-            for file in machine.device.take_named().into_iter().filter(|_| cluster.erasure) {
+            for file in machine.device.take_named() {
+                if cluster.rotten.recognize(&machine.disk, &file) || !cluster.erasure {
+                    continue;
+                }
                 let (group, blob) = (file.group, file.blob);
                 let failed = |why| format!("one share: {} wrote blob {blob} of group {group}, and {why}", name(at));
                 fragments.extend(self.check_file(at, file).map_err(failed)?);

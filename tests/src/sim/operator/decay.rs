@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use holdfast_replica::file::{Files, SimulatedFiles};
+use holdfast_replica::file::Files;
 use holdfast_wire::id::{BlobId, GroupId, NodeId};
 use holdfast_wire::scrub::{SCRUB, ScrubCommand, ScrubState};
 use tokio::time::{Instant, sleep};
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{ClusterAccess, JobContext};
 use crate::rng::Rng;
 use crate::sim::archive::Archive;
-use crate::sim::cluster::name;
+use crate::sim::cluster::{Cluster, name};
 use crate::sim::coding::BLOCK;
 use crate::sim::coding::file::SimBlobFile;
 use crate::sim::faults::Event;
@@ -62,6 +62,7 @@ impl JobContext {
     /// `holdfast scrub start --wait`, which finds the damage that no job has met.
     pub(super) async fn scrub(&self) {
         self.await_cluster("splits", |site| site.cluster.split_step().map(|_| "one is under way".to_owned())).await;
+        self.await_cluster("catching up", lagging_voter).await;
         for (_, node) in self.with_cluster(|site| site.staying()).await {
             let mut command = ScrubCommand::Start;
             loop {
@@ -75,6 +76,21 @@ impl JobContext {
         }
         self.conclude("scrub", "finished");
     }
+}
+
+/// A scrub reads only the blobs that its node's index has.
+fn lagging_voter(site: &ClusterAccess<'_>) -> Option<String> {
+    for (at, id) in site.staying() {
+        let node = site.cluster.machines[at].node.lock();
+        for (group, shard) in site.custody.groups.iter().filter(|(_, shard)| shard.is_voter(id)) {
+            let known = node.as_ref().and_then(|node| node.named_blobs(*group).ok()).unwrap_or_default();
+            let mut damaged = shard.blobs.keys().filter(|blob| site.cluster.decayed.contains(blob));
+            if damaged.any(|blob| known.iter().all(|(other, _)| other != blob)) {
+                return Some(format!("{} lags in group {group}", name(at)));
+            }
+        }
+    }
+    None
 }
 
 fn damage_a_blob(site: &mut ClusterAccess<'_>, archive: &Archive, mut rng: Rng) -> Option<Event> {
@@ -92,7 +108,7 @@ fn damage_a_blob(site: &mut ClusterAccess<'_>, archive: &Archive, mut rng: Rng) 
     let kind = *rng.pick(&kinds);
     let position = rng.next_u64();
     for at in (0..site.cluster.machines.len()).filter(|at| !spared.contains(at)) {
-        damage(&site.cluster.machines[at].disk, group, blob, kind, position);
+        damage(site.cluster, at, group, blob, kind, position);
     }
     site.cluster.decayed.insert(blob);
 
@@ -130,15 +146,16 @@ fn intact_voters(site: &ClusterAccess<'_>, group: GroupId, blob: BlobId) -> Vec<
 }
 
 /// Damages the intact files of a blob on one disk. `position` selects the bit that flips.
-fn damage(disk: &SimulatedFiles, group: GroupId, blob: BlobId, kind: FileDamage, position: u64) {
+fn damage(cluster: &mut Cluster, at: usize, group: GroupId, blob: BlobId, kind: FileDamage, position: u64) {
+    let disk = &cluster.machines[at].disk;
     for path in directories(group).map(|under| SimBlobFile::path(under, blob)) {
         let Some(len) = disk.len_of(&path).filter(|_| !disk.is_damaged(&path)) else { continue };
         let offset = (position % len) as usize;
         let directory = path.parent().expect("blobs lie in directories");
         let damaged = match kind {
             FileDamage::Vanished => disk.remove_file(&path).and_then(|()| disk.sync_dir(directory)),
-            FileDamage::BitFlipped => disk.corrupt(&path, |bytes| bytes[offset] ^= 1),
-            FileDamage::Truncated => disk.corrupt(&path, |bytes| bytes.truncate(offset)),
+            FileDamage::BitFlipped => cluster.rotten.corrupt(disk, &path, |bytes| bytes[offset] ^= 1),
+            FileDamage::Truncated => cluster.rotten.corrupt(disk, &path, |bytes| bytes.truncate(offset)),
             FileDamage::Unreadable => disk.spoil(&path),
         };
         damaged.expect("the file exists, and no sync fails in this scenario");
