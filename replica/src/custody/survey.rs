@@ -164,7 +164,8 @@ async fn ask(
 
 /// Handles [`EXAMINE`].
 pub async fn examine(custody: &Custody, BlobQuery { group, blob }: BlobQuery) -> Result<BlobFileState, CallError> {
-    Box::pin(custody.blobs.inherit_intact(group, blob)).await?;
+    // A file that is being written would count as a malformed request, which the caller takes for an older release.
+    Box::pin(custody.blobs.inherit_intact(group, blob)).await.map_err(CallError::unavailable)?;
     let file = custody.blobs.examine(group, blob).await?;
 
     // The node that asks may be down by the time that its former disk can supply the blob.
