@@ -120,7 +120,7 @@ def first_rows_come_at_once(world):
     # The best of five: other programs use the machine, too.
     assert any(first_rows() < 1000 for _ in range(5))
     expect(page.locator(".files tbody tr")).to_have_count(1000)
-    page.locator("button.wide").click()
+    page.get_by_role("button", name="Show more").click()
     expect(page.locator(".files tbody tr")).to_have_count(min(2000, world.given.keys))
 
 
