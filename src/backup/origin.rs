@@ -35,18 +35,18 @@ impl BackupOrigin for AdminClient {
     }
 
     async fn rows(&self, group: u32, attempt: usize) -> Result<(u64, OriginStream), ClientError> {
-        let (headers, stream) = self.stream(&format!("/v1/backup/groups/{group}?attempt={attempt}")).await?;
+        let (headers, stream) = self.stream(&format!("/v1/backup/groups/{group}{}", query(attempt))).await?;
         let index = headers.get(INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
         Ok((index.ok_or_else(|| self.unexpected_response())?, until_stalled(self, stream)))
     }
 
     async fn blob(&self, blob: &ListedBlob, attempt: usize) -> Result<OriginStream, ClientError> {
-        let path = format!("/v1/backup/groups/{}/blobs/{}?attempt={attempt}", blob.group, blob.id);
+        let path = format!("/v1/backup/groups/{}/blobs/{}{}", blob.group, blob.id, query(attempt));
         Ok(until_stalled(self, self.stream(&path).await?.1))
     }
 
     async fn loss(&self, blob: &ListedBlob, attempt: usize) -> Result<Option<MissingCause>, ClientError> {
-        match self.get(&format!("/v1/backup/groups/{}/blobs/{}/loss?attempt={attempt}", blob.group, blob.id)).await {
+        match self.get(&format!("/v1/backup/groups/{}/blobs/{}/loss{}", blob.group, blob.id, query(attempt))).await {
             Ok(BlobLoss { lost: Some(true) }) => Ok(Some(MissingCause::Lost)),
             Ok(BlobLoss { lost: Some(false) }) => Ok(Some(MissingCause::Unreachable)),
             // Earlier releases do not have the route.
@@ -66,4 +66,9 @@ fn until_stalled(client: &AdminClient, stream: OriginStream) -> OriginStream {
         }
     };
     unfold(Some((stream, stalled)), next).boxed()
+}
+
+/// Only a retry names its attempt, so a first request is the same as that of earlier releases.
+fn query(attempt: usize) -> String {
+    if attempt == 0 { String::new() } else { format!("?attempt={attempt}") }
 }
