@@ -260,6 +260,7 @@ impl FakeNode {
             quiescent: Default::default(),
             takes_fragments: false,
             takes_unhashed: false,
+            cluster_format: None,
             files: Default::default(),
             unreadable: Vec::new(),
             build: None,

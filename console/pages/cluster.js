@@ -21,7 +21,8 @@ const KEPT = 150;
 /** @typedef {{code: string | null, object_bytes?: number, coded_bytes: number, copied_bytes: number, disk_per_byte: number}} Storage */
 /** @typedef {{machine: string, path: string, node: string, state: "ok" | "starting" | "failed" | "unknown", detail: string | null}} Disk */
 /** @typedef {{name: string, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
-/** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
+/** @typedef {{current: number, newest: number, rollback_to: string | null}} Format */
+/** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], format?: Format, storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
 
 const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
 const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
@@ -67,7 +68,7 @@ async function watchLags(box, site, left) {
 }
 
 /** @param {Status} status */
-function shown({ health, problems, doing, todo, nodes, groups, storage, disks = [], rebuilds = [] }) {
+function shown({ health, problems, doing, todo, nodes, groups, format, storage, disks = [], rebuilds = [] }) {
   const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, line)))) : null;
   const shards = groups.filter(({ kind }) => kind !== "root");
   const whole = groups.filter(({ copies, copies_wanted, members }) => copies >= copies_wanted && !members.some(({ lost_blobs }) => lost_blobs)).length;
@@ -79,8 +80,16 @@ function shown({ health, problems, doing, todo, nodes, groups, storage, disks = 
       column("Memory", "minor number"), column("Disk"), column("Groups led", "minor number"))),
     el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length, disks.find((disk) => disk.node === node.name))))),
     hint(`${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
+    format ? hint(formatText(format)) : null,
     storage?.object_bytes ? hint(`Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
   ];
+}
+
+/** @param {Format} format */
+function formatText({ current, newest, rollback_to }) {
+  if (current >= newest) return `Data format ${current}.`;
+  const rollback = rollback_to ? `; rollback to ${rollback_to} is possible` : "";
+  return `Data format ${current}${rollback}. To finalize the upgrade, run: holdfast cluster finalize`;
 }
 
 const named = (/** @type {Disk} */ { path, machine }) => `${path} on ${machine}`;

@@ -1,14 +1,16 @@
 //! The format version of the data directory, stored as a number and a newline in the file `format`. It increases with
 //! every change that an older release could not read. An older directory is upgraded, and a newer one is refused.
 //!
-//! The version is raised just before the first log entry or snapshot that requires it. Until then, the older release
-//! can still open the directory.
+//! The version is raised just before the first log entry or snapshot that requires it, and when the node learns that the
+//! [cluster's format](holdfast_wire::format) is higher. Until then, the older release can still open the directory.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 
+use holdfast_wire::format::BASELINE;
 use holdfast_wire::handshake::ClusterSecret;
 use parking_lot::Mutex;
 
@@ -16,8 +18,8 @@ use crate::file::{self, Files};
 
 /// The format version of a new directory.
 pub const FORMAT: u32 = 1;
-/// The newest format version that this release reads. It was introduced with the protocol version of the same number.
-pub const NEWEST: u32 = 4;
+/// The newest format version that this release reads.
+pub const NEWEST: u32 = holdfast_wire::format::NEWEST as u32;
 
 /// Why a data directory is refused. Each message is one line.
 #[derive(Debug, thiserror::Error)]
@@ -73,12 +75,15 @@ fn read_stored_version(files: &dyn Files, data: &Path) -> Result<Option<u32>, Fo
     number.filter(|number| *number != 0).map(Some).ok_or_else(|| FormatError::Damaged(data.to_owned()))
 }
 
-/// The format version of an open data directory.
+/// The format version of an open data directory, and what its node knows about that of the cluster.
 pub struct Format {
     files: Arc<dyn Files>,
     data: PathBuf,
     /// Heartbeats read it, so reading never waits for the disk.
     version: AtomicU32,
+    /// The cluster's format, or 0 until the node has learned it. The directory may be ahead of it, because an entry is
+    /// appended before it is committed.
+    cluster: AtomicU8,
     raising: Mutex<()>,
     secret: ClusterSecret,
 }
@@ -87,7 +92,14 @@ impl Format {
     /// Reads the format version of `data`. If older releases cannot read it, `secret` refuses their protocol versions.
     pub fn open(files: Arc<dyn Files>, data: PathBuf, secret: ClusterSecret) -> Result<Self, FormatError> {
         let version = read_stored_version(&*files, &data)?.unwrap_or(FORMAT);
-        let format = Self { files, data, version: AtomicU32::new(version), raising: Mutex::default(), secret };
+        let format = Self {
+            files,
+            data,
+            version: AtomicU32::new(version),
+            cluster: AtomicU8::new(0),
+            raising: Mutex::default(),
+            secret,
+        };
         format.speak(version);
         Ok(format)
     }
@@ -108,6 +120,36 @@ impl Format {
         Ok(())
     }
 
+    /// The newest format that this process reads.
+    pub fn newest(&self) -> u8 {
+        self.secret.versions().newest().min(holdfast_wire::format::NEWEST)
+    }
+
+    /// The format with which a cluster begins that this directory has helped to bootstrap.
+    pub fn founding(&self) -> u8 {
+        u8::try_from(self.version()).unwrap_or(u8::MAX).min(self.newest()).max(BASELINE)
+    }
+
+    /// The cluster's format, as far as this node has learned it.
+    pub fn cluster(&self) -> Option<u8> {
+        Some(self.cluster.load(Ordering::Acquire)).filter(|format| *format > 0)
+    }
+
+    /// Records that the cluster has at least `format`, and raises the directory to it.
+    pub fn adopt(&self, format: u8) -> io::Result<()> {
+        if format > self.newest() {
+            return Err(io::Error::other(format!("this release does not read the cluster's format {format}")));
+        }
+        self.need(format.into())?;
+        self.cluster.fetch_max(format, Ordering::Release);
+        Ok(())
+    }
+
+    /// The addresses from which processes of an older release are connected to this one.
+    pub fn older_callers(&self) -> Vec<IpAddr> {
+        self.secret.versions().older_callers()
+    }
+
     fn speak(&self, version: u32) {
         self.secret.versions().none_before(u8::try_from(version.min(NEWEST)).unwrap_or(u8::MAX));
     }
@@ -126,10 +168,10 @@ mod tests {
         check().unwrap();
         assert_eq!(std::fs::read_to_string(dir.path().join("format")).unwrap(), "1\n");
         check().unwrap();
-        std::fs::write(dir.path().join("format"), "5\n").unwrap();
+        std::fs::write(dir.path().join("format"), "6\n").unwrap();
         let refusal = check().unwrap_err().to_string();
         assert!(
-            refusal.contains("newer version") && refusal.contains("format 5, this version supports up to 4"),
+            refusal.contains("newer version") && refusal.contains("format 6, this version supports up to 5"),
             "{refusal}"
         );
         for damaged in ["", "one", "0", "1 2", "-1"] {
@@ -137,8 +179,8 @@ mod tests {
             assert!(matches!(check(), Err(FormatError::Damaged(_))), "{damaged:?}");
         }
         std::fs::write(dir.path().join("format"), "1\n").unwrap();
-        super::check(&RealFiles, dir.path(), 5).unwrap();
-        assert!(matches!(check(), Err(FormatError::Newer { found: 5, known: 4, .. })), "there is no way back");
+        super::check(&RealFiles, dir.path(), 6).unwrap();
+        assert!(matches!(check(), Err(FormatError::Newer { found: 6, known: 5, .. })), "there is no way back");
     }
 
     #[test]

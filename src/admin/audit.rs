@@ -108,7 +108,9 @@ pub fn record(admin: &Admin, caller: &AdminCaller, what: &str, resource: &str, r
     };
     let why = match body["outcome"].as_str() {
         _ if !status.is_success() => body["error"].as_str().map(str::to_owned),
-        Some("dry_run") => Some("it was a dry run; nothing was changed".to_owned()),
+        outcome if outcome == Some("dry_run") || body["dry_run"] == true => {
+            Some("it was a dry run; nothing was changed".to_owned())
+        }
         Some("refused") => Some("there were conflicts; nothing was changed".to_owned()),
         _ => None,
     };

@@ -103,7 +103,6 @@ fn operation_status(error: &OperationError) -> StatusCode {
         | OperationError::RemovalRisk(_)
         | OperationError::NoHome(_)
         | OperationError::OlderLeader
-        | OperationError::Upgrade(_)
         | OperationError::Write(_)
         | OperationError::NoCopy { .. }
         | OperationError::FaultsOff(_) => StatusCode::CONFLICT,

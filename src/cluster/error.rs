@@ -1,6 +1,5 @@
 //! Errors of operations on the cluster.
 
-use holdfast_replica::custody::UpgradePending;
 use holdfast_replica::plan::change::NoHome;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId};
@@ -34,9 +33,6 @@ pub enum OperationError {
          first"
     )]
     OlderLeader,
-    /// A node runs a release with which the operation is not safe.
-    #[error(transparent)]
-    Upgrade(#[from] UpgradePending),
     #[error("group {group}: {error}")]
     Call { group: GroupId, error: CallError },
     #[error("node {0} does not allow fault injection: it was started without --enable-faults")]

@@ -11,6 +11,7 @@ use holdfast_wire::encryption::key_report::{
     FoundReports, KEYS_FIND, KEYS_PUBLISH, KeyReport, KeyReports, REPORT_INTERVAL, REPORT_LEASE,
 };
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::NEWEST;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::transport::encode;
 use holdfast_wire::worker::GATEWAY_WORKERS;
@@ -64,7 +65,8 @@ where
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let cluster = &self.cluster;
-        let current = KeyReport { undecryptable: cluster.undecryptable(), ..(self.current)() };
+        let current =
+            KeyReport { undecryptable: cluster.undecryptable(), newest_format: Some(NEWEST), ..(self.current)() };
         let due = (current, cluster.key_report_holders());
         let began = Instant::now();
         if self.sent.as_ref() != Some(&due) || began >= self.repeat_at {

@@ -163,13 +163,6 @@ impl Cluster {
         }
     }
 
-    /// The name of a node whose last heartbeat came from release 0.1.0.
-    pub fn older_node(&self) -> Option<String> {
-        let view = self.router.membership().view();
-        let mut heartbeats = view.nodes().filter_map(|node| Some(&node.heard.as_ref()?.heartbeat));
-        heartbeats.find(|heartbeat| !heartbeat.custody).map(|heartbeat| heartbeat.node.name.clone())
-    }
-
     /// The membership view, once it includes a shard map.
     pub fn known_view(&self) -> Result<Arc<MembershipView>, OperationError> {
         Some(self.router.membership().view()).filter(|view| !view.map().groups.is_empty()).ok_or(OperationError::NoView)

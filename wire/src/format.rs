@@ -1,5 +1,37 @@
-//! The format version that each feature's stored state needs. A cluster stays at the lowest version that its data allows,
-//! so that it can be downgraded. The replica's `index::command_format` gives the version of every log command.
+//! The format of a cluster's stored data. The root group's format is the cluster's, and every shard follows it.
+//!
+//! Release N speaks protocol N and reads the formats up to N. It raises older data to [`BASELINE`] at once, and only
+//! finalizing raises it to [`NEWEST`]. The replica's `index::command_format` gives the format of every log command.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::handshake::VERSION;
+
+/// The newest format that this release reads.
+pub const NEWEST: u8 = VERSION;
+/// The newest format of the previous release. Only adjacent releases connect, so every possible peer reads it.
+pub const BASELINE: u8 = NEWEST - 1;
+/// The release to which a cluster can be rolled back until it is finalized.
+pub const PREVIOUS_RELEASE: &str = "0.2.0";
+
+/// The path that takes the cluster's format, and returns a [`FormatReport`] once the node has adopted it. Releases
+/// before format 5 do not know it.
+pub const FORMAT_REPORT: &str = "/format";
+
+/// What a node contributes to the decision whether the cluster can be finalized.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormatReport {
+    /// The newest format that the node reads.
+    pub newest: u8,
+    /// The addresses from which processes of an older release are connected to it.
+    pub older_callers: Vec<IpAddr>,
+    /// The gateways whose last report came from an older release. They may have stopped since.
+    pub older_gateways: Vec<String>,
+}
+
+// The formats in which features were introduced. Only the replay of old logs and old directories need them.
 
 /// Remotes, remote buckets and migrations.
 pub const REMOTES_FORMAT: u8 = 2;
@@ -16,7 +48,7 @@ pub const ERASURE_FORMAT: u8 = 3;
 pub const KMS_FORMAT: u8 = 3;
 
 /// Lifecycle expiration waits for delivery, and a standby takes the time at which a version became noncurrent from the
-/// primary. A shard is raised to it when it first needs either.
+/// primary.
 pub const LIFECYCLE_FORMAT: u8 = 4;
 /// A shard records its [`Resumptions`](crate::replication::Resumptions).
 pub const HISTORY_FORMAT: u8 = 4;
@@ -28,7 +60,7 @@ pub const PIN_FORMAT: u8 = 4;
 pub const OWNER_FORMAT: u8 = 4;
 /// The blobs of a data directory are on another disk. An older release would take them for lost.
 pub const SEPARATE_BLOBS_FORMAT: u8 = 4;
-/// One log entry changes the voters of several groups. It is used only once something else has needed this version.
+/// One log entry changes the voters of several groups.
 pub const VOTER_BATCH_FORMAT: u8 = 4;
 /// A feed's changes have a [`ChangeExtension`](crate::feed::ChangeExtension), and the root group remembers the eras of
 /// deleted buckets.

@@ -15,18 +15,18 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::id::{ClusterId, NodeId};
+use crate::protocol_versions::ProtocolVersions;
 use crate::seam::{Connection, Random};
 
 /// The protocol version of this release. Increment it in every release that changes the messages between processes; the
 /// previous version must remain supported.
-pub const VERSION: u8 = 4;
+pub const VERSION: u8 = 5;
 
 const MAGIC: [u8; 3] = *b"HFP";
 const CLIENT_HELLO: usize = 4 + 32 + 16 + 8;
@@ -38,61 +38,21 @@ const OTHER_NODE: u8 = 2;
 const WRONG_SECRET: u8 = 3;
 const OTHER_VERSION: u8 = 4;
 
-/// The protocol versions that a process supports, and a count of its connections from older peers.
+/// The server of a connection, as its client knows it after the handshake.
 #[derive(Debug)]
-pub struct ProtocolVersions {
-    newest: u8,
-    oldest: AtomicU8,
-    older: AtomicUsize,
+pub struct ConnectedPeer {
+    pub identity: PeerIdentity,
+    /// Its newest protocol version.
+    pub version: u8,
 }
 
-impl ProtocolVersions {
-    fn new(newest: u8) -> Arc<Self> {
-        Arc::new(Self { newest, oldest: AtomicU8::new(0), older: AtomicUsize::new(0) })
-    }
-
-    /// From now on, rejects peers whose newest version is older than `version`.
-    pub fn none_before(&self, version: u8) {
-        self.oldest.fetch_max(version, Ordering::Relaxed);
-    }
-
-    /// Whether this process and the peers of all incoming connections support `version`.
-    pub fn all_support(&self, version: u8) -> bool {
-        // Only adjacent versions connect, so every older peer has the previous one.
-        version <= self.newest - u8::from(self.older.load(Ordering::Relaxed) > 0)
-    }
-
-    /// Checks that the peer's version is adjacent to ours and not below the minimum.
-    fn fit(&self, theirs: u8) -> Result<(), HandshakeError> {
-        if self.newest.abs_diff(theirs) <= 1 && theirs >= self.oldest.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        Err(HandshakeError::OtherVersion { own: self.newest, theirs })
-    }
-}
-
-/// An accepted connection. If the peer is older, it is counted until this value is dropped.
+/// The client of a connection, as its server knows it after the handshake.
 #[derive(Debug)]
 pub struct AcceptedPeer {
-    older: Option<Arc<ProtocolVersions>>,
     /// The cluster that the authenticated caller asked for, which is its own.
     pub cluster: Option<ClusterId>,
-}
-
-impl AcceptedPeer {
-    fn from(versions: &Arc<ProtocolVersions>, theirs: u8, cluster: Option<ClusterId>) -> Self {
-        let older = theirs < versions.newest;
-        older.then(|| versions.older.fetch_add(1, Ordering::Relaxed));
-        Self { older: older.then(|| versions.clone()), cluster }
-    }
-}
-
-impl Drop for AcceptedPeer {
-    fn drop(&mut self) {
-        if let Some(versions) = &self.older {
-            versions.older.fetch_sub(1, Ordering::Relaxed);
-        }
-    }
+    /// Its newest protocol version.
+    pub version: u8,
 }
 
 /// The secret that all processes of a cluster share, and the protocol versions that this process supports. The secret
@@ -120,7 +80,7 @@ impl ClusterSecret {
         Self { versions: ProtocolVersions::new(version), ..self }
     }
 
-    pub fn versions(&self) -> &ProtocolVersions {
+    pub fn versions(&self) -> &Arc<ProtocolVersions> {
         &self.versions
     }
 
@@ -207,14 +167,14 @@ pub enum HandshakeError {
     WrongSecret,
 }
 
-/// Performs the client side of the handshake and returns the server's identity.
+/// Performs the client side of the handshake.
 pub async fn connect(
     stream: &mut dyn Connection,
     secret: &ClusterSecret,
     random: &dyn Random,
     wanted: PeerIdentity,
-) -> Result<PeerIdentity, HandshakeError> {
-    let version = secret.versions.newest;
+) -> Result<ConnectedPeer, HandshakeError> {
+    let version = secret.versions.newest();
     let mut hello = [0; CLIENT_HELLO];
     hello[..3].copy_from_slice(&MAGIC);
     hello[3] = version;
@@ -241,7 +201,7 @@ pub async fn connect(
     stream.write_all(&mac(key, "client", hellos).finalize().into_bytes()).await?;
     stream.flush().await?;
     match stream.read_u8().await? {
-        WELCOME => Ok(PeerIdentity::from_bytes(&answer[34..])),
+        WELCOME => Ok(ConnectedPeer { identity: PeerIdentity::from_bytes(&answer[34..]), version: answer[1] }),
         WRONG_SECRET => Err(HandshakeError::WrongSecret),
         _ => Err(HandshakeError::NotOurProtocol),
     }
@@ -272,7 +232,7 @@ pub async fn accept(
     };
     let mut answer = [0; SERVER_HELLO];
     answer[0] = verdict;
-    answer[1] = secret.versions.newest;
+    answer[1] = secret.versions.newest();
     random.fill(&mut answer[2..34]);
     answer[34..].copy_from_slice(&own.bytes());
     stream.write_all(&answer).await?;
@@ -295,7 +255,7 @@ pub async fn accept(
     }
     stream.write_u8(WELCOME).await?;
     stream.flush().await?;
-    Ok(AcceptedPeer::from(&secret.versions, theirs, wanted.cluster))
+    Ok(AcceptedPeer { cluster: wanted.cluster, version: theirs })
 }
 
 #[cfg(test)]
@@ -325,7 +285,7 @@ mod tests {
         };
         let (connected, accepted) = tokio::join!(connecting, accepting);
         assert_eq!(connected.is_ok(), accepted.is_ok(), "both sides agree: {connected:?} {accepted:?}");
-        connected
+        connected.map(|peer| peer.identity)
     }
 
     #[tokio::test]
@@ -345,7 +305,7 @@ mod tests {
     async fn meet(
         client: &ClusterSecret,
         server: &ClusterSecret,
-    ) -> (Result<PeerIdentity, HandshakeError>, Result<AcceptedPeer, HandshakeError>) {
+    ) -> (Result<ConnectedPeer, HandshakeError>, Result<AcceptedPeer, HandshakeError>) {
         let (mut near, mut far) = tokio::io::duplex(1024);
         let connecting = async move {
             let connected = connect(&mut near, client, &OsRandom, PeerIdentity::default()).await;
@@ -361,15 +321,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn older_ones_are_counted_until_they_are_refused() {
+    async fn older_peers_are_accepted_until_the_minimum_rises() {
         let [older, newer] = [2, 3].map(|version| ClusterSecret::new("s").speaking(version));
-        let supported = || [2, 3, 4].map(|version| newer.versions().all_support(version));
-        let (_, same) = meet(&newer, &newer).await;
-        assert_eq!((same.is_ok(), supported()), (true, [true, true, false]));
-        let (_, accepted) = meet(&older, &newer).await;
-        assert_eq!((accepted.is_ok(), supported()), (true, [true, false, false]));
-        drop(accepted);
-        assert_eq!(supported(), [true, true, false]);
+        let (connected, accepted) = meet(&older, &newer).await;
+        assert_eq!(connected.unwrap().version, 3);
+        assert_eq!(accepted.unwrap().version, 2);
+
         newer.versions().none_before(3);
         for (client, server) in [(&older, &newer), (&newer, &older)] {
             let (connected, _) = meet(client, server).await;

@@ -129,6 +129,10 @@ pub struct Heartbeat {
     /// Sent next, so it is empty for older releases.
     #[serde(skip)]
     pub files: FileFindings,
+    /// The root group's [format](crate::format), as far as the node knows it. Sent next, so it is `None` for older
+    /// releases.
+    #[serde(skip)]
+    pub cluster_format: Option<u8>,
 }
 
 /// What a node knows about its files beyond the status of its groups.

@@ -38,6 +38,7 @@ pub mod migration;
 pub mod object;
 pub mod placement;
 pub mod planted;
+pub mod protocol_versions;
 pub mod race;
 pub mod relations;
 pub mod remote;

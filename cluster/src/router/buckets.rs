@@ -102,16 +102,9 @@ impl RouterCore {
 
     pub(super) async fn lead_root(&self, root: RootRequest) -> Result<Response, RouteError> {
         metrics::count(&self.metrics.writes);
-        let (root, request) = (&root, &Request::root_for_client(root.clone()));
+        let request = &Request::Root(root);
         let call = |link, _, within| async move {
-            let answer = match self.call(&link, request.clone(), Body::empty(), within).await {
-                // An older leader does not distinguish anonymous clients.
-                Err(CallError::Malformed { .. }) if matches!(request, Request::AnonymousRoot(_)) => {
-                    self.call(&link, Request::Root(root.clone()), Body::empty(), within).await
-                }
-                answer => answer,
-            };
-            answer.map(|(response, ..)| response)
+            self.call(&link, request.clone(), Body::empty(), within).await.map(|(response, ..)| response)
         };
         Ok(self.follow_leader(self.to_root_leader(), call).await.map_err(|error| self.route_error(error))?.response)
     }

@@ -21,14 +21,8 @@ impl Router {
     /// Runs the test for one group.
     ///
     /// # Errors
-    /// Fails if no leader responds in time, or if the leader runs a release without the test or its verification.
+    /// Fails if no leader responds in time, or if the leader runs a release that does not verify copies.
     pub async fn handover(&self, request: HandoverRequest) -> Result<Handover, CallError> {
-        let view = self.core.view();
-        let leader = view.leader(request.group).and_then(|leader| view.alive(leader.node, Instant::now()));
-        if let Some(older) = leader.filter(|leader| !leader.custody) {
-            let reason = format!("its leader {} has to be upgraded first", older.node.name);
-            return Err(CallError::Unavailable { reason });
-        }
         let needs_verification = request.evidence.0 != Some(Evidence::Queues);
         match self.ask_leader(request.group, &Request::Handover(request), Instant::now() + TIMEOUT).await? {
             Response::Handover(handover) if needs_verification && handover.unverified.0.is_none() => {

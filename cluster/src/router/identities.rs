@@ -59,7 +59,7 @@ impl Router {
         let (copy, caller) = (self.identity_copy(), self.core.request_id());
         let _place = timeout(QUEUE_TIMEOUT, copy.changing.lock()).await.map_err(|_| IdentityChangeError::Contention)?;
         for _ in 0..ATTEMPTS_MAX {
-            let read = Box::pin(copy.read(0, |request| self.ask_root_leader(Request::Root(request)))).await;
+            let read = Box::pin(copy.read(0, |request| self.ask_root_leader(request))).await;
             let read = read.map_err(IdentityChangeError::Call)?.ok_or(IdentityChangeError::UnexpectedResponse)?;
             let now = read.identities.unwrap_or_default();
             let changes = decide(&now).map_err(IdentityChangeError::Rejected)?;
@@ -83,19 +83,13 @@ impl Router {
         now: &Identities,
         changes: Vec<IdentityChange>,
     ) -> Result<Response, CallError> {
-        let (request, expect, edits) = (self.core.request_id(), now.version, now.shorten(changes.clone()));
-        let edit = Request::root_for_client(RootRequest::EditIdentities { request, caller, expect, edits });
-        match self.ask_root_leader(edit).await {
-            // The leader runs an older release. The same request ID keeps the change from being applied twice.
-            Err(CallError::Malformed { .. }) => {
-                self.ask_root_leader(Request::Root(RootRequest::ChangeIdentities { request, expect, changes })).await
-            }
-            response => response,
-        }
+        let request = self.core.request_id();
+        let edit = RootRequest::EditIdentities { request, caller, expect: now.version, edits: now.shorten(changes) };
+        self.ask_root_leader(edit).await
     }
 
-    async fn ask_root_leader(&self, request: Request) -> Result<Response, CallError> {
-        self.ask_leader(GroupId::ROOT, &request, self.core.deadline()).await
+    async fn ask_root_leader(&self, request: RootRequest) -> Result<Response, CallError> {
+        self.ask_leader(GroupId::ROOT, &Request::Root(request), self.core.deadline()).await
     }
 }
 

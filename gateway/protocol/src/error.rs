@@ -5,7 +5,7 @@ use holdfast_wire::condition::{ReadRefusal, UnmetCondition};
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::object::Summary;
 use holdfast_wire::replication::{ReplicationRefusal, SiteRole};
-use holdfast_wire::request::{FORMAT_NEEDS_SIGNATURE, NotRead, Refusal, RootRefusal};
+use holdfast_wire::request::{NotRead, Refusal, RootRefusal};
 use holdfast_wire::site::SiteRefusal;
 use http::header::{ALLOW, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderName, LAST_MODIFIED, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode};
@@ -76,16 +76,6 @@ fn with_headers(mut error: S3Error, headers: impl IntoIterator<Item = (HeaderNam
 /// The S3 error for a request that the cluster did not carry out.
 pub fn of_route(error: RouteError) -> S3Error {
     match error {
-        RouteError::Refused(Refusal::TooEarly(reason))
-        | RouteError::Root(
-            RootRefusal::KmsTooEarly(reason)
-            | RootRefusal::Feed(FeedRefusal::TooEarly(reason))
-            | RootRefusal::Replication(ReplicationRefusal::TooEarly(reason)),
-        ) if reason == FORMAT_NEEDS_SIGNATURE => s3_error!(
-            AccessDenied,
-            "An anonymous request cannot be the first in this cluster to use this feature, because that raises the \
-             data format and prevents a downgrade. Send one such request with credentials first."
-        ),
         RouteError::NoSuchBucket => s3_error!(NoSuchBucket),
         RouteError::Root(refusal) => of_root(refusal),
         RouteError::Refused(refusal) => of_shard(refusal),
@@ -124,6 +114,7 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         RootRefusal::Site(_) => custom("InvalidBucketState", StatusCode::CONFLICT, refusal.to_string()),
         RootRefusal::NoSuchNode
         | RootRefusal::TooFewNodes
+        | RootRefusal::UncheckedNode(_)
         | RootRefusal::Identity(_)
         | RootRefusal::Remote(_)
         | RootRefusal::Erasure(_)

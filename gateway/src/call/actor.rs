@@ -9,13 +9,12 @@ use holdfast_wire::feed::{Actor, ClientAction};
 use super::{Call, CallerIdentity};
 
 impl Call {
-    /// The client of a request that may write; `None` for a read.
+    /// The client of a request that may write; `None` for a read, and until it has been identified.
     pub fn actor(&self) -> Option<Arc<Actor>> {
-        if self.head.method.is_safe() { None } else { self.client() }
-    }
+        if self.head.method.is_safe() {
+            return None;
+        }
 
-    /// The client of any request; `None` until it has been identified.
-    pub fn client(&self) -> Option<Arc<Actor>> {
         let principal = match self.who()? {
             CallerIdentity::Anonymous => String::new(),
             CallerIdentity::Root { access_key: name } | CallerIdentity::User { name, .. } => name.to_string(),

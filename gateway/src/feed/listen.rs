@@ -12,7 +12,6 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::error::{of_route, slow_down};
-use holdfast_gateway_store::attributed;
 use holdfast_gateway_sync::feed::event::EventFormat;
 use holdfast_gateway_sync::feed::record::Record;
 use holdfast_gateway_sync::feed::rules::ChangeFilter;
@@ -44,7 +43,7 @@ pub async fn respond(service: &Arc<WatchService>, call: &Arc<Call>) -> S3Result<
     let events: Vec<String> = parameters(call, "events").collect();
     let suffix = parameters(call, "suffix").next().unwrap_or_default();
     let filter = ChangeFilter::parse(&events, &watch.prefix, &suffix, EventFormat::Minio)?;
-    attributed(call.client(), enable(service, watch.bucket())).await?;
+    enable(service, watch.bucket()).await?;
     let pulls = ShardPulls::after(&service.source, &watch.cursor_at_end().await?, SHARD_WAIT);
     let listener = Listener { watch, filter, pulls, heartbeat: Renewal::after(Duration::ZERO), lost: false };
     let chunks = stream::unfold(listener, |mut listener| async { Some((listener.next().await?, listener)) });

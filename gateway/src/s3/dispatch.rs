@@ -7,7 +7,7 @@ use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::error::{not_implemented, of_route, slow_down};
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_store::migration::MigrationError;
-use holdfast_gateway_store::{Location, RegisteredWrite, attributed};
+use holdfast_gateway_store::{Location, RegisteredWrite};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::remote::RemoteBucket;
@@ -47,10 +47,8 @@ impl S3Service {
         if RemoteBucket::of(&bucket).is_none() && MigrationStage::of(&bucket).is_none() {
             return self.crosses(call, None).await.map(|_| Dispatched::Local);
         }
-        // A migration ingests what the request needs, which must not raise the format for an anonymous client.
-        let anonymous = call.client().filter(|client| client.is_anonymous());
         // Boxed, so that requests to local buckets do not carry this large future.
-        attributed(anonymous, async {
+        Box::pin(async {
             let target = match self.route(call, bucket.clone(), key, &mut request).await {
                 Err(MigrationError::Stale) => {
                     let bucket = self.router.bucket_now(&bucket.name).await.map_err(of_route)?;

@@ -11,7 +11,7 @@ use holdfast_wire::request::{Response, RootRefusal};
 use holdfast_wire::site::{SiteMember, SiteRefusal};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Coordinator, feed, propose, push, quota, respond, uploads};
+use super::{Coordinator, propose, push, quota, respond, uploads};
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 
 /// How long the deletion of a bucket waits for the other site. It is shorter than a gateway's attempt.
@@ -113,7 +113,6 @@ pub async fn finish_delete(
         }
         return Ok(Response::RootRefused(refusal));
     }
-    feed::prepare_removal(coordinator, &bucket, deadline).await?;
     uploads::abort_most(coordinator, bucket.id, deadline).await?;
     // A shard only removes a copy that is frozen.
     if obstacle(&everywhere(coordinator, &Command::RemoveBucket { bucket: bucket.id }, deadline).await?).is_some() {

@@ -7,14 +7,13 @@
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::IDENTITY_ROWS_FORMAT;
 use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::identity::{IdentityEdit, IdentityRefusal, IdentityStamp};
 use holdfast_wire::request::{Response, RootRefusal, TrailingField};
 use tokio::sync::{Mutex, MutexGuard, watch};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Coordinator, format, propose, respond};
+use super::{Coordinator, propose, respond};
 use crate::index::Index;
 use crate::index::command::{CommandOutcome, RootCommand};
 
@@ -65,11 +64,11 @@ pub async fn change(
         // The edits must be expanded with the version that they are based on, which a new leader may yet have to apply.
         root.wait_applied(root.read_index(deadline).await?, deadline).await?;
     }
-    let command =
-        match root.index().identities_need_rows() && format::read_by_all(coordinator, IDENTITY_ROWS_FORMAT).is_ok() {
-            true => RootCommand::EditIdentities { expect, edits },
-            false => RootCommand::ChangeIdentities { expect, changes: root.index().identities().expand(edits) },
-        };
+    let command = if root.index().identities_need_rows() {
+        RootCommand::EditIdentities { expect, edits }
+    } else {
+        RootCommand::ChangeIdentities { expect, changes: root.index().identities().expand(edits) }
+    };
     // An outdated change is proposed too, because it may repeat one that has succeeded.
     let outcome = propose(&coordinator.member, Some(request), command, deadline).await;
     let has_lost = matches!(outcome, Ok(CommandOutcome::RootRefused(RootRefusal::Identity(IdentityRefusal::Moved))));

@@ -8,17 +8,34 @@ use std::time::Duration;
 use holdfast_cluster::membership::MembershipView;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{NodeInfo, RaftRole};
-use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::placement::GroupPlacement;
-use holdfast_wire::request::Read;
+use holdfast_wire::request::{Read, Response};
 use tokio::time::Instant;
 
+use super::{Coordinator, commit};
+use crate::index::command::RootCommand;
 use crate::member::Member;
 
 /// Timeout for the shards to confirm their quorums.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of groups that a message lists.
 const LISTED_MAX: usize = 8;
+
+/// Adds a node to the cluster if it may join, or updates the entry of one that is listed.
+pub(super) async fn admit(
+    coordinator: &Coordinator,
+    request: RequestId,
+    node: NodeInfo,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    if coordinator.member.layout().nodes.iter().any(|listed| listed.id == node.id) {
+        return commit(coordinator, request, RootCommand::UpdateNode { node }, deadline).await;
+    }
+
+    check(&coordinator.member, &node, deadline).await?;
+    commit(coordinator, request, RootCommand::Join { node }, deadline).await
+}
 
 /// Some groups have no quorum without a member.
 #[derive(Debug, thiserror::Error)]

@@ -1,14 +1,18 @@
 //! The operations of the root group's leader. A change that concerns every shard is pushed to the shards' leaders, and
 //! is acknowledged when all of them have committed it.
 
+mod bucket_settings;
 pub mod buckets;
 mod erasure;
 pub mod feed;
-pub mod format;
+mod format;
 mod identities;
 pub mod inventory;
 pub mod join;
 pub mod quota;
+mod reads;
+mod remotes;
+mod replication;
 pub mod request;
 mod site;
 pub mod uploads;
@@ -21,7 +25,6 @@ use std::time::Duration;
 use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
-use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
 use holdfast_wire::request::Response;
 use serde::{Deserialize, Serialize};
@@ -49,9 +52,7 @@ pub struct ShardCommand {
 /// The locks that order the root leader's operations.
 pub struct Coordinator {
     pub member: Arc<Member>,
-    format: Arc<Format>,
-    /// Counts the connections of older releases.
-    secret: ClusterSecret,
+    pub format: Arc<Format>,
     /// Two concurrent deletions of a bucket could partly undo each other.
     deleting: Mutex<()>,
     /// Bucket changes run concurrently, except one that depends on the bucket's current state.
@@ -65,11 +66,10 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    pub fn new(member: Arc<Member>, format: Arc<Format>, secret: ClusterSecret) -> Self {
+    pub fn new(member: Arc<Member>, format: Arc<Format>) -> Self {
         Self {
             member,
             format,
-            secret,
             deleting: Mutex::default(),
             bucket_changes: RwLock::default(),
             quotas: quota::QuotaRounds::default(),
@@ -152,6 +152,16 @@ pub async fn push(
         // The root group or other shards may have committed their part.
         CallError::Unknown { reason: format!("group {group}: {error}") }
     })
+}
+
+/// Proposes a command that concerns only the root group, and responds with its outcome.
+async fn commit(
+    coordinator: &Coordinator,
+    request: RequestId,
+    command: RootCommand,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    respond(coordinator, propose(&coordinator.member, Some(request), command, deadline).await?)
 }
 
 fn respond(coordinator: &Coordinator, outcome: CommandOutcome) -> Result<Response, CallError> {

@@ -38,6 +38,18 @@ struct ShardQuota {
     share: QuotaShare,
 }
 
+/// Answers a shard that needs a larger share.
+pub(super) async fn grant(
+    coordinator: &Coordinator,
+    bucket: BucketId,
+    group: GroupId,
+    need: QuotaShare,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let granted = share_out(coordinator, bucket, Some((group, need)), deadline).await?;
+    Ok(if granted { Response::Done } else { Response::RootRefused(RootRefusal::QuotaExceeded) })
+}
+
 /// Redistributes a bucket's quota. `asks` is the shard that needs more, if any. Returns `false` if not enough is left.
 pub async fn share_out(
     coordinator: &Coordinator,

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::SITE_FORMAT;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
 use holdfast_wire::site::{SiteChange, SiteMember, SiteRefusal};
@@ -14,7 +13,7 @@ use holdfast_wire::usage::Quota;
 use tokio::time::Instant;
 
 use super::buckets::{everywhere, finish_delete};
-use super::request::{fresh, upgrade_needed};
+use super::reads::fresh;
 use super::{Coordinator, propose, quota, respond};
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 
@@ -38,13 +37,7 @@ pub(super) async fn change(
     let before = root.index().site();
     let refused = |refusal| Ok(Response::RootRefused(RootRefusal::Site(refusal)));
     match (&before, &change) {
-        (Some(_), _) => {}
-        (None, SiteChange::Accept { .. } | SiteChange::Start { .. }) => {
-            if let Some(older) = upgrade_needed(coordinator, SITE_FORMAT)? {
-                return refused(SiteRefusal::TooEarly(older.to_string()));
-            }
-        }
-        // Proposing it would raise the format version although there is no pair.
+        (Some(_), _) | (None, SiteChange::Accept { .. } | SiteChange::Start { .. }) => {}
         (None, SiteChange::Stop { .. } | SiteChange::Sync) => return Ok(Response::Site(None)),
         (None, _) => return refused(SiteRefusal::NotPaired),
     }

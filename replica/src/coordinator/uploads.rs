@@ -1,7 +1,7 @@
 //! Aborts the open uploads of a bucket in batches before the bucket is removed.
 //!
-//! The removal itself aborts all remaining uploads of a shard in one command. Batches need a newer format version, so
-//! they are used only where that command would delay the shard's other writes.
+//! The removal itself aborts all remaining uploads of a shard in one command. Batches
+//! are used only where that command would delay the shard's other writes.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use holdfast_wire::id::{BucketId, GroupId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{ATTEMPT_TIMEOUT, Coordinator, format};
+use super::{ATTEMPT_TIMEOUT, Coordinator};
 use crate::index::command::{Command, CommandOutcome};
 use crate::member::Member;
 
@@ -28,22 +28,21 @@ pub struct AbortBatch {
 }
 
 /// Aborts uploads until no shard has many left. The bucket must be frozen and empty in every shard, because otherwise
-/// its deletion could still be cancelled. Does nothing while a process may be too old for batches.
+/// its deletion could still be cancelled.
 pub(super) async fn abort_most(
     coordinator: &Coordinator,
     bucket: BucketId,
     deadline: Instant,
 ) -> Result<(), CallError> {
     let member = &*coordinator.member;
-    while format::read_by_all(coordinator, Command::AbortUploads { bucket }.format()).is_ok() {
+    loop {
         let _all = coordinator.all_shards_mapped(deadline).await?;
         let shards: Vec<GroupId> = member.layout().map.shards().map(|place| place.group).collect();
         let batches = shards.into_iter().map(|group| ask_leader(member, AbortBatch { group, bucket }, deadline));
         if !try_join_all(batches).await?.contains(&true) {
-            break;
+            return Ok(());
         }
     }
-    Ok(())
 }
 
 async fn ask_leader(member: &Member, batch: AbortBatch, deadline: Instant) -> Result<bool, CallError> {

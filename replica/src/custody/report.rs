@@ -84,14 +84,8 @@ pub(super) async fn of(custody: &Custody, group: GroupId, node: NodeId) -> Optio
     if node == custody.member.id() {
         return own(custody, group).ok();
     }
-    let heartbeat = custody.member.peer(node)?;
-    if heartbeat.custody {
-        return custody.member.ask_peer(node, REPORT, &group, TIMEOUT).await.ok();
-    }
-    // Older releases report only by heartbeat.
-    let status = heartbeat.groups.iter().find(|status| status.group == group)?;
-    let (whole_to, missing) = (status.whole_to, status.missing_blobs);
-    Some(CustodyReport { whole_to, obtainable_to: whole_to, missing, ..CustodyReport::default() })
+    custody.member.peer(node)?;
+    custody.member.ask_peer(node, REPORT, &group, TIMEOUT).await.ok()
 }
 
 /// Asks `nodes`, at least once, until one round of their reports is `enough` or the time is up. Returns the last round.

@@ -2,6 +2,7 @@
 
 mod barrier;
 mod config;
+mod format;
 mod former;
 mod propose;
 mod quiescence;
@@ -87,6 +88,7 @@ pub struct RaftGroup {
     reached_in: Mutex<Option<u64>>,
     /// The leadership in which this process has last proposed a resumption, and the time of that proposal.
     resumed: tokio::sync::Mutex<Option<(crate::raft::types::LeaderId, u64)>>,
+    format: Arc<Format>,
     clock: Arc<dyn Clock>,
     reads: AtomicU64,
     fetched_bytes: AtomicU64,
@@ -200,7 +202,7 @@ impl RaftGroup {
             apply_times,
         );
         let network = GroupNetwork { group: id, client, peers, commits: commits.clone(), shown };
-        let store = LogStore::new(group_log.clone(), commits.clone(), format, log_reads);
+        let store = LogStore::new(group_log.clone(), commits.clone(), format.clone(), log_reads);
         if let Some(past) = &past
             && group_log.ballot().is_none_or(|own| (own.term, own.node) < (past.ballot.term, past.ballot.node))
         {
@@ -244,6 +246,7 @@ impl RaftGroup {
             heard: Mutex::new(Instant::now()),
             reached_in: Mutex::default(),
             resumed: tokio::sync::Mutex::default(),
+            format,
             clock,
             reads: AtomicU64::new(0),
             fetched_bytes: AtomicU64::new(0),

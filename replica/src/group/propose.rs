@@ -61,6 +61,7 @@ impl RaftGroup {
         ack: AckMode,
         deadline: Instant,
     ) -> Result<Proposed, CallError> {
+        self.admit_format(&command, deadline).await?;
         self.timers.wake().await;
         let (resumed_in, now_ms) = self.propose_resumption().await?;
         let early = match (command.write(), request, ack) {
@@ -104,9 +105,9 @@ impl RaftGroup {
 
     /// Lets [`Command::Resume`] precede the first command of each leadership, and any command whose time is before that
     /// of the last resumption. The log's order makes waiting unnecessary. Returns the leadership in which the next
-    /// command must be proposed, if the shard records resumptions, and the command's time.
+    /// command must be proposed, if the shard has feeds, and the command's time.
     async fn propose_resumption(&self) -> Result<(Option<LeaderId>, u64), CallError> {
-        if !self.index.has_feeds() || !self.index.records_resumptions() {
+        if !self.index.has_feeds() {
             return Ok((None, self.clock.unix_millis()));
         }
         let mut resumed = self.resumed.lock().await;
@@ -127,6 +128,18 @@ impl RaftGroup {
     /// Proposes `command` only if this member has been the leader continuously since `leadership` was obtained, so that
     /// no other leader has appended to the log in between.
     pub async fn propose_in(
+        &self,
+        leadership: LeaderId,
+        request: Option<RequestId>,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Proposed, CallError> {
+        self.admit_format(&command, deadline).await?;
+        self.submit(leadership, request, command, deadline).await
+    }
+
+    /// Like [`propose_in`](Self::propose_in), without the check of the format.
+    pub(super) async fn submit(
         &self,
         leadership: LeaderId,
         request: Option<RequestId>,

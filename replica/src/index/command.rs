@@ -181,7 +181,7 @@ pub enum Command {
     /// is planned, and if one of its seats is no longer current. It then changes nothing, and its request is not
     /// remembered.
     CodedWrite(Box<CodedWrite>),
-    /// Changes nothing but the group's format version, which is at least 4. Later entries follow that version's rules.
+    /// Raises the group to format 4, whose rules later entries follow. Release 0.2.0 reads any other number as 4.
     RaiseFormat { format: u8 },
     /// Precedes a leader's first command, and records where and when the changes of primary buckets continue (shards).
     Resume,
@@ -189,6 +189,8 @@ pub enum Command {
     PinnedWrite(Box<PinnedWrite>),
     /// [`InstallBucket`](Self::InstallBucket) for each of these buckets (shards). Returns [`CommandOutcome::Done`].
     InstallBuckets(Vec<Bucket>),
+    /// Like [`RaiseFormat`](Self::RaiseFormat), for a format from 5 on.
+    Finalize { format: u8 },
 }
 
 /// A write that carries no body, and the object on which its permission depends.
@@ -363,7 +365,7 @@ pub enum RootCommand {
     SetErasure { enabled: bool },
     /// Raises the replication factor. The shard map does not change.
     SetReplicas { replicas: u8 },
-    /// Changes nothing but the format version.
+    /// Raises the root group to format 3. Only older releases propose it.
     RaiseKmsFormat,
     /// [`SetVoters`](Self::SetVoters) for all of these groups or for none. It rewrites the shard map only once.
     SetVotersOfGroups { voters: Vec<(GroupId, Vec<NodeId>)> },

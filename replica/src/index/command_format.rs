@@ -18,9 +18,13 @@ use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::Write;
 
 use super::command::{Command, FeedCommand, RootCommand};
-use crate::format::NEWEST;
 
 impl Command {
+    /// The command that raises a group to `format`, which is at least 4.
+    pub fn raising_to(format: u8) -> Self {
+        if format > 4 { Self::Finalize { format } } else { Self::RaiseFormat { format } }
+    }
+
     /// The oldest format version that has this command.
     pub fn format(&self) -> u8 {
         match self {
@@ -52,7 +56,8 @@ impl Command {
             | Self::Seat(_)
             | Self::Code { .. } => 3,
             Self::Resume => HISTORY_FORMAT,
-            Self::RaiseFormat { format } => (*format).clamp(4, NEWEST as u8),
+            Self::RaiseFormat { .. } => 4,
+            Self::Finalize { format } => *format,
         }
     }
 }

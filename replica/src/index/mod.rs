@@ -411,6 +411,11 @@ impl Index {
         self.root().and_then(|root| root.cluster)
     }
 
+    /// The data format that the group's applied entries require.
+    pub fn format(&self) -> u8 {
+        self.0.state.read().resident.format.max(1)
+    }
+
     /// A bucket's usage in this shard.
     pub fn usage(&self, bucket: BucketId) -> Usage {
         self.0.state.read().resident.usage.get(&bucket).copied().unwrap_or_default()

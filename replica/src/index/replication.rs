@@ -4,18 +4,17 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::{BucketId, ObjectKey, VersionId};
 use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    DatedRecords, Era, KeyView, ListRecords, ProgressSelection, ReadPoint, ReplicaStep, ReplicaVersion, ReplicaWrite,
-    ReplicationLink, ReplicationProgress, VersionDelivery,
+    DatedRecords, Era, KeyView, ListRecords, ProgressSelection, ReadPoint, ReplicationLink, ReplicationProgress,
+    VersionDelivery,
 };
 use holdfast_wire::request::TrailingField;
 use holdfast_wire::site::{SiteLink, SiteMember, SiteSettings};
 
-use super::delivery::{Deliveries, ExpiryHolds};
+use super::delivery::Deliveries;
 use super::engine::KeySpace;
 use super::key::{self, Table};
 use super::reader::IndexReader;
@@ -86,30 +85,6 @@ impl IndexReader {
     ) -> Result<Option<VersionDelivery>, IndexError> {
         let Some(mut deliveries) = Deliveries::of(self.rows(), id)? else { return Ok(None) };
         Ok(deliveries.status(key, object)?.map(|state| VersionDelivery { state, revision: deliveries.revision() }))
-    }
-
-    /// How many of the first `limit` expiry rows precede the first one that waits for replication.
-    pub fn delivered_expiry_rows(&self, limit: u32) -> Result<u32, IndexError> {
-        let (mut holds, mut count) = (ExpiryHolds::new(self.rows()), 0);
-        for row in self.rows().under(&key::table(Table::Expiry)).take(limit as usize) {
-            let row = key::read_expiry(&row?.0).ok_or(IndexError::Corrupt { table: Table::Expiry as u8 })?;
-            if holds.holds(row.bucket, &row.what)? {
-                break;
-            }
-            count += 1;
-        }
-        Ok(count)
-    }
-
-    /// Whether a step would correct the time at which a version became noncurrent, but the shard's format version is
-    /// too old for that.
-    pub fn needs_lifecycle_format(&self, write: &ReplicaWrite) -> Result<bool, IndexError> {
-        let ReplicaStep::Older(ReplicaVersion { object, .. }) = &write.step else { return Ok(false) };
-        if self.format()? >= LIFECYCLE_FORMAT {
-            return Ok(false);
-        }
-        let known = versions::by_seq(self.rows(), write.bucket, write.key.as_str().as_bytes(), object.summary.seq)?;
-        Ok(known.is_some_and(|known| known.detail.noncurrent_ms != object.detail.noncurrent_ms))
     }
 
     /// Whether a standby's marks or staged uploads have expired by `now_ms`.

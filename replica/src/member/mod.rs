@@ -117,6 +117,12 @@ impl Member {
         self.groups.all()
     }
 
+    /// The format of this node's replica of the root group, if it has one and the cluster has been bootstrapped.
+    pub fn root_format(&self) -> Option<u8> {
+        let root = self.group(GroupId::ROOT).ok()?;
+        root.index().cluster().map(|_| root.index().format())
+    }
+
     /// The clock that shows the cluster time.
     pub fn clock(&self) -> Arc<dyn Clock> {
         self.clock.clone()

@@ -15,6 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_cluster::router::Router;
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::BASELINE;
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
 use holdfast_wire::id::{ClusterId, Epoch, GroupId, NodeId, RequestId};
 use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
@@ -26,14 +27,14 @@ use tokio::time::{Instant, timeout};
 
 use super::NodeConfig;
 use super::identity::{IdentityError, InitialLayout, NodeIdentity};
-use super::stamp::{Hello, IdentityStamp};
+use super::stamp::{BootstrapOffer, Hello, IdentityStamp};
 use crate::coordinator::join::{needed_removed_voter, without_quorum};
 use crate::file::Files;
 use crate::plan::first;
 
 /// The path of a [`Hello`].
 pub const HELLO: &str = "/hello";
-/// The RPC path on which the bootstrapping node offers the receiver an [`NodeIdentity`].
+/// The RPC path on which the bootstrapping node sends a [`BootstrapOffer`].
 pub const BOOTSTRAP_PATH: &str = "/found";
 /// The RPC path on which the bootstrapping node announces that every node has stored its identity.
 pub const BEGIN: &str = "/begin";
@@ -89,11 +90,11 @@ pub async fn settle(
                 }
             }
             None => match next_step(stamp, config, client).await {
-                BootstrapStep::Bootstrap { nodes } if listened || config.bootstrap_wait.is_zero() => {
+                BootstrapStep::Bootstrap { nodes, format } if listened || config.bootstrap_wait.is_zero() => {
                     let identity = draw(config, ClusterId(random.next_u128()), &nodes);
                     let nodes = config.peers.len().max(1);
-                    tracing::info!(cluster = %identity.cluster, nodes, "bootstrapping a new cluster");
-                    stamp.set(identity)?;
+                    tracing::info!(cluster = %identity.cluster, nodes, format, "bootstrapping a new cluster");
+                    stamp.set_founding(identity, format)?;
                 }
                 BootstrapStep::Bootstrap { .. } => {
                     listen(stamp, config.bootstrap_wait).await;
@@ -137,6 +138,8 @@ enum BootstrapStep {
     Bootstrap {
         /// The reports of the nodes, by name.
         nodes: BTreeMap<String, JoinReport>,
+        /// The newest data format that all of them read.
+        format: u8,
     },
     /// The nodes at these addresses belong to a running cluster.
     Join {
@@ -181,9 +184,10 @@ async fn next_step(stamp: &IdentityStamp, config: &NodeConfig, client: &Client) 
         ),
         None if !obstacles.is_empty() => format!("waiting for {}", obstacles.join(" and ")),
         None if everybody_fresh && *first == config.name => {
-            let all = hellos.into_iter().flatten().chain([stamp.hello()]);
-            let nodes = all.filter_map(|hello| Some((hello.name, hello.report.0?))).collect();
-            return BootstrapStep::Bootstrap { nodes };
+            let all: Vec<Hello> = hellos.into_iter().flatten().chain([stamp.hello()]).collect();
+            let format = all.iter().map(|hello| hello.newest_format.0).min().flatten().unwrap_or(BASELINE);
+            let nodes = all.into_iter().filter_map(|hello| Some((hello.name, hello.report.0?))).collect();
+            return BootstrapStep::Bootstrap { nodes, format };
         }
         None => format!("waiting for {first} to bootstrap the cluster"),
     });
@@ -259,7 +263,8 @@ async fn finish_bootstrap(
         return Ok(());
     }
     let offers = others.iter().map(|node| {
-        let offer = NodeIdentity { node: node.id, name: node.name.clone(), ..identity.clone() };
+        let identity = NodeIdentity { node: node.id, name: node.name.clone(), ..identity.clone() };
+        let offer = BootstrapOffer { identity, format: TrailingField(Some(stamp.format.founding())) };
         let target = PeerTarget { address: node.address.clone(), cluster: None, node: None };
         async move { client.exchange(&target, BOOTSTRAP_PATH, encode(&offer), Body::empty(), REQUEST_TIMEOUT).await }
     });
@@ -351,6 +356,12 @@ mod tests {
 
     use super::*;
     use crate::file::{Files, SimulatedFiles};
+    use crate::format::Format;
+
+    fn empty_stamp(files: &SimulatedFiles, config: &NodeConfig) -> IdentityStamp {
+        let format = Format::open(Arc::new(files.process()), config.data.clone(), config.secret.clone()).unwrap();
+        IdentityStamp::load(Arc::new(files.process()), Arc::new(format), config).unwrap()
+    }
 
     fn deaf(client: &Client) -> Router {
         let membership = Membership::start(client.clone(), None, Vec::new(), Seams::real());
@@ -366,7 +377,8 @@ mod tests {
     impl PeerHandler for Founder {
         fn handle(&self, path: &str, _: Bytes, _: Body) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
             assert_eq!(path, HELLO, "a founding node asks for nothing else");
-            self.other.found(self.offer.clone()).expect("it is fresh");
+            let offer = BootstrapOffer { identity: self.offer.clone(), format: Default::default() };
+            self.other.found(offer).expect("it is fresh");
             let hello = Hello {
                 name: "n1".to_owned(),
                 cluster: Some(self.offer.cluster),
@@ -374,6 +386,7 @@ mod tests {
                 refusal: Default::default(),
                 report: Default::default(),
                 restore: Default::default(),
+                newest_format: Default::default(),
             };
             futures::future::ready(Ok((encode(&hello), Body::empty()))).boxed()
         }
@@ -391,7 +404,7 @@ mod tests {
         let config = NodeConfig { name: "n2".to_owned(), data: "/data".into(), peers, ..NodeConfig::default() };
         let files = SimulatedFiles::new(1).process();
         files.create_dir_all(&config.data).unwrap();
-        let stamp = Arc::new(IdentityStamp::load(Arc::new(files.process()), &config).unwrap());
+        let stamp = Arc::new(empty_stamp(&files, &config));
         let offer = draw(&config, ClusterId(7), &BTreeMap::new());
         assert_eq!(offer.node, NodeId(2));
 
@@ -416,7 +429,7 @@ mod tests {
         let config = NodeConfig { name: "n1".to_owned(), data: "/data".into(), peers, ..NodeConfig::default() };
         let files = SimulatedFiles::new(1).process();
         files.create_dir_all(&config.data).unwrap();
-        let stamp = IdentityStamp::load(Arc::new(files.process()), &config).unwrap();
+        let stamp = empty_stamp(&files, &config);
         let seams = Seams { net: MemoryNet::default().host("n1"), ..Seams::real() };
         let client = Client::new(seams, ClusterSecret::new("secret"));
         let router = deaf(&client);

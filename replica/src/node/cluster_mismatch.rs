@@ -63,7 +63,7 @@ async fn probe_cluster_id(
     let wanted = handshake::PeerIdentity { cluster: Some(identity.cluster), node: None };
     let asking = async {
         let mut stream = seams.net.connect(address).await?;
-        Ok(handshake::connect(&mut *stream, &config.secret, &*seams.random, wanted).await?.cluster)
+        Ok(handshake::connect(&mut *stream, &config.secret, &*seams.random, wanted).await?.identity.cluster)
     };
     timeout(HANDSHAKE_TIMEOUT, asking).await.unwrap_or(Ok(None))
 }

@@ -58,6 +58,7 @@ impl FormerDisk {
             custody: true,
             takes_fragments: true,
             takes_unhashed: true,
+            cluster_format: None,
             ..Heartbeat::default()
         };
         Ok(Self { blobs, heartbeat, explanation })

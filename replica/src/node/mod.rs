@@ -171,7 +171,7 @@ impl Node {
         let files = watchdog.watch_files(files);
         let engine = watchdog.watch_engine(engine);
         let format = Arc::new(Format::open(files.clone(), config.data.clone(), config.secret.clone())?);
-        let stamp = Arc::new(IdentityStamp::load(files.clone(), &config)?);
+        let stamp = Arc::new(IdentityStamp::load(files.clone(), format.clone(), &config)?);
         let replaced = stamp.identity().filter(|_| is_emptied);
         if replaced.is_some() {
             blob_dir::check_writable(&*files, &config.blob_dir())?;

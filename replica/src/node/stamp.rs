@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::BASELINE;
 use holdfast_wire::id::{ClusterId, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{JoinReport, TrailingField};
@@ -15,6 +16,7 @@ use super::identity::{IdentityError, NodeIdentity};
 use super::restore::{RestorePlan, RestoreReport, RestoreStage};
 use super::{Bootstrap, NodeConfig};
 use crate::file::Files;
+use crate::format::Format;
 use crate::group::FormerGroup;
 
 /// What a node reports about itself during bootstrap.
@@ -31,12 +33,23 @@ pub struct Hello {
     pub report: TrailingField<JoinReport>,
     /// How far the node has come, if it was started to restore a backup.
     pub restore: TrailingField<RestoreReport>,
+    /// The newest data format that the node reads. Releases before format 5 do not report it.
+    pub newest_format: TrailingField<u8>,
+}
+
+/// What the bootstrapping node sends to another founder.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct BootstrapOffer {
+    pub identity: NodeIdentity,
+    /// The newest data format that all founders read. Releases before format 5 neither send nor read it.
+    pub format: TrailingField<u8>,
 }
 
 /// The node's current identity. Every change goes through this type and is written to disk first.
 pub struct IdentityStamp {
     files: Arc<dyn Files>,
     data: std::path::PathBuf,
+    pub(super) format: Arc<Format>,
     name: String,
     report: JoinReport,
     /// Every handshake reads this, so the lock is never held during disk writes.
@@ -58,13 +71,14 @@ pub struct IdentityStamp {
 
 impl IdentityStamp {
     /// Loads the identity of a data directory.
-    pub fn load(files: Arc<dyn Files>, config: &NodeConfig) -> Result<Self, IdentityError> {
+    pub fn load(files: Arc<dyn Files>, format: Arc<Format>, config: &NodeConfig) -> Result<Self, IdentityError> {
         let current = NodeIdentity::load(&*files, &config.data, &config.name)?;
         let restores = current.is_none() && (config.restore.is_some() || RestorePlan::exists(&*files, &config.data));
         Ok(Self {
             report: config.join_report(&*files),
             files,
             data: config.data.clone(),
+            format,
             name: config.name.clone(),
             current: Mutex::new(current),
             changing: Mutex::default(),
@@ -161,6 +175,13 @@ impl IdentityStamp {
         self.replace(identity)
     }
 
+    /// Stores the identity of a founder. The directory gets the new cluster's `format` first, because whichever founder
+    /// leads the root group takes the format from there.
+    pub(super) fn set_founding(&self, identity: NodeIdentity, format: u8) -> Result<(), IdentityError> {
+        self.format.need(format.into()).map_err(|source| IdentityError::Io { path: self.data.clone(), source })?;
+        self.set(identity)
+    }
+
     fn replace(&self, identity: NodeIdentity) -> Result<(), IdentityError> {
         identity.save(&*self.files, &self.data)?;
         *self.current.lock() = Some(identity);
@@ -208,12 +229,13 @@ impl IdentityStamp {
         let stage = self.restore.lock().clone();
         let restore =
             TrailingField(stage.map(|stage| RestoreReport { stage, status: self.waiting().unwrap_or_default() }));
-        Hello { name: self.name.clone(), cluster, begun, refusal, report, restore }
+        let newest_format = TrailingField(Some(self.format.newest()));
+        Hello { name: self.name.clone(), cluster, begun, refusal, report, restore, newest_format }
     }
 
     /// Handles [`BOOTSTRAP_PATH`](super::bootstrap::BOOTSTRAP_PATH) by accepting the identity if the node has none yet.
     /// Idempotent.
-    pub fn found(&self, offered: NodeIdentity) -> Result<(), CallError> {
+    pub fn found(&self, BootstrapOffer { identity: offered, format }: BootstrapOffer) -> Result<(), CallError> {
         let malformed = |reason: &str| CallError::Malformed { reason: reason.to_owned() };
         match self.identity() {
             Some(own) if own.cluster == offered.cluster && own.node == offered.node => Ok(()),
@@ -221,7 +243,7 @@ impl IdentityStamp {
             None if offered.name != self.name => Err(malformed("the node at this address has a different name")),
             None => match self.refusal(Some(offered.cluster)) {
                 Some(why) => Err(CallError::Unavailable { reason: format!("it does not bootstrap because {why}") }),
-                None => self.set(offered).map_err(|error| CallError::Unavailable { reason: error.to_string() }),
+                None => self.set_founding(offered, format.0.unwrap_or(BASELINE)).map_err(CallError::unavailable),
             },
         }
     }

@@ -151,6 +151,7 @@ impl Reporter {
             quiescent: groups.iter().filter(|group| group.timers().is_listed()).map(|group| group.id()).collect(),
             takes_fragments: true,
             takes_unhashed: true,
+            cluster_format: self.format.cluster().max(self.member.root_format()),
             files: FileFindings { doubted: self.repair.doubted(), kept, damage: self.verifications.failure() },
             unreadable: unreadable.into_iter().flatten().collect(),
             build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),

@@ -15,14 +15,11 @@ use super::Handler;
 use crate::blob::BlobForm;
 use crate::custody::fetch::BlobQuery;
 use crate::custody::holders::{count, is_alive, next_voters, pull};
-use crate::custody::living_nodes_upgraded;
 use crate::erasure::direct::{self, DirectPlan};
 use crate::erasure::restore;
 use crate::group::quorum::is_quorum;
 use crate::group::{Holders, ProposalPermit, RaftGroup};
 
-/// How long a write waits for learners to fetch its blob. The write does not fail if they time out.
-const LEARNER_PULL_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often holders are counted for one write while the membership keeps changing.
 const ATTEMPTS: usize = 4;
 /// An upload that no write has referenced after this long is forgotten.
@@ -104,8 +101,6 @@ pub async fn admit<'a>(
             return Ok(admission);
         }
     }
-    // Older releases do not send uploads to learners, so each of theirs would reset the barrier.
-    let mut supply_learners = living_nodes_upgraded(&custody.member).is_err();
     for _ in 0..ATTEMPTS {
         let (membership, sets) = (group.membership().id, group.voter_sets());
         let voters: BTreeSet<NodeId> = sets.iter().flatten().copied().map(NodeId).collect();
@@ -147,12 +142,6 @@ pub async fn admit<'a>(
             }
             let reason = format!("{} of {} voters hold the uploaded blob", voters.len() - lacking.len(), voters.len());
             return Err(CallError::Unavailable { reason });
-        }
-        wanted.retain(|node| !voters.contains(node) && !nodes.contains(node));
-        if std::mem::take(&mut supply_learners)
-            && pull(custody, blob, &wanted, deadline.min(Instant::now() + LEARNER_PULL_TIMEOUT)).await
-        {
-            continue;
         }
         let holders = Holders { nodes, membership, counted: Instant::now() };
         if let Some(admission) = permit(group, holders, None).await? {

@@ -4,6 +4,7 @@ mod admission;
 mod backup;
 mod census;
 mod feed;
+mod format;
 mod join;
 mod peer;
 mod place;
@@ -24,7 +25,6 @@ use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::encryption::key_report::KeyReports;
 use holdfast_wire::encryption::sign_in::SignIns;
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::Actor;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
@@ -100,10 +100,7 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
     match request {
         Request::Write(write) => {
             let deadline = deadline(write.deadline_ms);
-            match write.actor.0.clone().filter(|actor| actor.is_anonymous()) {
-                Some(actor) => done(actor.scope(Box::pin(write::write(&handler, write, deadline))).await?),
-                None => done(Box::pin(write::write(&handler, write, deadline)).await?),
-            }
+            done(Box::pin(write::write(&handler, write, deadline)).await?)
         }
         Request::UploadBlob { group, blob, len } => {
             done(Box::pin(upload::upload(&handler, group, blob, Body { len: len.0, ..body })).await?)
@@ -117,12 +114,8 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             handler.divergence.check(read.group)?;
             read::read(&handler, read, deadline).await
         }
-        Request::Root(request) => {
+        Request::Root(request) | Request::AnonymousRoot(request) => {
             done(Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
-        }
-        Request::AnonymousRoot(request) => {
-            let work = Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT));
-            done(Arc::new(Actor::default()).scope(work).await?)
         }
         Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,
         Request::Handover(request) => {

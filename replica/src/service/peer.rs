@@ -15,6 +15,7 @@ use holdfast_wire::deleted::PURGED;
 use holdfast_wire::encryption::key_report::{KEYS_FIND, KEYS_PUBLISH, KeyReport};
 use holdfast_wire::encryption::sign_in::SIGN_IN;
 use holdfast_wire::error::CallError;
+use holdfast_wire::format::FORMAT_REPORT;
 use holdfast_wire::heartbeat::ADDRESS;
 use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, SCRUB_UNREADABLE};
 use holdfast_wire::service::Body;
@@ -25,7 +26,7 @@ use tokio::time::Instant;
 
 use super::place;
 use super::upload::{self, RECLAIM};
-use super::{Handler, backup, purged, snapshot};
+use super::{Handler, backup, format, purged, snapshot};
 use crate::blob::{peer as blob_peer, verbatim};
 use crate::coordinator::inventory::{INVENTORY, inventory};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
@@ -136,6 +137,7 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         BLOB_LOSS => {
             async move { Ok((encode(&backup::blob_loss(&handler, decode(&head)?).await?), Body::empty())) }.boxed()
         }
+        FORMAT_REPORT => async move { Ok((encode(&format::report(&handler, decode(&head)?)?), Body::empty())) }.boxed(),
         WORKERS => futures::future::ready(Ok((encode(&handler.workers.statuses()), Body::empty()))).boxed(),
         FIGURES => async move {
             let pause = handler.balancing.adopt_pause(decode(&head)?).map_err(CallError::unavailable)?;

@@ -19,7 +19,6 @@ use tokio::time::{Instant, timeout_at};
 use super::{Handler, join};
 use crate::coordinator;
 use crate::coordinator::voters::set_voters;
-use crate::custody::living_nodes_upgraded;
 use crate::index::{check_codable, check_replicas};
 use crate::plan::change::{
     NoHome, PlacementChange, PlacementRefusal, PlacementRequest, check_coding, check_growth, vacate,
@@ -178,7 +177,6 @@ async fn move_off(
     deadline: Instant,
 ) -> Result<(), Stop> {
     let member = &*handler.member;
-    living_nodes_upgraded(member).map_err(CallError::unavailable)?;
     let root = member.group(GroupId::ROOT)?;
     for _ in 0..ATTEMPTS {
         let layout = root.index().layout();

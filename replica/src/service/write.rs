@@ -5,7 +5,6 @@ use std::sync::Arc;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
-use holdfast_wire::format::{LIFECYCLE_FORMAT, PIN_FORMAT};
 use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
@@ -16,7 +15,7 @@ use tokio::time::Instant;
 use super::Handler;
 use super::admission::{self, Admission};
 use super::repeat::{self, Attempt};
-use crate::coordinator::{format, quota};
+use crate::coordinator::quota;
 use crate::custody::ack_all::{self, CommittedWrite, Destination};
 use crate::custody::share;
 use crate::erasure::direct::DirectPlan;
@@ -50,27 +49,6 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
             }
         }
     }
-    if write.needs_kms_format()
-        && let Some(reason) = Box::pin(format::raise_for_kms(&handler.coordinator, deadline)).await?
-    {
-        return Ok(Response::Written { outcome: WriteOutcome::Refused(Refusal::TooEarly(reason)), ack });
-    }
-    if let Write::Replicate(step) = &write
-        && group.index().reader().needs_lifecycle_format(step).map_err(CallError::unavailable)?
-        && let Some(reason) =
-            Box::pin(format::raise_shard(&handler.coordinator, &group, LIFECYCLE_FORMAT, deadline)).await?
-    {
-        // Refusing the step would hold up the key's later versions. The next pass finds the difference.
-        tracing::debug!(bucket = %bucket.name, reason, "the standby keeps its own noncurrent time for a version");
-    }
-    let mut pin = request.pin.0;
-    if pin.is_some()
-        && let Some(reason) = Box::pin(format::raise_shard(&handler.coordinator, &group, PIN_FORMAT, deadline)).await?
-    {
-        // Older releases accept the write, so it must keep working during an upgrade.
-        tracing::debug!(bucket = %bucket.name, reason, "a write is not tied to the object whose tags authorized it");
-        pin = None;
-    }
     // With a full disk, new data is refused before it is proposed. Deletes and other writes that free space continue.
     let logged = match write.new_body() {
         Some(NewBody::Inline(bytes)) => Some(bytes.len() as u64),
@@ -84,6 +62,7 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         return Err(CallError::NoSpace);
     }
     let feed = group.index().feed(bucket.id).map(|feed| feed.extent).filter(|feed| feed.enabled);
+    let pin = request.pin.0;
     let actor = request.actor.0.filter(|_| feed.is_some());
     let bounded = bucket.configuration.quota.is_some() && SiteRole::of(&bucket) != Some(SiteRole::Standby);
     let mut full = false;

@@ -8,12 +8,9 @@ use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedSettings, FeedStatus};
-use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::SiteRole;
 use tokio::time::Instant;
 
-use crate::coordinator::{Coordinator, format};
 use crate::feed::Feeds;
 use crate::feed::bound::{self, StrictBacklog};
 use crate::group::RaftGroup;
@@ -98,32 +95,6 @@ impl GroupWorker for FeedTrimmer {
         if let Err(error) = self.round(group).await {
             tracing::debug!(group = %group.id(), %error, "failed to trim change feeds; will retry");
             activity.failed_in(group.id(), error);
-        }
-    }
-}
-
-/// Raises the format version of shards with a primary bucket, so that they record what exposes a rollback.
-pub struct HistoryUpgrader(pub Arc<Coordinator>);
-
-impl GroupWorker for HistoryUpgrader {
-    const NAME: &'static str = "feed-history";
-    const INTERVAL: Duration = INTERVAL;
-
-    fn is_due(&self, group: &RaftGroup) -> bool {
-        let index = group.index();
-        let is_primary =
-            |id| index.bucket(id).and_then(|bucket| SiteRole::of(&bucket)).is_some_and(SiteRole::sends_to_standby);
-        index.has_feeds()
-            && !index.records_resumptions()
-            && group.leads()
-            && index.feeds().iter().any(|(id, _)| is_primary(*id))
-    }
-
-    async fn work(&self, group: &Arc<RaftGroup>, activity: &Activity) {
-        match format::raise_shard(&self.0, group, HISTORY_FORMAT, Instant::now() + TIMEOUT).await {
-            Ok(None) => {}
-            Ok(Some(reason)) => tracing::debug!(group = %group.id(), reason, "the shard cannot record its history yet"),
-            Err(error) => activity.failed_in(group.id(), error),
         }
     }
 }

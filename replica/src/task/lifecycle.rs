@@ -10,13 +10,10 @@ use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::LIFECYCLE_FORMAT;
 use holdfast_wire::id::GroupId;
 use tokio::time::Instant;
 
-use crate::coordinator::{Coordinator, format};
 use crate::group::RaftGroup;
-use crate::index::apply::awaits_delivery;
 use crate::index::command::{Command, CommandOutcome, Expired};
 use crate::member::Member;
 use crate::worker::IdleGroups;
@@ -66,14 +63,13 @@ impl LifecycleStats {
 /// Applies lifecycle rules in the shards that this node leads.
 pub struct LifecycleWorker {
     member: Arc<Member>,
-    coordinator: Arc<Coordinator>,
     stats: Arc<LifecycleStats>,
     idle: IdleGroups,
 }
 
 impl LifecycleWorker {
-    pub fn new(coordinator: Arc<Coordinator>, stats: Arc<LifecycleStats>) -> Self {
-        Self { member: coordinator.member.clone(), coordinator, stats, idle: IdleGroups::default() }
+    pub fn new(member: Arc<Member>, stats: Arc<LifecycleStats>) -> Self {
+        Self { member, stats, idle: IdleGroups::default() }
     }
 
     async fn apply_rules(&self, group: &RaftGroup, activity: &Activity) -> Result<(), CallError> {
@@ -105,28 +101,10 @@ impl LifecycleWorker {
                 return Ok(());
             }
             report("expiring objects");
-            let limit = self.spare_undelivered(group, limit).await?;
             if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit }).await? {
                 self.stats.note(&expired, now_ms);
             }
             THROTTLE.pause().await;
-        }
-    }
-
-    /// Returns how many of `limit` due rows the next command may handle. A shard postpones undelivered versions itself
-    /// once it has the format version for that. Until it can be raised, expiry stops at the first such version.
-    async fn spare_undelivered(&self, group: &RaftGroup, limit: u32) -> Result<u32, CallError> {
-        let index = group.index();
-        if index.reader().format().map_err(CallError::unavailable)? >= LIFECYCLE_FORMAT
-            || !index.buckets().iter().any(|bucket| awaits_delivery(bucket))
-        {
-            return Ok(limit);
-        }
-        let raised = format::raise_shard(&self.coordinator, group, LIFECYCLE_FORMAT, Instant::now() + TIMEOUT).await?;
-        let Some(reason) = raised else { return Ok(limit) };
-        match index.reader().delivered_expiry_rows(limit).map_err(CallError::unavailable)? {
-            0 => Err(CallError::unavailable(format!("expiry waits for a version to be replicated, and {reason}"))),
-            limit => Ok(limit),
         }
     }
 }

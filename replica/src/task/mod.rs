@@ -33,6 +33,7 @@ pub(crate) mod divergence;
 mod domains;
 pub(crate) mod engine;
 pub(crate) mod feed;
+pub(crate) mod format;
 pub(crate) mod gc;
 pub(crate) mod hold;
 pub(crate) mod invite;

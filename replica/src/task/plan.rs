@@ -17,7 +17,7 @@ use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, IndexDisk, Layout, Load, 
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::{Request, TrailingField};
 use holdfast_wire::service::Body;
-use holdfast_wire::split::{SplitReason, SplitRefusal, SplitRequest};
+use holdfast_wire::split::{SplitReason, SplitRequest};
 use tokio::time::Instant;
 
 use super::balancing::Balancing;
@@ -27,7 +27,6 @@ use super::slow_disk::SLOW_MEAN_US;
 use super::split::Splitting;
 use crate::blob::BlobStore;
 use crate::coordinator::{Coordinator, propose, voters};
-use crate::custody::living_nodes_upgraded;
 use crate::index::command::RootCommand;
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
@@ -165,9 +164,7 @@ impl PlannerHistory {
         let nodes = planner.balancing.collect_figures(&layout).await?;
         let (reports, groups) = self.reports(&planner.blobs, &layout, &nodes);
         let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
-        let upgrade = living_nodes_upgraded(member).err();
-        let paused = planner.balancing.is_paused().then_some(PlacementObstacle::Paused);
-        let hold = upgrade.as_ref().map(|_| PlacementObstacle::OlderRelease).or(paused);
+        let hold = planner.balancing.is_paused().then_some(PlacementObstacle::Paused);
         let domains = planner.balancing.domains.all();
         let input = PlanInput { layout: &layout, nodes: &reports, groups: &groups, domains: &domains, hold, splitting };
         self.watch_silences(member, root.status().term, input);
@@ -197,7 +194,6 @@ impl PlannerHistory {
         let rebuilds = self.rebuilds.observe(input, &fetched_bytes(&nodes), &replacing.nodes, now_ms);
         let BalancePlan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
         moves.retain(|step| Some(step.group) != splitting);
-        moves.retain(|step| upgrade.is_none() || step.what != MoveKind::Replica);
         self.refused.retain(|_, at| at.elapsed() < SPLIT_RETRY_DELAY);
         self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
         let hot = split::hot(&reports, &groups);
@@ -216,7 +212,6 @@ impl PlannerHistory {
         if let Some(due) = next_split.filter(|_| !is_paused && !cooling_down && splitting.is_none()) {
             self.split(&planner.splitting, due).await;
         }
-        let waits = upgrade.map(|pending| pending.to_string());
         let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));
         let (scattering, moves) = moves.into_iter().partition(|step| step.why == MoveReason::Paired);
         let (scattering, rebuilds) = (TrailingField(Some(scattering)), TrailingField(Some(rebuilds)));
@@ -224,7 +219,7 @@ impl PlannerHistory {
             nodes,
             moves,
             next_split,
-            waits,
+            waits: None,
             replacements,
             growth,
             rebuilds,
@@ -252,9 +247,7 @@ impl PlannerHistory {
             Ok(Ok((split, _))) => tracing::info!(%group, child = %split.child, ?why, "splitting a shard automatically"),
             Ok(Err(refusal)) => {
                 tracing::info!(%group, %refusal, "an automatic split was refused");
-                if !matches!(refusal, SplitRefusal::TooEarly(_)) {
-                    self.refused.insert(group, Instant::now());
-                }
+                self.refused.insert(group, Instant::now());
             }
             Err(error) => tracing::info!(%group, %error, "failed to start an automatic split; will retry"),
         }

@@ -81,6 +81,8 @@ impl RootWorker {
                 let no_layout =
                     || CallError::unavailable("the root group is empty, and this node did not bootstrap it");
                 let (layout, replicas) = self.initial.clone().ok_or_else(no_layout)?;
+                // The founders have raised their directories to the newest format that all of them read.
+                root.raise_format(self.coordinator.format.founding(), deadline).await?;
                 propose(member, None, RootCommand::Genesis { cluster: member.cluster(), layout, replicas }, deadline)
                     .await?;
             }
@@ -98,20 +100,21 @@ impl RootWorker {
         }
         self.finish_buckets(root, deadline).await?;
         self.end_listening(root, deadline).await?;
-        let are_extended = self.extend_feeds(root, deadline).await?;
-        self.state.settled_at = (are_extended && self.state.unfinished.is_empty()).then_some(applied);
+        self.extend_feeds(root, deadline).await?;
+        self.state.settled_at = self.state.unfinished.is_empty().then_some(applied);
         Ok(())
     }
 
-    /// Extends the feeds whose needs have changed, or could not be met when they were set up. Returns whether none is left.
-    async fn extend_feeds(&self, root: &RaftGroup, deadline: Instant) -> Result<bool, CallError> {
+    /// Extends the feeds whose needs have changed, or were not met by the release that set them up.
+    async fn extend_feeds(&self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
         for bucket in root.index().buckets() {
-            if bucket.state == BucketState::Active && feed::is_due(&self.coordinator, &bucket) {
-                let Some(bucket) = feed::extend(&self.coordinator, &bucket, deadline).await? else { return Ok(false) };
-                buckets::install_everywhere(&self.coordinator, &bucket, deadline).await?;
+            if bucket.state == BucketState::Active
+                && let Some(extended) = feed::extend(&self.coordinator, &bucket, deadline).await?
+            {
+                buckets::install_everywhere(&self.coordinator, &extended, deadline).await?;
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Completes interrupted bucket operations. After a change of leader, also installs the buckets that a shard lacks.

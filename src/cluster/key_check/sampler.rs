@@ -103,10 +103,7 @@ impl Worker for KeySampler {
         if self.cluster.require_quorum(GroupId::ROOT).is_err() {
             return Next::After(WATCH_INTERVAL);
         }
-        // Release 0.1.0 cannot list wrapped keys.
-        if self.cluster.older_node().is_none()
-            && let Err(error) = self.sample().await
-        {
+        if let Err(error) = self.sample().await {
             tracing::debug!(%error, "failed to check that stored data can be decrypted; will retry");
             activity.failed(error);
             return Next::After(REVIEW_INTERVAL);

@@ -7,6 +7,7 @@ pub mod disks;
 pub mod drain;
 mod facts;
 pub mod feeds;
+pub mod format;
 pub mod history;
 mod identity;
 mod keys;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use disks::DiskView;
 pub use facts::leader;
 use feeds::FeedView;
+use format::FormatView;
 use history::StatusHistory;
 use leaving::LeavingNodeView;
 use load::ClusterLoad;
@@ -73,6 +75,9 @@ pub struct ClusterStatus {
     pub health: Health,
     /// The replication factor.
     pub copies: u8,
+    /// The cluster's data format. Absent until a replica of the root group that runs this release has reported it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<FormatView>,
     /// The problems, one sentence each.
     pub problems: Vec<String>,
     /// The recovery and maintenance work in progress.
@@ -274,6 +279,7 @@ impl ClusterStatus {
         status.diagnose_placement(&since.replacements, since.growth);
         status.add_rebuilds(&since.rebuilds, now_ms);
         status.diagnose_identities(view);
+        status.diagnose_format();
         status
     }
 
@@ -283,6 +289,7 @@ impl ClusterStatus {
             cluster: view.cluster.to_string(),
             health: Health::Ok,
             copies: view.layout.copies,
+            format: FormatView::of(view),
             problems: Vec::new(),
             doing: Vec::new(),
             todo: Vec::new(),

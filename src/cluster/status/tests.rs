@@ -62,6 +62,7 @@ pub fn healthy() -> ClusterView {
         quiescent: Default::default(),
         takes_fragments: false,
         takes_unhashed: false,
+        cluster_format: None,
         files: Default::default(),
         unreadable: Vec::new(),
         build: None,

@@ -92,6 +92,11 @@ pub fn collect(page: &mut MetricsPage<'_>, status: &ClusterStatus) -> fmt::Resul
         "Cluster health as seen by this process: 0 ok, 1 degraded, 2 unavailable.",
         unlabeled(health),
     )?;
+    page.gauge(
+        "holdfast_cluster_format",
+        "Data format of the cluster, which `holdfast cluster finalize` raises.",
+        status.format.iter().flat_map(|format| unlabeled(u64::from(format.current))),
+    )?;
     for (name, help, read) in NODES {
         page.gauge(
             name,

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use tokio::time::{Instant, sleep};
 
 use super::erasure::{self, ErasureState};
+use super::finalize::FinalizeArgs;
 use super::leader::TransferLeader;
 use super::plan::{ClusterPlan, Rebalance, ShardSplit, SplitShard};
 use super::{report, workers};
@@ -69,6 +70,7 @@ enum ClusterAction {
         #[arg(long)]
         allow_shared_zones: bool,
     },
+    Finalize(FinalizeArgs),
     /// Show node utilization, and the moves that rebalancing plans next
     Plan,
     /// List the background workers of every node and gateway, with their progress and last error
@@ -120,6 +122,7 @@ impl Run for ClusterCommand {
             ClusterAction::Replicas { count, yes, allow_shared_zones } => {
                 erasure::run_replicas(api, count, yes, allow_shared_zones).await
             }
+            ClusterAction::Finalize(arguments) => arguments.run(api).await,
             ClusterAction::Plan => api.output.print(&api.client.get("/v1/cluster/plan").await?, ClusterPlan::to_string),
             ClusterAction::Workers => api.output.print(&api.client.get("/v1/cluster/workers").await?, workers::text),
             ClusterAction::Rebalance(action) => {

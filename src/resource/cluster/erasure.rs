@@ -3,7 +3,6 @@
 use clap::ValueEnum;
 use holdfast_replica::plan::change::PlacementChange;
 use holdfast_replica::plan::targets::SharedZones;
-use holdfast_wire::error::CallError;
 use holdfast_wire::id::RequestId;
 use holdfast_wire::request::RootRequest;
 use schemars::JsonSchema;
@@ -29,7 +28,6 @@ Erasure coding reduces large objects, old and new, to one fragment on each voter
   - With three voters (2+1), nothing is spare until a lost node is rebuilt: one bad block then loses an object.
   - Disks write more, and reads fetch all but one fragment over the network.
   - A node can be removed only if another one takes its place.
-  - You cannot downgrade to a release without erasure coding.
 Turning it off again needs room for whole copies.";
 
 /// A request to turn erasure coding on or off.
@@ -106,9 +104,6 @@ async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), Op
 /// A refusal must not be an `OperationError`, which provisioning at startup would retry forever.
 fn refusal(error: OperationError) -> AdminError {
     match error {
-        OperationError::Call { error: CallError::Malformed { .. }, .. } => {
-            AdminError::conflict("the root group's leader runs an older release: upgrade all nodes first")
-        }
         OperationError::Refused(_) | OperationError::NoHome(_) | OperationError::OlderLeader => {
             AdminError::conflict(error.to_string())
         }

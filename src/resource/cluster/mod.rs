@@ -1,8 +1,9 @@
-//! The cluster as a whole: its status, rebalancing, erasure coding, shard splits, leadership and background workers.
+//! The cluster as a whole: its status, format, rebalancing, erasure coding, shard splits, leadership and background workers.
 
 pub mod command;
 pub mod erasure;
 mod feeds;
+mod finalize;
 mod leader;
 pub mod load;
 pub mod plan;

@@ -10,7 +10,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::request::RootRefusal;
-use holdfast_wire::split::{SPLIT, Split, SplitPoint, SplitProgress, SplitReason, SplitRefusal, SplitRequest};
+use holdfast_wire::split::{SPLIT, Split, SplitPoint, SplitProgress, SplitReason, SplitRequest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -62,10 +62,6 @@ pub async fn split(cluster: &Cluster, order: SplitRequest) -> Result<ShardSplit,
         match cluster.call_node(leader.node, SPLIT, &order, within).await {
             // A retry could split the shard twice.
             Err(error @ CallError::Unknown { .. }) => Ok(Err(error)),
-            Err(CallError::Malformed { .. }) => {
-                let older = "the leader of the root group runs an older release: upgrade all nodes and gateways first";
-                Ok(Ok(Err(SplitRefusal::TooEarly(older.to_owned()))))
-            }
             answer => answer.map(Ok),
         }
     };

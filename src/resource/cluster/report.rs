@@ -23,6 +23,7 @@ pub fn exit_code(health: Health) -> ExitCode {
 /// second site and replicated buckets.
 pub fn text(status: &ClusterStatus) -> String {
     let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
+    text.extend(status.format.iter().map(|format| format!("{format}\n")));
     text.extend(status.storage.iter().map(|storage| format!("{storage}\n")));
     for (prefix, lines) in [("!", &status.problems), ("in progress:", &status.doing), ("to do:", &status.todo)] {
         text.extend(lines.iter().map(|line| format!("  {prefix} {line}\n")));

@@ -11,6 +11,7 @@ use http::Method;
 use tokio::time::{Instant, timeout_at};
 
 use super::erasure::{self, ERASURE_PATH, REPLICAS_PATH, ReplicationFactor, SwitchErasure};
+use super::finalize::{self, FINALIZE_PATH, FinalizeRequest};
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
 use super::{feeds, leader, load, plan, replication, site, workers};
@@ -108,6 +109,14 @@ pub fn routes() -> Vec<Route> {
             let wanted: ReplicationFactor = request.body()?;
             erasure::raise_replicas(&admin.cluster, &wanted).await.map(|()| wanted)
         }),
+        RouteSpec::new(
+            Method::POST,
+            FINALIZE_PATH,
+            "cluster finalize",
+            "Raise the data format after an upgrade, which ends rollbacks; 409 while a process is older or a node is down",
+        )
+        .body::<FinalizeRequest>()
+        .json(|admin, request| async move { finalize::finalize(&admin.cluster, request.body()?).await }),
         RouteSpec::new(
             Method::POST,
             "/v1/cluster/split",

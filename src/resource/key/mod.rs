@@ -30,11 +30,6 @@ enum AccessKeyError {
     Credentials,
     #[error("the secret of key {0:?} cannot be decrypted with this cluster's secret: create the key again")]
     Undecryptable(String),
-    #[error(
-        "node {0} runs an older release that does not support policies on access keys: upgrade all nodes and \
-         gateways first"
-    )]
-    OlderNode(String),
 }
 
 /// The values to set on an access key. `None` keeps what is stored.
@@ -128,10 +123,6 @@ pub fn changes(
     let stored_policy = known.and(records::key_policy(now, id));
     let policy = update.policy.map_or(stored_policy.map(str::to_owned), |policy| policy.map(document::to_text));
     if let Some(text) = policy.as_deref().filter(|text| Some(*text) != stored_policy) {
-        // When applying a provision.toml, such a node would re-encrypt the secret and use the key without its policy.
-        if let Some(node) = admin.cluster.older_node() {
-            return Err(AdminError::conflict(AccessKeyError::OlderNode(node)));
-        }
         Policy::parse_replacing(text, PolicyKind::Identity, "", stored_policy)
             .map_err(|error| AdminError::Policy { name: id.to_owned(), error })?;
     }

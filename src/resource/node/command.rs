@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the root leader and then the responding process may take to learn a node's machine.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
-const NODE_IS_OLDER: &str = "the responding node runs an older release that can lose objects during drains, removals \
+const NODE_IS_OLDER: &str = "a node runs an older release that can lose objects during drains, removals \
     and splits: upgrade all nodes first";
 
 #[derive(Debug, Subcommand)]
@@ -146,11 +146,11 @@ enum WaitMode {
 /// so the client refuses too.
 fn leaving<'a>(status: &'a ClusterStatus, node: &str) -> Result<&'a NodeView, CommandError> {
     let found = status.node(node).ok_or_else(|| failed(format!("node {node} does not exist")))?;
-    // An older node does not report which of the others are upgraded.
-    if status.nodes.iter().all(|node| !node.custody) {
+    // Dead nodes cannot be upgraded, so they do not block the removal of a dead node.
+    let is_unsafe = |node: &NodeView| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || found.alive);
+    if status.nodes.iter().any(is_unsafe) {
         return Err(failed(NODE_IS_OLDER));
     }
-    safety::upgraded(status, found).map_err(failed)?;
     Ok(found)
 }
 

@@ -80,7 +80,6 @@ pub async fn drain(cluster: &Cluster, nodes: &[String], shared_zones: SharedZone
     let (mut ids, mut sample) = (Vec::new(), None);
     for node in nodes {
         let (mut status, node) = find(cluster, node)?;
-        safety::upgraded(&status, &node)?;
         if !node.draining {
             if sample.is_none() {
                 sample = Some(cluster.sample_erasure().await);
@@ -116,7 +115,6 @@ pub async fn drained(cluster: &Cluster, node: &str) -> Result<DrainProgress, Ope
 /// The node is drained first. If too few nodes would be left for that, the remaining voters must have everything first.
 pub async fn remove(cluster: &Cluster, node: &str, accepted: RemovalOptions) -> Result<DrainProgress, OperationError> {
     let (mut status, node) = find(cluster, node)?;
-    safety::upgraded(&status, &node)?;
     if accepted.lose_data || !node.draining {
         status.add_storage(&cluster.sample_erasure().await);
         safety::fragments(&status, &node, accepted.lose_data)?;

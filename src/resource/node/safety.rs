@@ -1,16 +1,7 @@
 //! Decides whether a node can be removed now without losing quorum, fault tolerance or fragments.
 
-use holdfast_replica::custody::UpgradePending;
-
 use crate::cluster::RemovalRisk;
 use crate::cluster::status::{ClusterStatus, NodeView};
-
-/// Checks that no node is known to run a release that is unsafe while `leaving` is drained or removed. Dead nodes
-/// cannot be upgraded, so they do not block the removal of a dead node.
-pub fn upgraded(status: &ClusterStatus, leaving: &NodeView) -> Result<(), UpgradePending> {
-    let older = |node: &&NodeView| !node.custody && node.heartbeat_age_ms.is_some() && (node.alive || leaving.alive);
-    status.nodes.iter().find(older).map_or(Ok(()), |node| Err(UpgradePending::Older(node.name.clone())))
-}
 
 /// Whether a drain of `node` can finish without reducing the number of copies of any group.
 pub fn has_successors(status: &ClusterStatus, node: &NodeView) -> bool {
@@ -182,21 +173,6 @@ mod tests {
         cluster.lack(4, 0);
         assert_eq!(left(&cluster, "n6", false), Some(3));
         assert_eq!(left(&cluster, "n6", true), None, "the operator gives up what n4 lacks");
-    }
-
-    #[test]
-    fn an_older_release_holds_up_drains_and_removals() {
-        let mut view = healthy();
-        let verdict = |view: &ClusterView, node: usize| {
-            let status = ClusterStatus::of(view);
-            upgraded(&status, &status.nodes[node])
-        };
-        assert_eq!(verdict(&view, 0), Ok(()));
-        view.heartbeats[2].0.custody = false;
-        assert_eq!(verdict(&view, 0), Err(UpgradePending::Older("n3".to_owned())));
-        view.heartbeats[2].1 = 9000;
-        assert!(verdict(&view, 0).is_err(), "it may come back");
-        assert_eq!(verdict(&view, 2), Ok(()), "a dead node cannot be upgraded");
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Recognizes what releases without SSE-KMS would fail to decode, or would misread.
 
-use crate::configuration::{BucketChange, Document};
+use crate::configuration::Document;
 use crate::encryption::SealedBy;
 use crate::migration::MigrationChange;
-use crate::request::{RootRequest, Write};
+use crate::request::Write;
 
 /// Whether a stored document makes SSE-KMS the bucket's default. An older gateway would apply SSE-S3 instead.
 pub fn is_kms_default(kind: Document, text: Option<&str>) -> bool {
@@ -27,12 +27,6 @@ impl Write {
     }
 }
 
-impl BucketChange {
-    pub fn needs_kms_format(&self) -> bool {
-        matches!(self, Self::Document(kind, text) if is_kms_default(*kind, text.as_deref()))
-    }
-}
-
 impl MigrationChange {
     pub fn needs_kms_format(&self) -> bool {
         match self {
@@ -40,21 +34,6 @@ impl MigrationChange {
                 is_kms_default(Document::Encryption, next.settings.encryption.as_deref())
             }
             Self::BeginWrite(..) | Self::EndWrite(..) => false,
-        }
-    }
-}
-
-impl RootRequest {
-    pub fn needs_kms_format(&self) -> bool {
-        match self {
-            Self::CreateBucket { documents, .. } => {
-                documents.iter().any(|(kind, text)| is_kms_default(*kind, Some(text)))
-            }
-            Self::ChangeBucket { change, .. } => change.needs_kms_format(),
-            Self::ReplaceDocument { kind, to, .. } => is_kms_default(*kind, to.as_deref()),
-            Self::ChangeMigration(change) => change.needs_kms_format(),
-            Self::RaiseKmsFormat => true,
-            _ => false,
         }
     }
 }

@@ -65,12 +65,15 @@ pub struct KeyReport {
     /// What the gateway has found that it cannot decrypt. Older releases neither report nor relay it.
     #[serde(skip)]
     pub undecryptable: Vec<String>,
+    /// The newest format that the gateway reads. Older releases do not report it, and no node relays it.
+    #[serde(skip)]
+    pub newest_format: Option<u8>,
 }
 
 impl KeyReport {
     /// The request of [`KEYS_PUBLISH`].
     pub fn message(&self) -> impl Serialize {
-        (self.with_workers(), &self.undecryptable)
+        (self.with_workers(), &self.undecryptable, self.newest_format)
     }
 
     fn with_workers(&self) -> (&Self, Option<Duration>, Option<&[WorkerStatus]>) {
@@ -79,7 +82,13 @@ impl KeyReport {
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
         decode(bytes)
-            .map(|(report, cache_ttl, workers, undecryptable)| Self { cache_ttl, workers, undecryptable, ..report })
+            .map(|(report, cache_ttl, workers, undecryptable, newest_format)| Self {
+                cache_ttl,
+                workers,
+                undecryptable,
+                newest_format,
+                ..report
+            })
             .or_else(|_| decode(bytes).map(|(report, cache_ttl, workers)| Self { cache_ttl, workers, ..report }))
             .or_else(|_| decode(bytes).map(|(report, cache_ttl)| Self { cache_ttl, ..report }))
             .or_else(|_| decode(bytes))

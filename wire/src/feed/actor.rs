@@ -40,15 +40,6 @@ impl Actor {
         CURRENT.try_with(Arc::clone).ok()
     }
 
-    pub fn is_anonymous(&self) -> bool {
-        self.principal.is_empty()
-    }
-
-    /// Whether the current task works for an anonymous client. The cluster's own work has no client.
-    pub fn is_current_anonymous() -> bool {
-        CURRENT.try_with(|actor| actor.is_anonymous()).unwrap_or(false)
-    }
-
     /// Runs `work`, and attributes its writes to this actor.
     pub fn scope<F: Future>(self: Arc<Self>, work: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, work)

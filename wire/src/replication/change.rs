@@ -56,8 +56,7 @@ pub enum ReplicationChange {
     Fence,
     /// Makes a fenced bucket the standby of this primary, whose pass then removes what only this bucket has.
     Rejoin(SiteReport),
-    /// Raises the format version to 4, which [`ReplicaStep::Moved`](super::ReplicaStep::Moved) requires. Only for a
-    /// fenced bucket.
+    /// Changes nothing, and is refused unless the bucket is fenced. Only release 0.2.0 sends it, to raise the format.
     PrepareMoves,
 }
 

@@ -18,7 +18,7 @@ use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::encryption::rewrap::SealPage;
 use crate::erasure::ErasureSetting;
-use crate::feed::{Actor, FeedRequest, FeedResponse};
+use crate::feed::{FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
@@ -67,20 +67,11 @@ pub enum Request {
     Handover(HandoverRequest),
     /// A request about change feeds. Releases before format 3 refuse it.
     Feed(FeedRequest),
-    /// Like [`Root`](Self::Root), for an anonymous client, which must not raise the format version. Releases before
-    /// protocol version 4 refuse it.
+    /// The same as [`Root`](Self::Root). Only release 0.2.0 sends it, for anonymous clients.
     AnonymousRoot(RootRequest),
 }
 
-/// The reason in a `TooEarly` refusal if the client is anonymous and the cluster has not reached the format version.
-pub const FORMAT_NEEDS_SIGNATURE: &str = "an anonymous request cannot raise the format version";
-
 impl Request {
-    /// A request to the root group on behalf of the [current client](Actor::current).
-    pub fn root_for_client(request: RootRequest) -> Self {
-        if Actor::is_current_anonymous() { Self::AnonymousRoot(request) } else { Self::Root(request) }
-    }
-
     /// The request type, for logs and traces.
     pub fn kind(&self) -> &'static str {
         match self {

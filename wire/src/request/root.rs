@@ -174,13 +174,12 @@ pub enum RootRequest {
         request: RequestId,
         replicas: u8,
     },
-    /// Raises the cluster's format version to [`KMS_FORMAT`](crate::format::KMS_FORMAT), which excludes older
-    /// releases for good. A shard sends it before its first write that needs that version.
+    /// Like [`RaiseFormat`](Self::RaiseFormat), for format 3.
     RaiseKmsFormat,
     /// Returns a bucket once every shard has its current settings. An interrupted change is visible in the root group
     /// before the shards follow it, so a caller that finds nothing to change must send this before it reports success.
     ConfirmBucket { name: BucketName },
-    /// Like [`RaiseKmsFormat`](Self::RaiseKmsFormat), for a format version from 4 on.
+    /// Raises the root group to format 4. Only release 0.2.0 sends it, before a shard uses that format.
     RaiseFormat { format: u8 },
     /// Reads everything that concerns a pair of sites (linearizable).
     SiteSettings {
@@ -203,6 +202,12 @@ pub enum RootRequest {
         /// The version that the edits are based on.
         expect: u64,
         edits: Vec<IdentityEdit>,
+    },
+    /// Raises the cluster's [format](crate::format), which excludes older releases for good.
+    Finalize {
+        format: u8,
+        /// The nodes that have confirmed that they read it. The request is refused if the cluster has any other.
+        checked: Vec<NodeId>,
     },
 }
 
@@ -252,6 +257,9 @@ pub enum RootRefusal {
     KmsTooEarly(String),
     #[error(transparent)]
     Site(SiteRefusal),
+    /// [`RootRequest::Finalize`] did not name this node. Never stored.
+    #[error("node {0} joined the cluster during the check; try again")]
+    UncheckedNode(String),
 }
 
 /// The reason why a bucket's state does not allow a configuration change.

@@ -77,11 +77,11 @@ impl PeerDialer {
             None => self.seams.net.connect(address),
         };
         let mut stream = connecting.await.map_err(|error| error.to_string())?;
-        let identity = handshake::connect(&mut *stream, &self.secret, &*self.seams.random, wanted)
+        let peer = handshake::connect(&mut *stream, &self.secret, &*self.seams.random, wanted)
             .await
             .map_err(|error| if ip.is_some() { error.to_string() } else { self.refused(address, &error) })?;
         self.complaints.settle(address);
-        Ok((stream, identity))
+        Ok((self.secret.versions().track(stream, peer.version, None), peer.identity))
     }
 
     /// Logs handshake failures that need an operator's action, and returns the error text.

@@ -87,6 +87,7 @@ pub fn serve_heartbeats(head: &[u8], heartbeats: BoxStream<'static, Heartbeat>) 
             heartbeat.load.index_disk,
             heartbeat.takes_unhashed,
             &heartbeat.files,
+            heartbeat.cluster_format,
         ));
         Ok([&((changes.len() + record.len()) as u32).to_le_bytes()[..], &changes, &record].concat().into())
     });
@@ -150,7 +151,8 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
     let (build, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (index_disk, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
     let (takes_unhashed, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    let files = postcard::from_bytes(rest).unwrap_or_default();
+    let (files, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    let cluster_format = postcard::from_bytes(rest).unwrap_or_default();
     let layout = if layout_unchanged { before? } else { heartbeat.layout };
     Some(Heartbeat {
         full,
@@ -164,6 +166,7 @@ fn read_heartbeat(record: &[u8], before: Option<Arc<Layout>>) -> Option<Heartbea
         build,
         takes_unhashed,
         files,
+        cluster_format,
         load: Load { index_disk, ..heartbeat.load },
         layout,
         ..heartbeat
@@ -201,6 +204,7 @@ mod tests {
             quiescent: Default::default(),
             takes_fragments: false,
             takes_unhashed: false,
+            cluster_format: None,
             files: Default::default(),
             unreadable: Vec::new(),
             build: None,

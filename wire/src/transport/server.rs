@@ -1,6 +1,7 @@
 //! The server side of connections between nodes.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,7 +77,8 @@ pub async fn serve(
                 let (seams, secret, own) = (seams.clone(), secret.clone(), own.clone());
                 let (handler, stop) = (handler.clone(), stop.clone());
                 tasks.spawn(async move {
-                    if let Err(error) = connection(stream, seat, seams, secret, own, handler, stop).await {
+                    let caller = Caller { stream, address: from.ip(), seat };
+                    if let Err(error) = connection(caller, seams, secret, own, handler, stop).await {
                         tracing::debug!(%from, error, "a peer connection was rejected or failed");
                     }
                 });
@@ -95,9 +97,15 @@ pub async fn serve(
     }
 }
 
-async fn connection(
-    mut stream: Box<dyn Connection>,
+/// An incoming connection before its handshake.
+struct Caller {
+    stream: Box<dyn Connection>,
+    address: IpAddr,
     seat: Seat,
+}
+
+async fn connection(
+    Caller { mut stream, address, seat }: Caller,
     seams: Seams,
     secret: ClusterSecret,
     own: Arc<dyn IdentityProvider>,
@@ -113,8 +121,10 @@ async fn connection(
         Ok::<_, String>((accepted, stream.read_u8().await.map_err(|error| error.to_string())?))
     };
     let shaken = timeout(HANDSHAKE_TIMEOUT, seat.unless_evicted(shaking)).await;
-    let (_accepted, purpose) = shaken.ok().flatten().ok_or("the handshake timed out")??;
+    let (accepted, purpose) = shaken.ok().flatten().ok_or("the handshake timed out")??;
     drop(seat);
+
+    let mut stream = secret.versions().track(stream, accepted.version, Some(address));
     match purpose {
         SHARED => return serve_shared(stream, handler, stop).await.map_err(|error| error.to_string()),
         DEDICATED => {}

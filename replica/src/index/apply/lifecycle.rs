@@ -47,11 +47,6 @@ pub fn in_force(bucket: &Bucket) -> Option<&Lifecycle> {
     })
 }
 
-/// Whether a bucket's rules may have to wait for replication.
-pub fn awaits_delivery(bucket: &Bucket) -> bool {
-    in_force(bucket).is_some() && SiteRole::of(bucket).is_some()
-}
-
 /// The delay before a version that waits for replication is checked again: an hour, unless tests shorten the day.
 fn undelivered_ms(bucket: &Bucket) -> u64 {
     (in_force(bucket).map_or(DAY_MS, |lifecycle| lifecycle.day_ms) / 24).max(1000)

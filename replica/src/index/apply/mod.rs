@@ -39,7 +39,7 @@ use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::{Refusal, Write, WriteOutcome};
-pub use lifecycle::{awaits_delivery, due as due_of};
+pub use lifecycle::due as due_of;
 pub use multipart::PART_MIN;
 pub use root::add_node;
 pub use undelete::{BATCH_SIZE, len as kept_len};
@@ -94,7 +94,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::CodedWrite(coded) => code::write(draft, *coded),
         Command::PinnedWrite(pinned) => pin::write(draft, *pinned),
         Command::Resume => replication::history::resume(draft),
-        Command::RaiseFormat { .. } => Ok(CommandOutcome::Done),
+        Command::RaiseFormat { .. } | Command::Finalize { .. } => Ok(CommandOutcome::Done),
     }
 }
 

@@ -8,7 +8,6 @@ mod status;
 
 use std::sync::Arc;
 
-use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::id::BucketId;
 
 use super::Index;
@@ -25,11 +24,6 @@ impl Index {
     /// All feeds of the shard.
     pub fn feeds(&self) -> Vec<(BucketId, Feed)> {
         self.0.state.read().resident.feeds.iter().map(|(bucket, feed)| (*bucket, feed.clone())).collect()
-    }
-
-    /// Whether the shard's format version lets its leaders record where they resume.
-    pub fn records_resumptions(&self) -> bool {
-        self.0.state.read().resident.format >= HISTORY_FORMAT
     }
 
     pub fn has_feeds(&self) -> bool {

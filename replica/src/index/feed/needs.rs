@@ -1,5 +1,4 @@
-//! What the users of a feed need beyond its plain changes. Each need takes format version 4, so a cluster whose feeds
-//! have none can still be downgraded.
+//! What the users of a feed need beyond its plain changes.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::FeedSettings;
@@ -15,8 +14,6 @@ pub struct FeedNeeds {
     pub start: bool,
     /// A listener or a target gets events in MinIO's format.
     pub metadata: bool,
-    /// A target does.
-    pub has_minio_target: bool,
 }
 
 impl FeedNeeds {
@@ -26,11 +23,7 @@ impl FeedNeeds {
         let is_heard = settings.listen_until_ms.is_some();
         let has_events = is_heard || settings.keep_ms.is_some() || targets.clone().next().is_some();
         let has_minio_target = targets.any(|name| remotes.stores.get(name).is_some_and(Remote::has_minio_format));
-        Self {
-            start: has_events && next.0 > buckets as u64 + 1,
-            metadata: is_heard || has_minio_target,
-            has_minio_target,
-        }
+        Self { start: has_events && next.0 > buckets as u64 + 1, metadata: is_heard || has_minio_target }
     }
 
     pub(in crate::index) fn are_met_by(self, settings: &FeedSettings) -> bool {

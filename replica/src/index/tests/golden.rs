@@ -7,13 +7,13 @@ use std::process::Command;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
+use holdfast_wire::format::BASELINE;
 use holdfast_wire::identity::Identities;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::*;
 use crate::file::RealFiles;
-use crate::format::NEWEST;
 use crate::index::engine::{Lsm, LsmOptions, behind};
 use crate::index::identities::IdentityRow;
 use crate::index::key::PREFIX;
@@ -71,7 +71,7 @@ fn rewritten(table: u8, value: &Bytes) -> Option<Bytes> {
 
 #[tokio::test]
 async fn rows_and_entries_of_released_directories_keep_their_bytes() {
-    for format in 1..=NEWEST {
+    for format in 1..=BASELINE {
         let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../tests/golden/{format}/data.tar.gz"));
         assert!(golden.exists(), "format {format} has no directory in tests/golden: `make golden`");
         let dir = tempfile::tempdir().unwrap();

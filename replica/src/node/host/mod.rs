@@ -101,7 +101,7 @@ impl Host {
         let (lane, workers) = (files.lane("scrub"), Workers::new(tasks.clone(), stop.clone()));
         let custody = Arc::new(Custody::new(member.clone(), blobs, lane.clone(), config.repair));
         let erasure = Arc::new(Erasure::new(custody.clone()));
-        let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone(), config.secret.clone()));
+        let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone()));
         let reporter = Arc::new(Reporter {
             member: member.clone(),
             health: health.clone(),

@@ -8,7 +8,8 @@ use crate::erasure::switch::ErasureSwitchReader;
 use crate::task::disk_full::DiskFullMonitor;
 use crate::task::divergence::DivergenceCheck;
 use crate::task::engine::EngineMonitor;
-use crate::task::feed::{FeedDispatcher, FeedTrimmer, HistoryUpgrader};
+use crate::task::feed::{FeedDispatcher, FeedTrimmer};
+use crate::task::format::FormatWorker;
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
 use crate::task::lifecycle::LifecycleWorker;
@@ -72,8 +73,8 @@ impl Host {
         workers.spawn(NameSync(blobs()));
         workers.spawn(RepairQueueKeeper::new(custody()));
         workers.spawn(RepairWorker::new(custody()));
-        workers.spawn(LifecycleWorker::new(handler.coordinator.clone(), handler.lifecycle.clone()));
-        workers.spawn(PerGroup::new(groups(), HistoryUpgrader(handler.coordinator.clone())));
+        workers.spawn(LifecycleWorker::new(member(), handler.lifecycle.clone()));
+        workers.spawn(FormatWorker { member: member(), format: handler.coordinator.format.clone() });
         workers.spawn(PerGroup::new(groups(), FeedTrimmer { feeds: handler.feeds.clone(), health: health() }));
         workers.spawn(FeedDispatcher(handler.feeds.clone()));
         workers.spawn(GarbageCollector {

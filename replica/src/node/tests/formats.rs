@@ -1,27 +1,24 @@
-//! A new format of stored data, while some processes do not read it yet.
+//! The cluster's format: where it begins, and that only finalizing raises it.
 
 use futures::StreamExt;
 use futures::future::join_all;
-use holdfast_wire::configuration::{BucketChange, Document};
-use holdfast_wire::encryption::rewrap::Rewrap;
-use holdfast_wire::erasure::ErasureRefusal;
-use holdfast_wire::feed::{FeedChange, FeedRefusal, KEEP_MIN_MS};
+use holdfast_wire::bucket::AckMode;
+use holdfast_wire::format::{BASELINE, NEWEST};
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::id::UploadId;
+use holdfast_wire::id::{NodeId, UploadId};
 use holdfast_wire::object::Upload;
-use holdfast_wire::placement::Placement;
-use holdfast_wire::request::{PutPart, Refusal, RootRefusal};
+use holdfast_wire::request::{PutPart, RootRefusal};
 use holdfast_wire::service::Service;
-use holdfast_wire::site::{SiteChange, SiteRefusal};
 use holdfast_wire::transport::{Client, PeerTarget, RemoteReplica};
 use tokio::task::JoinSet;
 
 use super::*;
 use crate::file;
+use crate::index::command::Command;
 
 impl Cluster {
     /// A gateway of the given protocol version, which follows every node's heartbeats until it is dropped.
-    pub(super) async fn gateway_speaking(&self, version: u8) -> JoinSet<()> {
+    async fn gateway_speaking(&self, version: u8) -> JoinSet<()> {
         let seams = Seams { net: self.net.host("gateway"), ..Seams::real() };
         let client = Client::new(seams, self.config.secret.clone().speaking(version));
         let mut gateway = JoinSet::new();
@@ -34,10 +31,44 @@ impl Cluster {
         gateway
     }
 
-    pub(super) async fn until_all_have_format(&self, format: u8) {
+    /// Starts three nodes, each with the protocol version of its release.
+    async fn of_releases(versions: [u8; 3]) -> Self {
+        let mut cluster = Self::prepare(3, NodeConfig::default());
+        for (at, version) in versions.into_iter().enumerate() {
+            cluster.start_release(at, version).await;
+        }
+        cluster.wait_ready().await;
+        cluster
+    }
+
+    /// A cluster that the previous release has created, and whose nodes all run this one.
+    async fn upgraded() -> Self {
+        let mut cluster = Self::of_releases([BASELINE; 3]).await;
+        for at in 0..3 {
+            cluster.stop_node(at).await;
+            cluster.start_release(at, NEWEST).await;
+            cluster.wait_ready().await;
+        }
+        cluster
+    }
+
+    async fn start_release(&mut self, at: usize, version: u8) {
+        self.config.secret = ClusterSecret::new("secret").speaking(version);
+        self.start_node(at).await;
+    }
+
+    async fn finalize(&self, checked: &[u64]) -> Response {
+        let checked = checked.iter().copied().map(NodeId).collect();
+        self.ask(Request::Root(RootRequest::Finalize { format: NEWEST, checked })).await
+    }
+
+    async fn until_all_have_format(&self, format: u8) {
         let stored = |disk: &SimulatedFiles| file::read(&disk.process(), "/data/format".as_ref()).unwrap();
-        let all = || self.disks.iter().all(|disk| stored(disk).as_deref() == Some(format!("{format}\n").as_bytes()));
-        self.until(&format!("every directory has format {format}"), all).await;
+        let directories = || self.disks.iter().all(|disk| stored(disk) == Some(format!("{format}\n").into()));
+        self.until(&format!("every directory has format {format}"), directories).await;
+
+        let groups = || (0..3).flat_map(|at| self.host(at).groups()).all(|group| group.index().format() == format);
+        self.until(&format!("every group has format {format}"), groups).await;
     }
 
     /// Creates a bucket with one open upload of so many parts, and deletes it.
@@ -77,158 +108,84 @@ impl Cluster {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nothing_is_stored_in_a_new_form_while_an_older_gateway_listens() {
-    let secret = ClusterSecret::new("secret").speaking(2);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let format = |at: usize| file::read(&cluster.disks[at].process(), "/data/format".as_ref()).unwrap();
-    let older = Client::new(
-        Seams { net: cluster.net.host("gateway"), ..Seams::real() },
-        ClusterSecret::new("secret").speaking(1),
-    );
-    let mut listening = Vec::new();
-    for at in 0..3 {
-        let target = PeerTarget { address: format!("{}:1", name(at)), cluster: None, node: None };
-        let mut heartbeats = RemoteReplica::new(older.clone(), target).heartbeats();
-        heartbeats.next().await.expect("neighbouring versions understand each other");
-        listening.push(heartbeats);
-    }
-    assert_eq!(cluster.create_bucket("before").await.placement, Placement::RootDirectory);
-    let refused = cluster.order_split(GroupId(1)).await.unwrap_err();
-    assert!(refused.ends_with("upgrade all of them first"), "{refused}");
-    assert_eq!([0, 1, 2].map(format), [None, None, None]);
+async fn a_new_cluster_has_the_newest_format_that_all_founders_read() {
+    Cluster::of_releases([NEWEST; 3]).await.until_all_have_format(NEWEST).await;
 
-    drop(listening);
-    cluster.until("the gateway has left", || secret.versions().all_support(2)).await;
-    let bucket = cluster.create_bucket("behind").await;
-    assert_eq!(bucket.placement, Placement::Nested { arc: 0 });
-    let all = || [0, 1, 2].map(format).iter().all(|format| format.as_deref() == Some(b"2\n"));
-    cluster.until("every directory says what it needs", all).await;
-    let refused = older.identify("n1:1").await.unwrap_err().to_string();
-    assert!(refused.contains("upgrade by one version at a time"), "{refused}");
-    cluster.put(bucket.id, "a/b", b"x").await;
-    assert_eq!(cluster.get(0, bucket.id, "a/b", ReadMode::Strong).await.unwrap().as_deref(), Some(&b"x"[..]));
+    for versions in [[BASELINE, NEWEST, NEWEST], [NEWEST, NEWEST, BASELINE]] {
+        let cluster = Cluster::of_releases(versions).await;
+        sleep(Duration::from_secs(5)).await;
+        cluster.until_all_have_format(BASELINE).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_gateway_of_protocol_2_holds_up_feeds_but_not_splits() {
-    let secret = ClusterSecret::new("secret").speaking(3);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let gateway = cluster.gateway_speaking(2).await;
+async fn no_request_of_the_previous_release_raises_the_format_beyond_its_own() {
+    let cluster = Cluster::upgraded().await;
+    cluster.delete_with_parts("many", 1600).await;
+    for raise in [RootRequest::RaiseKmsFormat, RootRequest::RaiseFormat { format: NEWEST }] {
+        assert_eq!(cluster.ask(Request::AnonymousRoot(raise)).await, Response::Done);
+    }
+
+    sleep(Duration::from_secs(5)).await;
+    cluster.until_all_have_format(BASELINE).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_command_of_a_newer_format_is_refused_until_the_cluster_is_finalized() {
+    let cluster = Cluster::upgraded().await;
+    let propose = async || {
+        let shard = cluster.group(cluster.leading(GroupId(1)).await).unwrap();
+        let deadline = Instant::now() + Duration::from_secs(3);
+        shard.propose(None, Command::Finalize { format: NEWEST }, AckMode::Majority, deadline).await
+    };
+
+    let refused = propose().await.unwrap_err().to_string();
+    assert!(refused.contains("needs data format 5") && refused.contains("holdfast cluster finalize"), "{refused}");
+    assert_eq!(cluster.finalize(&[1, 2]).await, Response::RootRefused(RootRefusal::UncheckedNode("n3".to_owned())));
+    cluster.until_all_have_format(BASELINE).await;
+
+    assert_eq!(cluster.finalize(&[1, 2, 3]).await, Response::Done);
+    cluster.until_all_have_format(NEWEST).await;
+    propose().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn finalizing_disconnects_and_refuses_an_older_gateway() {
+    let cluster = Cluster::upgraded().await;
+    let mut gateway = cluster.gateway_speaking(BASELINE).await;
+    assert_eq!(cluster.host(0).handler.coordinator.format.older_callers().len(), 1);
+
+    assert_eq!(cluster.finalize(&[1, 2, 3]).await, Response::Done);
+    let disconnected = async { while gateway.join_next().await.is_some() {} };
+    tokio::time::timeout(Duration::from_secs(3), disconnected).await.expect("its heartbeat streams end");
+
+    let seams = Seams { net: cluster.net.host("gateway"), ..Seams::real() };
+    let older = Client::new(seams, ClusterSecret::new("secret").speaking(BASELINE));
+    let refused = older.identify("n1:1").await.unwrap_err().to_string();
+    assert!(refused.contains("upgrade by one version at a time"), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_split_and_a_node_that_was_down_follow_a_finalization_whose_leader_dies() {
+    let mut cluster = Cluster::upgraded().await;
     let bucket = cluster.create_bucket("photos").await;
-    assert_eq!(bucket.placement, Placement::Nested { arc: 0 });
     for number in 0..24 {
         cluster.put(bucket.id, &format!("d{number}/k"), b"x").await;
     }
     cluster.order_split(GroupId(1)).await.unwrap();
-    let split = |at| cluster.host(at).member().layout().map.shards().count() == 3;
+
+    assert_eq!(cluster.finalize(&[1, 2, 3]).await, Response::Done);
+    let leader = cluster.leading(GroupId::ROOT).await;
+    cluster.kill(leader);
+    sleep(Duration::from_secs(5)).await;
+    cluster.start_release(leader, NEWEST).await;
+    cluster.wait_ready().await;
+
+    let split = |at| cluster.host(at).groups().len() == 4;
     cluster.until("the split has ended", || (0..3).all(split)).await;
-    let keep = || {
-        let (request, change) = (RequestId(OsRandom.next_u128()), FeedChange::Keep(Some(KEEP_MIN_MS)));
-        let change = BucketChange::Feed(change);
-        cluster.ask(Request::Root(RootRequest::ChangeBucket { request, name: bucket.name.clone(), change }))
-    };
-    let refused = keep().await;
-    assert!(matches!(refused, Response::RootRefused(RootRefusal::Feed(FeedRefusal::TooEarly(_)))), "{refused:?}");
-    cluster.until_all_have_format(2).await;
-
-    drop(gateway);
-    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
-    assert!(matches!(keep().await, Response::Bucket(_)));
-    cluster.until_all_have_format(3).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn only_turning_erasure_coding_on_raises_the_format() {
-    let secret = ClusterSecret::new("secret").speaking(3);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let gateway = cluster.gateway_speaking(2).await;
-    let request = || RequestId(OsRandom.next_u128());
-    let switch = |enabled| cluster.ask(Request::Root(RootRequest::SetErasure { request: request(), enabled }));
-    let refused = switch(true).await;
-    assert!(matches!(refused, Response::RootRefused(RootRefusal::Erasure(ErasureRefusal::TooEarly(_)))), "{refused:?}");
-    drop(gateway);
-    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
-    assert_eq!(switch(false).await, Response::Done);
-    let refused = cluster.ask(Request::Root(RootRequest::SetReplicas { request: request(), replicas: 4 })).await;
-    let too_few = ErasureRefusal::TooFewNodes { wanted: 4, nodes: 3 };
-    assert_eq!(refused, Response::RootRefused(RootRefusal::Erasure(too_few)));
-    cluster.create_bucket("photos").await;
-    cluster.until_all_have_format(2).await;
-
-    assert_eq!(switch(true).await, Response::Done);
-    let setting = cluster.ask(Request::Root(RootRequest::Erasure)).await;
-    assert!(matches!(setting, Response::Erasure(setting) if setting.enabled), "{setting:?}");
-    cluster.until_all_have_format(3).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn only_a_new_link_to_another_site_raises_the_format() {
-    let secret = ClusterSecret::new("secret").speaking(4);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let gateway = cluster.gateway_speaking(3).await;
-    let request = || RequestId(OsRandom.next_u128());
-    let change = |change| cluster.ask(Request::Root(RootRequest::ChangeSite { request: request(), change }));
-    let accept = || change(SiteChange::Accept { remote: "east".to_owned(), key: "SITE".to_owned() });
-    let refused = accept().await;
-    assert!(matches!(refused, Response::RootRefused(RootRefusal::Site(SiteRefusal::TooEarly(_)))), "{refused:?}");
-    drop(gateway);
-    cluster.until("the gateway has left", || secret.versions().all_support(4)).await;
-    assert_eq!(change(SiteChange::Stop { force: false }).await, Response::Site(None));
-    assert_eq!(change(SiteChange::Fence).await, Response::RootRefused(RootRefusal::Site(SiteRefusal::NotPaired)));
-    cluster.create_bucket("photos").await;
-    cluster.until_all_have_format(2).await;
-
-    assert!(matches!(accept().await, Response::RootRefused(RootRefusal::Remote(_))), "it has no such remote");
-    cluster.until_all_have_format(4).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn uploads_are_aborted_in_batches_only_if_they_are_many_and_every_process_can_read_that() {
-    let secret = ClusterSecret::new("secret").speaking(3);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let gateway = cluster.gateway_speaking(2).await;
-    cluster.delete_with_parts("too-early", 1000).await;
-    cluster.until_all_have_format(2).await;
-    drop(gateway);
-    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
-    cluster.delete_with_parts("few", 3).await;
-    cluster.until_all_have_format(2).await;
-    cluster.delete_with_parts("many", 1600).await;
-    cluster.until_all_have_format(3).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_gateway_of_protocol_2_holds_up_kms_writes_and_defaults() {
-    let secret = ClusterSecret::new("secret").speaking(3);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let gateway = cluster.gateway_speaking(2).await;
-    let bucket = cluster.create_bucket("photos").await;
-    let rewrap = async || {
-        let (group, request) = (GroupId(1), RequestId(OsRandom.next_u128()));
-        let write = Write::Rewrap(Rewrap { bucket: bucket.id, swaps: Vec::new() });
-        let write = WriteRequest {
-            group,
-            request,
-            ack: None,
-            deadline_ms: 3000,
-            write,
-            actor: Default::default(),
-            pin: Default::default(),
-        };
-        match cluster.ask(Request::Write(write)).await {
-            Response::Written { outcome, .. } => outcome,
-            other => panic!("{other:?}"),
-        }
-    };
-    assert!(matches!(rewrap().await, WriteOutcome::Refused(Refusal::TooEarly(_))));
-    let change = BucketChange::Document(Document::Encryption, Some("<SSEAlgorithm>aws:kms</SSEAlgorithm>".to_owned()));
-    let (request, name) = (RequestId(OsRandom.next_u128()), bucket.name.clone());
-    let refused = cluster.ask(Request::Root(RootRequest::ChangeBucket { request, name, change })).await;
-    assert!(matches!(refused, Response::RootRefused(RootRefusal::KmsTooEarly(_))), "{refused:?}");
-    cluster.until_all_have_format(2).await;
-
-    drop(gateway);
-    cluster.until("the gateway has left", || secret.versions().all_support(3)).await;
-    assert!(matches!(rewrap().await, WriteOutcome::Deleted { .. }));
-    cluster.until_all_have_format(3).await;
+    cluster.until_all_have_format(NEWEST).await;
+    for number in 0..24 {
+        let found = cluster.get(leader, bucket.id, &format!("d{number}/k"), ReadMode::Strong).await.unwrap();
+        assert_eq!(found.as_deref(), Some(&b"x"[..]));
+    }
 }

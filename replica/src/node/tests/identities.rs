@@ -4,7 +4,6 @@ use std::cell::Cell;
 
 use futures::future::join_all;
 use holdfast_cluster::router::Router;
-use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::identity::{Identities, IdentityChange};
 
 use super::*;
@@ -32,29 +31,15 @@ async fn no_change_loses_twice_against_those_of_other_gateways() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_format_rises_only_for_large_identities_and_when_no_older_gateway_listens() {
-    let secret = ClusterSecret::new("secret").speaking(4);
-    let cluster = Cluster::start(3, NodeConfig { secret: secret.clone(), ..NodeConfig::default() }).await;
-    let (router, root) = (cluster.router(), cluster.host(0).group(GroupId::ROOT).unwrap());
-    let format = async || {
+async fn identities_that_have_moved_to_rows_are_still_served_as_one_record() {
+    let cluster = Cluster::start(3, NodeConfig::default()).await;
+    let router = cluster.router();
+
+    for (name, bytes) in [("small", 100_000), ("large", 100_000), ("third", 10)] {
+        set_policy(&router, name.to_owned(), bytes).await;
+
         let read = RootRequest::Identities { known: 0, copy: TrailingField(None) };
         let Response::Identities(Some(whole), _) = cluster.ask(Request::Root(read)).await else { panic!("no record") };
-        assert_eq!(*whole, router.current_identities().await.unwrap(), "an older gateway reads the same");
-        cluster.until("the first node has the change", || root.index().identities().version == whole.version).await;
-        root.index().reader().format().unwrap()
-    };
-    set_policy(&router, "small".to_owned(), 100_000).await;
-    set_policy(&router, "second".to_owned(), 10).await;
-    assert_eq!(format().await, 1);
-
-    let older = cluster.gateway_speaking(3).await;
-    set_policy(&router, "large".to_owned(), 100_000).await;
-    set_policy(&router, "third".to_owned(), 10).await;
-    assert_eq!(format().await, 1);
-
-    drop(older);
-    cluster.until("the gateway has left", || secret.versions().all_support(4)).await;
-    set_policy(&router, "fourth".to_owned(), 10).await;
-    assert_eq!(format().await, 4);
-    cluster.until_all_have_format(4).await;
+        assert_eq!(*whole, router.current_identities().await.unwrap());
+    }
 }

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::error::CallError;
-use holdfast_wire::format::SPLIT_FORMAT;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::split::{MIDDLE, Prepared, Split, SplitPoint, SplitProgress, SplitRefusal, SplitRequest};
@@ -20,8 +19,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::hold::BackupHolds;
-use crate::coordinator::{Coordinator, format, propose};
-use crate::custody;
+use crate::coordinator::{Coordinator, propose};
 use crate::file::Lane;
 use crate::index::command::{CommandOutcome, RootCommand};
 use crate::index::{self, ActiveSplit};
@@ -100,12 +98,6 @@ impl Splitting {
         let (root, group) = (member.group(GroupId::ROOT)?, request.shard);
         if !root.leads() {
             return Err(CallError::NotLeader { leader: member.leader_of(GroupId::ROOT) });
-        }
-        if let Err(older) = format::read_by_all(&self.coordinator, SPLIT_FORMAT) {
-            return Ok(Err(SplitRefusal::TooEarly(older.to_string())));
-        }
-        if let Err(pending) = custody::all_nodes_upgraded(member) {
-            return Ok(Err(SplitRefusal::TooEarly(pending.to_string())));
         }
         if member.layout().map.group(group).is_none_or(|place| place.range.is_none()) {
             return Ok(Err(SplitRefusal::NoSuchShard(group)));

@@ -1,20 +1,13 @@
 //! Lifecycle rules in a paired bucket: they wait for replication, and both sites count from the same times.
 
-use std::time::Duration;
-
-use holdfast_wire::configuration::{BucketChange, Versioning};
-use holdfast_wire::format::LIFECYCLE_FORMAT;
-use holdfast_wire::id::GroupId;
+use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule, RuleFilter};
 use holdfast_wire::replication::DatedRecords;
-use holdfast_wire::request::{Request, Response, RootRequest};
 use http::Method;
-use tokio::time::Instant;
 
 use super::context::{RECORDS_MAX, SitesContext, text};
 use super::observer::differences;
 use super::operator::SitesOperator;
-use super::plan::SimSide;
 use super::writer::{SimOutcome, put};
 use crate::client::raw::Call;
 
@@ -24,23 +17,6 @@ const DAY_MS: u64 = 200;
 const BRIEF: &str = "brief/";
 
 impl SitesOperator {
-    /// Lets a standby take noncurrent times from the start. It could not raise its format while a node is down, and
-    /// only a later pass would then correct them.
-    pub(super) async fn raise_formats(&self) {
-        let context = &self.context;
-        for side in SimSide::BOTH.into_iter().filter(|_| context.plan.versioning != Versioning::Off) {
-            let raise = || async {
-                let request = Request::Root(RootRequest::RaiseFormat { format: LIFECYCLE_FORMAT });
-                let (site, deadline) = (context.site(side), Instant::now() + Duration::from_secs(3));
-                match site.router.ask_leader(GroupId::ROOT, &request, deadline).await.map_err(text)? {
-                    Response::Done => Ok(()),
-                    other => Err(format!("{other:?}")),
-                }
-            };
-            context.until(&format!("raise the format at {side:?}"), raise).await;
-        }
-    }
-
     /// Cuts the sites apart for longer than new objects live, and checks that they expire only afterwards.
     pub(super) async fn outlive_rules(&self) -> Result<(), String> {
         let (context, side) = (&self.context, self.context.primary());

@@ -72,7 +72,6 @@ impl SitesOperator {
             .until("create the standby", || self.create_bucket(West, vec![(Document::Link, link.to_string())]))
             .await;
         context.with_log(|log| log.close(West));
-        self.raise_formats().await;
         writer.fill().await;
         let changes = match context.plan.versioning {
             Versioning::Off => &[][..],

@@ -74,24 +74,3 @@ async fn tagging_and_renaming_apply_only_to_the_object_whose_tags_allowed_them()
     })
     .await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_tag_condition_on_reads_does_not_pin_writes() {
-    on_cluster(one(), async |cluster: &mut Cluster| -> Test {
-        let mut root = client(cluster);
-        done(&mut root, Call::bucket(Method::PUT, "data")).await?;
-        done(&mut root, object(Method::PUT)).await?;
-        let secret = json!({
-            "Effect": "Deny",
-            "Action": "s3:GetObject",
-            "Resource": "*",
-            "Condition": { "StringEquals": { "s3:ExistingObjectTag/team": "secret" } },
-        });
-        create_user(cluster, "ann", &[allow("s3:*", "*"), secret]).await?;
-        let keys = create_key(cluster, "ann", None).await?;
-        done(&mut Raw::new(&cluster.gateways()[0], keys, Duration::from_secs(60)), tag("open")).await?;
-        let format = std::fs::read_to_string(cluster.node(0).data.join("format"))?;
-        must(format.trim() == "2", format!("a pin has raised the format to {format}"))
-    })
-    .await;
-}

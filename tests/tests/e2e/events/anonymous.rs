@@ -1,4 +1,4 @@
-//! An anonymous request never raises the data format, whatever the bucket's policy allows.
+//! An anonymous client can be the first to use a feature that the bucket's policy allows.
 
 use holdfast_tests::client::raw::{Call, Signing};
 use holdfast_tests::cluster::Cluster;
@@ -8,7 +8,7 @@ use http::Method;
 use serde_json::json;
 use tokio::sync::Notify;
 
-use super::{put, run};
+use super::put;
 use crate::identities::policy;
 use crate::remote::{Test, client, done, must, one, works};
 use crate::replication::kms::with_keys;
@@ -31,13 +31,9 @@ fn configure(what: &str, document: impl Into<String>) -> Call {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_signed_request_raises_the_data_format() {
+async fn an_anonymous_client_is_the_first_to_listen_and_to_set_a_kms_default() {
     on_cluster(with_keys('A', &["red"]), async |cluster: &mut Cluster| -> Test {
-        let (mut s3, file) = (client(cluster), cluster.node(0).data.join("format"));
-        let has_format = |expected: &str| -> Test {
-            let found = std::fs::read_to_string(&file)?;
-            must(found.trim() == expected, format!("the format is {found}, not {expected}"))
-        };
+        let mut s3 = client(cluster);
         let everything = json!({
             "Effect": "Allow",
             "Principal": "*",
@@ -49,10 +45,6 @@ async fn only_a_signed_request_raises_the_data_format() {
         done(&mut s3, configure("policy", policy(&[everything]))).await?;
 
         let listen = Call::bucket(Method::GET, "open").query("events", "s3:ObjectCreated:*");
-        for call in [listen.clone(), configure("encryption", KMS_DEFAULT)] {
-            let reply = s3.call(anonymous(call)).await?;
-            must(reply.status == 403 && reply.text().contains("raises the data format"), reply.text())?;
-        }
         for call in [webhook::all_writes("open", "hook"), configure("replication", REPLICATION)] {
             let reply = s3.call(anonymous(call)).await?;
             must(reply.status.is_client_error(), reply.text())?;
@@ -60,10 +52,7 @@ async fn only_a_signed_request_raises_the_data_format() {
         for call in [configure("tagging", TAGS), put("open", "a"), put("open", "a").query("tagging", "").body(TAGS)] {
             done(&mut s3, anonymous(call)).await?;
         }
-        has_format("2")?;
 
-        run(cluster, "bucket changes open --keep 1h").await?;
-        has_format("3")?;
         done(&mut s3, anonymous(configure("encryption", KMS_DEFAULT))).await?;
         let heartbeat = Notify::new();
         let take = |chunk: &[u8]| {
@@ -73,14 +62,14 @@ async fn only_a_signed_request_raises_the_data_format() {
         };
         tokio::select! {
             ended = s3.stream(anonymous(listen), take) => must(false, format!("the stream ended: {ended:?}")),
-            () = heartbeat.notified() => has_format("3"),
+            () = heartbeat.notified() => Ok(()),
         }
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_anonymous_request_cannot_combine_lifecycle_and_replication_first() {
+async fn an_anonymous_request_can_combine_lifecycle_and_replication() {
     on_cluster(one(), async |cluster: &mut Cluster| -> Test {
         let mut s3 = client(cluster);
         let everything =
@@ -96,9 +85,10 @@ async fn an_anonymous_request_cannot_combine_lifecycle_and_replication_first() {
         let (lifecycle, replication) = (("lifecycle", LIFECYCLE), ("replication", REPLICATION));
         for (first, second) in [(lifecycle, replication), (replication, lifecycle)] {
             done(&mut s3, configure(first.0, first.1)).await?;
-            let reply = s3.call(anonymous(configure(second.0, second.1))).await?;
-            must(reply.status == 403 && reply.text().contains("raises the data format"), reply.text())?;
-            done(&mut s3, Call::bucket(Method::DELETE, "open").query(first.0, "")).await?;
+            done(&mut s3, anonymous(configure(second.0, second.1))).await?;
+            for (what, _) in [first, second] {
+                done(&mut s3, Call::bucket(Method::DELETE, "open").query(what, "")).await?;
+            }
         }
         Ok(())
     })

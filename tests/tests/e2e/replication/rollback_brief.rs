@@ -23,9 +23,6 @@ async fn the_repair_of_a_gap_spares_what_a_brief_rollback_has_lost() {
         done(&mut sites.east.client(), Call::bucket(Method::PUT, PRIMARY)).await?;
         sites.pair(PRIMARY, PRIMARY).await?;
         sites.east.drained(PRIMARY).await?;
-        let format = sites.east.cluster.node(0).data.join("format");
-        let probe = async || std::fs::read_to_string(&format).ok().filter(|it| it == "4\n").ok_or("3".to_owned());
-        wait::until("format 4", SETTLES_WITHIN, probe).await?;
 
         write_between_announcements(sites).await?.restore(&mut sites.east).await?;
         sites.heal();

@@ -163,8 +163,7 @@ impl NotificationRules {
         self.rules.iter().map(|rule| rule.target.name.clone()).collect()
     }
 
-    /// The change that gives `bucket` these rules; `None` if it already has them. Setting no rules on a bucket that has
-    /// none is therefore not a change, so it works during a rolling upgrade and does not raise the data format.
+    /// The change that gives `bucket` these rules; `None` if it already has them.
     pub fn change_for(&self, bucket: &Bucket) -> Option<BucketChange> {
         let change = || FeedChange::Notify { document: self.document.clone(), targets: self.targets() };
         (bucket.document(Document::Notification) != self.document.as_deref()).then(|| BucketChange::Feed(change()))

@@ -174,6 +174,7 @@ fn heartbeat() -> Heartbeat {
         quiescent: Default::default(),
         takes_fragments: false,
         takes_unhashed: false,
+        cluster_format: None,
         files: Default::default(),
         unreadable: Vec::new(),
         build: None,

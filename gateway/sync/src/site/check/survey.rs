@@ -143,6 +143,7 @@ mod tests {
             quiescent: Default::default(),
             takes_fragments: true,
             takes_unhashed: true,
+            cluster_format: None,
             files: Default::default(),
             unreadable: Vec::from_iter((state == 'l').then_some(lost)),
             build: None,

@@ -103,12 +103,11 @@ fn noncurrent_versions_and_delete_markers_wait_too() {
 }
 
 #[test]
-fn before_the_format_is_raised_the_leader_stops_at_an_undelivered_version_and_entries_apply_as_ever() {
+fn entries_before_format_4_expire_undelivered_versions_as_they_always_did() {
     let mut side = Side::expiring(Versioning::Off);
     side.put("a", "x");
     side.pass(None);
     side.put("b", "x");
-    assert_eq!(side.index.reader().delivered_expiry_rows(9).unwrap(), 1);
     assert_eq!(side.expire(), 2);
 }
 
@@ -166,11 +165,6 @@ fn a_standby_takes_the_time_at_which_a_version_became_noncurrent() {
     send(&mut standby);
     assert_eq!(differing(standby.dated()), ["target", "uncovered"], "entries of format 3 apply as ever");
     assert_eq!(differing(RecordPage::from(standby.dated()).into()), [""; 0], "an older release reports no times");
-    let needs_format = |name| {
-        let last = primary.steps(name, newest(&primary, name).version()).pop().unwrap();
-        standby.index.reader().needs_lifecycle_format(&last).unwrap()
-    };
-    assert_eq!(["source", "target"].map(needs_format), [false, true]);
     standby.apply(RAISE);
     send(&mut standby);
     assert_eq!(standby.dated(), primary.dated());

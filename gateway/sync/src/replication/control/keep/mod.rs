@@ -20,7 +20,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::WriteCondition;
 use holdfast_wire::id::{BucketName, ObjectKey};
 use holdfast_wire::lock::ObjectLock;
-use holdfast_wire::replication::{ListedRecord, ReplicationChange, ReplicationRefusal};
+use holdfast_wire::replication::ListedRecord;
 use holdfast_wire::request::{ListFrom, ListVersions};
 use tokio_util::sync::CancellationToken;
 
@@ -43,10 +43,13 @@ pub(super) struct VersionKeeper<'a> {
     target: Option<Arc<Bucket>>,
     /// The versions that are yet to be copied, newest first.
     waiting: BTreeMap<ObjectKey, Vec<DivergentVersion>>,
-    /// Whether the cluster can move versions; `None` until there is one to move.
-    may_move: Option<bool>,
     kept: u64,
     moved: u64,
+}
+
+/// Whether the original must be removed here, because its retention keeps the primary's pass from removing it.
+fn must_move(version: &DivergentVersion) -> bool {
+    version.retained_until_ms.is_some()
 }
 
 impl<'a> VersionKeeper<'a> {
@@ -57,7 +60,7 @@ impl<'a> VersionKeeper<'a> {
             Err(RouteError::NoSuchBucket) => {}
             Err(error) => return Err(error.into()),
         }
-        Ok(Self { replicator, source, name, target: None, waiting: BTreeMap::new(), may_move: None, kept: 0, moved: 0 })
+        Ok(Self { replicator, source, name, target: None, waiting: BTreeMap::new(), kept: 0, moved: 0 })
     }
 
     /// Adds a version. Those of one key must be added newest first.
@@ -85,31 +88,12 @@ impl<'a> VersionKeeper<'a> {
             Some(target) => target,
             None => target::open(self.replicator.router(), &self.source, &self.name).await?,
         };
-        if self.may_move.is_none() && due.values().flatten().any(|version| version.retained_until_ms.is_some()) {
-            self.may_move = Some(self.prepare_moves().await?);
-        }
         let copies: Vec<_> = due.iter().map(|(key, versions)| self.copy_key(&target, key, versions)).collect();
         stream::iter(copies).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
         self.kept += due.values().flatten().count() as u64;
-        self.moved += due.values().flatten().filter(|version| self.moves(version)).count() as u64;
+        self.moved += due.values().flatten().filter(|version| must_move(version)).count() as u64;
         self.target = Some(target);
         Ok(())
-    }
-
-    /// Returns false while a process of the cluster may be too old. The command can be repeated at the standby.
-    async fn prepare_moves(&self) -> Result<bool, ControlError> {
-        match self.replicator.transition(&self.source, ReplicationChange::PrepareMoves).await {
-            Ok(_) => Ok(true),
-            Err(ControlError::Refused(ReplicationRefusal::TooEarly(reason))) => {
-                tracing::warn!(bucket = %self.source.name, reason, "cannot move locked versions; they are only copied");
-                Ok(false)
-            }
-            Err(error) => Err(error),
-        }
-    }
-
-    fn moves(&self, version: &DivergentVersion) -> bool {
-        self.may_move == Some(true) && version.retained_until_ms.is_some()
     }
 
     async fn copy_key(
@@ -132,12 +116,12 @@ impl<'a> VersionKeeper<'a> {
                 Box::pin(self.copy(target, record, identity.0)).await.map_err(|cause| failed(record, cause))?;
             }
         }
-        if !versions.iter().any(|version| self.moves(version)) {
+        if !versions.iter().any(must_move) {
             return Ok(());
         }
         // Only a copy that is read back justifies a removal.
         let present = self.copies(target, key).await.map_err(|cause| failed(newest, cause))?;
-        for DivergentVersion { record, .. } in versions.iter().rev().filter(|version| self.moves(version)) {
+        for DivergentVersion { record, .. } in versions.iter().rev().filter(|version| must_move(version)) {
             let copy = present.get(&identity(record)).ok_or_else(|| failed(record, StoreError::Replaced))?;
             Box::pin(self.remove_original(target, record, copy)).await.map_err(|cause| failed(record, cause))?;
         }

@@ -1,0 +1,86 @@
+//! Reads of the root group's state. All but [`known_bucket`] are linearizable.
+
+use std::sync::Arc;
+
+use holdfast_wire::bucket::BucketState;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BucketId, BucketName, GroupId};
+use holdfast_wire::identity::IdentityStamp;
+use holdfast_wire::replication::ProgressSelection;
+use holdfast_wire::request::{Response, RootRefusal};
+use tokio::time::Instant;
+
+use super::Coordinator;
+use crate::group::RaftGroup;
+
+/// Returns the root group once it has applied everything that was acknowledged before the call.
+pub async fn fresh(coordinator: &Coordinator, deadline: Instant) -> Result<Arc<RaftGroup>, CallError> {
+    let root = coordinator.member.group(GroupId::ROOT)?;
+    root.confirm(deadline).await?;
+    Ok(root)
+}
+
+pub async fn bucket(coordinator: &Coordinator, name: BucketName, deadline: Instant) -> Result<Response, CallError> {
+    fresh(coordinator, deadline).await?;
+    known_bucket(coordinator, &name)
+}
+
+pub fn known_bucket(coordinator: &Coordinator, name: &BucketName) -> Result<Response, CallError> {
+    let bucket = coordinator.member.group(GroupId::ROOT)?.index().bucket_named(name);
+    // A bucket that is being created does not exist yet, and one that is being deleted still exists.
+    let visible = bucket.filter(|bucket| bucket.state != BucketState::Creating);
+    Ok(visible.map_or(Response::RootRefused(RootRefusal::NoSuchBucket), |bucket| {
+        Response::Bucket(Box::new((*bucket).clone()))
+    }))
+}
+
+pub async fn buckets(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {
+    let buckets = fresh(coordinator, deadline).await?.index().buckets();
+    let visible = buckets.iter().filter(|bucket| bucket.state != BucketState::Creating);
+    Ok(Response::Buckets(visible.map(|bucket| (**bucket).clone()).collect()))
+}
+
+pub async fn identities(
+    coordinator: &Coordinator,
+    known: u64,
+    copy: Option<IdentityStamp>,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    Ok(super::identities::read(fresh(coordinator, deadline).await?.index(), known, copy))
+}
+
+pub async fn site_settings(
+    coordinator: &Coordinator,
+    copy: IdentityStamp,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    super::identities::read_settings(fresh(coordinator, deadline).await?.index(), copy)
+}
+
+pub async fn remotes(coordinator: &Coordinator, known: u64, deadline: Instant) -> Result<Response, CallError> {
+    let remotes = fresh(coordinator, deadline).await?.index().remotes();
+    let newer = (remotes.version > known).then(|| Box::new((*remotes).clone()));
+    Ok(Response::Remotes(newer))
+}
+
+pub async fn migrations(
+    coordinator: &Coordinator,
+    bucket: Option<BucketId>,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = fresh(coordinator, deadline).await?;
+    root.index().reader().migrations(bucket).map(Response::Migrations).map_err(CallError::unavailable)
+}
+
+pub async fn replications(
+    coordinator: &Coordinator,
+    selection: ProgressSelection,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = fresh(coordinator, deadline).await?;
+    root.index().reader().replications(selection).map(Response::Replications).map_err(CallError::unavailable)
+}
+
+pub async fn erasure(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {
+    Ok(Response::Erasure(fresh(coordinator, deadline).await?.index().erasure()))
+}
