@@ -113,7 +113,7 @@ impl Admin {
     pub async fn owner_id(&self, name: &str) -> Result<String, AdminError> {
         match self.root() == Some(name) {
             true => Ok(name.to_owned()),
-            false => Ok(records::owner_id(&self.identities().await?, name)),
+            false => Ok(records::owner_id(&self.identities().await?, name)?),
         }
     }
 

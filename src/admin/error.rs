@@ -1,6 +1,7 @@
 //! Errors of admin operations, and their HTTP status codes.
 
 use holdfast_gateway_iam::policy::MalformedPolicy;
+use holdfast_gateway_iam::records::UnreadableRecord;
 use holdfast_wire::id::BucketNameError;
 use holdfast_wire::identity::{EntityKind, IdentityRefusal};
 use http::StatusCode;
@@ -41,6 +42,8 @@ pub enum AdminError {
     /// The root group has rejected a change of identities.
     #[error(transparent)]
     Refused(IdentityRefusal),
+    #[error(transparent)]
+    Record(#[from] UnreadableRecord),
     #[error(transparent)]
     Operation(#[from] OperationError),
     #[error("too many concurrent changes: try again")]
@@ -83,7 +86,7 @@ impl AdminError {
     pub fn status(&self) -> StatusCode {
         match self {
             Self::NoSuch { .. } | Self::NoSuchBucket(_) | Self::NoSuchRemote(_) => StatusCode::NOT_FOUND,
-            Self::Exists { .. } | Self::Refused(_) | Self::Remote { .. } => StatusCode::CONFLICT,
+            Self::Exists { .. } | Self::Refused(_) | Self::Record(_) | Self::Remote { .. } => StatusCode::CONFLICT,
             Self::Name(_) | Self::BucketName(_) | Self::Time(_) | Self::Policy { .. } | Self::Input(_) => {
                 StatusCode::BAD_REQUEST
             }

@@ -98,7 +98,7 @@ pub async fn store(
         bucket: None,
         is_reserved: false,
         has_user: identities.users.contains_key(&user),
-        has_policy: identities.policies.contains_key(&user),
+        has_policy: identities.named_policy(&user).is_some(),
         has_key: identities.keys.contains_key(&access::key_id(id)),
     };
     let Some(record) = record else { return Ok(facts) };

@@ -42,7 +42,7 @@ pub fn stored_name(at_aws: &str) -> Result<String, ActionError> {
 
 /// The change that must accompany the attachment of a policy, if it is built in.
 pub fn before_attaching(now: &Identities, name: &str) -> Result<Option<IdentityChange>, ActionError> {
-    match (document(name), now.policies.get(name)) {
+    match (document(name), now.named_policy(name)) {
         (Some(text), None) => Ok(Some(IdentityChange::Policy(name.to_owned(), Some(text.to_owned())))),
         (Some(text), Some(stored)) if stored != text => {
             let why = "an operator has stored another document under that name";
@@ -54,6 +54,6 @@ pub fn before_attaching(now: &Identities, name: &str) -> Result<Option<IdentityC
 
 /// The change that removes a built-in policy when it is detached from its only holder.
 pub fn after_detaching(now: &Identities, name: &str) -> Option<IdentityChange> {
-    let is_ours = now.policies.get(name)? == document(name)?;
+    let is_ours = now.named_policy(name)? == document(name)?;
     (is_ours && now.holders_of(name).nth(1).is_none()).then(|| IdentityChange::Policy(name.to_owned(), None))
 }

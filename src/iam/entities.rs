@@ -48,7 +48,7 @@ pub fn create(
     }
     entity.check_changeable()?;
     let mut changes = changes(name)?;
-    changes.extend(entity.store(now));
+    changes.extend(entity.store(now)?);
     let after = now.change(changes.clone()).map_err(AdminError::Refused)?;
     Ok(Changed::new(changes).returning(noun(kind), entity.describe(&after)))
 }
@@ -94,7 +94,7 @@ pub fn update_user(request: &Request<'_>, now: &Identities) -> Result<Changed, A
     if let Some(path) = request.path("NewPath")? {
         path.clone_into(&mut user.details.path);
     }
-    Ok(Changed::new(user.store(now)))
+    Ok(Changed::new(user.store(now)?))
 }
 
 /// The user or role that a request names.

@@ -22,13 +22,15 @@ pub struct Entity {
 }
 
 impl Entity {
-    /// An entity that is known to exist.
+    /// An entity that is known to exist. If its details are unreadable, it shows the defaults and cannot be
+    /// [stored](Self::store), but its permissions can still be revoked.
     pub fn of(now: &Identities, kind: EntityKind, name: &str) -> Self {
-        Self { kind, name: name.to_owned(), details: Details::of(now, kind, name) }
+        Self { kind, name: name.to_owned(), details: Details::of(now, kind, name).unwrap_or_default() }
     }
 
     pub fn named(now: &Identities, kind: EntityKind, name: &str) -> Result<Self, ActionError> {
-        match now.has(kind, name) && !records::is_record(name) {
+        let exists = if kind == EntityKind::Policy { now.named_policy(name).is_some() } else { now.has(kind, name) };
+        match exists {
             true => Ok(Self::of(now, kind, name)),
             false => Err(AdminError::NoSuch { kind, name: name.to_owned() }.into()),
         }
@@ -78,8 +80,8 @@ impl Entity {
     /// Whether it is a user from the LDAP directory, or a group that is mapped to one of the directory's groups.
     pub fn is_of_directory(&self, now: &Identities) -> bool {
         match self.kind {
-            EntityKind::User => ldap::user(now, &self.name).is_some(),
-            EntityKind::Group => ldap::group_dn(now, &self.name).is_some(),
+            EntityKind::User => ldap::is_directory_user(now, &self.name),
+            EntityKind::Group => ldap::is_mapped_group(now, &self.name),
             _ => false,
         }
     }
@@ -106,9 +108,11 @@ impl Entity {
 
     /// The unique ID. That of a user or role is the one in `aws:userid`, so that conditions can use it as at AWS.
     pub fn id(&self, now: &Identities) -> String {
+        // Nobody has the number 0.
+        let owner_id = |owner: &str| records::owner_id(now, owner).unwrap_or_else(|_| format!("{owner};0"));
         match self.kind {
-            EntityKind::User => records::owner_id(now, &self.name),
-            EntityKind::Role => records::owner_id(now, &format!("role/{}", self.name)).replacen("role/", "", 1),
+            EntityKind::User => owner_id(&self.name),
+            EntityKind::Role => owner_id(&format!("role/{}", self.name)).replacen("role/", "", 1),
             _ => self.details.id.clone().unwrap_or_else(|| self.name.clone()),
         }
     }
@@ -121,8 +125,8 @@ impl Entity {
     }
 
     /// The change that stores its details, unless there is nothing to change.
-    pub fn store(&self, now: &Identities) -> Option<IdentityChange> {
-        self.details.store(now, self.kind, &self.name)
+    pub fn store(&self, now: &Identities) -> Result<Option<IdentityChange>, AdminError> {
+        Ok(self.details.store(now, self.kind, &self.name)?)
     }
 
     /// Its name and ID.

@@ -35,7 +35,7 @@ pub fn update(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
     if let Some(path) = request.path("NewPath")? {
         path.clone_into(&mut entity.details.path);
     }
-    changes.extend(entity.store(now));
+    changes.extend(entity.store(now)?);
     Ok(Changed::new(changes))
 }
 

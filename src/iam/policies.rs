@@ -1,6 +1,5 @@
 //! Managed policies, which are Holdfast's named policies.
 
-use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 
 use super::entity::Entity;
@@ -29,8 +28,8 @@ pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
 pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> {
     let (page, only_attached) = (Page::of(request)?, request.flag("OnlyAttached")?);
     let (scope, is_boundary) = (request.one_of("Scope", &["All", "AWS", "Local"])?, asks_for_boundaries(request)?);
-    let stored = now.policies.iter_from(&page.first).map(|(name, _)| name.as_str());
-    let mut local = stored.filter(|name| !records::is_record(name) && builtin::document(name).is_none()).peekable();
+    let stored = now.named_policies_from(&page.first).map(|(name, _)| name.as_str());
+    let mut local = stored.filter(|name| builtin::document(name).is_none()).peekable();
     // Built-in policies are listed even while they are not stored.
     let mut built_in = builtin::ALL.into_iter().map(|(name, _)| name).peekable();
     let names = std::iter::from_fn(move || {

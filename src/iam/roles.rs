@@ -20,13 +20,13 @@ pub fn create(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
 pub fn update(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
     let entity = with_description(request, now)?;
     let spec = RoleSpec { session_max_s: session_max_s(request)?, ..RoleSpec::default() };
-    Ok(Changed::new(role::changes(now, &entity.name, &spec)?.into_iter().chain(entity.store(now))))
+    Ok(Changed::new(role::changes(now, &entity.name, &spec)?.into_iter().chain(entity.store(now)?)))
 }
 
 pub fn update_description(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
     request.optional("Description").ok_or_else(|| ActionError::Missing("Description".to_owned()))?;
     let entity = with_description(request, now)?;
-    Ok(Changed::new(entity.store(now)).returning("Role", entity.describe(now)))
+    Ok(Changed::new(entity.store(now)?).returning("Role", entity.describe(now)))
 }
 
 pub fn update_trust(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {

@@ -29,7 +29,7 @@ pub fn requested(request: &Request<'_>) -> Result<BTreeMap<String, String>, Acti
 pub fn add(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
     let mut entity = Entity::for_change(request, now, request.kind)?;
     entity.details.tags.extend(requested(request)?);
-    if entity.details.tags.len() > IDENTITY_TAGS { Err(TOO_MANY) } else { Ok(Changed::new(entity.store(now))) }
+    if entity.details.tags.len() > IDENTITY_TAGS { Err(TOO_MANY) } else { Ok(Changed::new(entity.store(now)?)) }
 }
 
 pub fn remove(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
@@ -37,7 +37,7 @@ pub fn remove(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
     for [key] in request.members("TagKeys", [""])? {
         entity.details.tags.remove(key);
     }
-    Ok(Changed::new(entity.store(now)))
+    Ok(Changed::new(entity.store(now)?))
 }
 
 pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> {

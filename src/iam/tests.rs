@@ -231,7 +231,7 @@ fn what_a_claim_or_the_directory_manages_is_protected() {
     }
     account.ok("AddUserToGroup&GroupName=staff&UserName=obc-local");
     account.ok("AttachGroupPolicy&GroupName=staff&PolicyArn=arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess");
-    assert!(ldap::group_dn(&account.0, "staff").is_some());
+    assert!(ldap::group_dn(&account.0, "staff").unwrap().is_some());
 }
 
 /// A user, a group and a role named `own`, each with an inline policy.
@@ -285,7 +285,7 @@ fn a_renamed_group_does_not_inherit_the_mapping_that_an_older_release_left_behin
     account.apply(group::changes(&account.0, "staff", &mapped).unwrap());
     account.apply(vec![IdentityChange::Group("staff".to_owned(), None)]);
     account.ok("UpdateGroup&GroupName=own&NewGroupName=staff");
-    assert!(ldap::group_dn(&account.0, "staff").is_none());
+    assert!(!ldap::is_mapped_group(&account.0, "staff"));
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub fn create(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
         false => Vec::new(),
     };
     let (result, created) = (describe(&versions, number), Some(format!("VersionId=v{number}")));
-    Ok(Changed { created, ..store(now, policy, versions, changes) }.returning("PolicyVersion", result))
+    Ok(Changed { created, ..store(now, policy, versions, changes)? }.returning("PolicyVersion", result))
 }
 
 pub fn get(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> {
@@ -50,7 +50,7 @@ pub fn set_default(request: &Request<'_>, now: &Identities) -> Result<Changed, A
     let mut versions = policy.versions();
     let number = requested(request, &versions)?;
     let changes = activate(now, &policy, &mut versions, number)?;
-    Ok(store(now, policy, versions, changes))
+    store(now, policy, versions, changes)
 }
 
 pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
@@ -59,7 +59,7 @@ pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, Action
     let number = requested(request, &versions)?;
     versions.inactive.remove(&number).ok_or(ActionError::DefaultVersion)?;
     versions.created_ms.remove(&number);
-    Ok(store(now, policy, versions, Vec::new()))
+    store(now, policy, versions, Vec::new())
 }
 
 /// Makes a version the default, and returns the changes of the policy itself.
@@ -77,12 +77,17 @@ fn activate(
 
 /// The document of the default version.
 fn active<'a>(now: &'a Identities, policy: &Entity) -> &'a str {
-    now.policies.get(&policy.name).map(String::as_str).or(builtin::document(&policy.name)).unwrap_or_default()
+    now.named_policy(&policy.name).or(builtin::document(&policy.name)).unwrap_or_default()
 }
 
-fn store(now: &Identities, mut policy: Entity, versions: PolicyVersions, changes: Vec<IdentityChange>) -> Changed {
+fn store(
+    now: &Identities,
+    mut policy: Entity,
+    versions: PolicyVersions,
+    changes: Vec<IdentityChange>,
+) -> Result<Changed, ActionError> {
     policy.details.versions = Some(versions);
-    Changed::new(changes.into_iter().chain(policy.store(now)))
+    Ok(Changed::new(changes.into_iter().chain(policy.store(now)?)))
 }
 
 fn requested(request: &Request<'_>, versions: &PolicyVersions) -> Result<u32, ActionError> {

@@ -37,7 +37,7 @@ pub enum Audience {
 
 impl Audience {
     pub fn of(now: &Identities, kind: EntityKind, name: &str) -> Self {
-        if ldap::dn_of(now, kind, name).is_some() { Self::Directory } else { Self::Local }
+        if ldap::is_of_directory(now, kind, name) { Self::Directory } else { Self::Local }
     }
 }
 
@@ -85,7 +85,7 @@ pub fn predefined(name: &str) -> Option<Value> {
 
 /// The original of a stored policy. If it has none, or was changed by other means since, the policy itself.
 pub fn shown(now: &Identities, name: &str) -> Option<Value> {
-    let stored = now.policies.get(name)?;
+    let stored = now.policy_document(name)?;
     let original =
         [Audience::Local, Audience::Directory].into_iter().find_map(|audience| original(now, name, audience));
     Some(original.unwrap_or_else(|| merged([from_text(stored)].into_iter())))
@@ -93,6 +93,7 @@ pub fn shown(now: &Identities, name: &str) -> Option<Value> {
 
 /// Fails with the reason if a policy was translated for local users, and means something else for directory users.
 pub fn check_for_directory(now: &Identities, name: &str) -> Result<(), String> {
+    records::original(now, name).map_err(|error| error.to_string())?;
     match (original(now, name, Audience::Local), original(now, name, Audience::Directory)) {
         (Some(local), None) => MinioPolicy::new(&local, Audience::Directory)
             .and_then(|_| Err("it was created before LDAP was configured, so create it again".to_owned())),
@@ -102,7 +103,7 @@ pub fn check_for_directory(now: &Identities, name: &str) -> Result<(), String> {
 
 /// The original of a policy that is stored as its translation for `audience`.
 fn original(now: &Identities, name: &str, audience: Audience) -> Option<Value> {
-    let (stored, original) = (now.policies.get(name)?, from_text(&records::original(now, name)?));
+    let (stored, original) = (now.policy_document(name)?, from_text(&records::original(now, name).ok()??));
     let translated = MinioPolicy::new(&original, audience).ok()?.translated;
     translated.as_str().filter(|text| *text == stored || without_listening(text) == from_text(stored))?;
     Some(original)
@@ -176,6 +177,8 @@ fn known_fields(object: &Value, names: &[&str]) -> Result<Value, String> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::identity::RecordName;
+
     use super::*;
 
     fn read(statement: Value) -> Result<Value, String> {
@@ -237,6 +240,16 @@ mod tests {
         assert!(check("${ldap:user}", Audience::Local).unwrap_err().contains("distinguished names"));
         assert!(check("${ldap:username}", Audience::Local).unwrap_err().contains("create it again"));
         assert_eq!((check("${ldap:username}", Audience::Directory), check("a", Audience::Local)), (Ok(()), Ok(())));
+    }
+
+    #[test]
+    fn a_policy_with_an_unreadable_original_is_shown_as_enforced_and_kept_from_directory_users() {
+        let policy = IdentityChange::Policy("p".to_owned(), Some(managed::no_owner_access()));
+        let now =
+            Identities::default().change(vec![policy, RecordName::Original("p").set(Some("{".to_owned()))]).unwrap();
+
+        assert_eq!(shown(&now, "p"), Some(from_text(&managed::no_owner_access())));
+        assert!(check_for_directory(&now, "p").unwrap_err().contains("cannot be read"));
     }
 
     #[test]

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use holdfast_gateway::ldap::{EnrollError, LdapService, LdapSubject};
 use holdfast_gateway_iam::ldap::{self, Dn};
-use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use serde_json::{Map, Value, json};
 
@@ -15,8 +14,8 @@ use super::policies::{self, Attachment, ChangePolicies, Holder};
 use super::{accounts, managed};
 use crate::admin::AdminError;
 use crate::resource::group::{self, GroupSpec};
-use crate::resource::identity;
 use crate::resource::provision::minio::naming;
+use crate::resource::{identity, inline};
 use crate::text::timestamp;
 
 /// A group of the directory, which need not be mapped yet.
@@ -64,19 +63,19 @@ pub async fn entities(call: &Call<'_>) -> Reply {
     let (users, groups, policies) = (call.queries("user"), call.queries("group"), call.queries("policy"));
     let of_group = |name: &str| {
         let policies = visible(&now.groups.get(name)?.policies);
-        Some(json!({ "group": ldap::group_dn(&now, name)?.as_str(), "policies": policies }))
+        Some(json!({ "group": dn_of(&now, EntityKind::Group, name)?.as_str(), "policies": policies }))
     };
     let of_user = |name: String| {
         let groups: Vec<_> = now.groups_of(&name).filter_map(|(group, _)| of_group(group)).collect();
-        let (user, policies) = (ldap::user(&now, &name)?, visible(&now.users.get(&name)?.policies));
-        Some(json!({ "user": user.dn.as_str(), "policies": policies, "memberOfMappings": groups }))
+        let (dn, policies) = (dn_of(&now, EntityKind::User, &name)?, visible(&now.users.get(&name)?.policies));
+        Some(json!({ "user": dn.as_str(), "policies": policies, "memberOfMappings": groups }))
     };
     let user_mappings: Vec<_> = users.iter().filter_map(|name| of_user(stored_user(&now, name).ok()?)).collect();
     let dns = groups.iter().map(|written| parse(written)).collect::<Result<Vec<_>, _>>()?;
     let group_mappings: Vec<_> =
         dns.iter().flat_map(|dn| ldap::groups_at(&now, dn)).filter_map(|name| of_group(&name)).collect();
     let all = users.is_empty() && groups.is_empty() && policies.is_empty();
-    let names = if all { now.policies.keys().cloned().collect() } else { policies };
+    let names = if all { now.named_policies().map(|(name, _)| name.clone()).collect() } else { policies };
     let policy_mappings: Vec<_> = names.iter().filter_map(|name| holders(&now, name)).collect();
     call.encrypted(json!({
         "timestamp": timestamp::format(call.admin().seams.clock.unix_millis()),
@@ -98,8 +97,8 @@ pub async fn list_keys(call: &Call<'_>) -> Reply {
     let mut listed = Map::new();
     for name in users.iter().filter(|_| call.query("listType") != "sts-only") {
         let keys: Vec<_> = now.keys_of(name).map(|(id, key)| accounts::describe(call.admin(), &now, id, key)).collect();
-        if let Some(user) = ldap::user(&now, name).filter(|_| !keys.is_empty()) {
-            listed.insert(user.dn.to_string(), json!({ "serviceAccounts": keys }));
+        if let Some(dn) = dn_of(&now, EntityKind::User, name).filter(|_| !keys.is_empty()) {
+            listed.insert(dn.to_string(), json!({ "serviceAccounts": keys }));
         }
     }
     call.encrypted(listed.into()).await
@@ -107,7 +106,7 @@ pub async fn list_keys(call: &Call<'_>) -> Reply {
 
 /// Whether the directory decides who has this policy.
 pub fn holds(now: &Identities, policy: &str) -> bool {
-    now.holders_of(policy).any(|(kind, name)| dn_of(now, kind, name).is_some())
+    now.holders_of(policy).any(|(kind, name)| is_of_directory(now, kind, name))
 }
 
 impl LdapGroup {
@@ -125,8 +124,8 @@ impl LdapGroup {
         // An operator may have given the group local members or inline policies.
         let is_only_a_mapping = |name: &str| {
             let group = &now.groups[name];
-            group.members.iter().all(|member| ldap::user(now, member).is_some())
-                && !group.policies.iter().any(|policy| records::is_record(policy))
+            group.members.iter().all(|member| ldap::is_directory_user(now, member))
+                && inline::names(&group.policies).is_empty()
         };
         let name = match self.find(now)? {
             Some(name) if policies.is_empty() && is_only_a_mapping(&name) => return Ok(group::remove(now, &name)),
@@ -155,8 +154,8 @@ fn parse(written: &str) -> Result<Dn, McError> {
 /// The directory user who has this name or DN.
 fn stored_user(now: &Identities, name: &str) -> Result<String, AdminError> {
     let found = match as_dn(name) {
-        Some(dn) => ldap::user_at(now, &dn),
-        None => ldap::user(now, name).map(|_| name.to_owned()),
+        Some(dn) => ldap::user_at(now, &dn)?,
+        None => ldap::is_directory_user(now, name).then(|| name.to_owned()),
     };
     found.ok_or_else(|| no_such_user(name))
 }
@@ -165,10 +164,20 @@ fn no_such_user(name: &str) -> AdminError {
     AdminError::NoSuch { kind: EntityKind::User, name: name.to_owned() }
 }
 
-pub fn dn_of(now: &Identities, kind: EntityKind, name: &str) -> Option<Dn> {
+/// Whether it is a directory user or a mapped group.
+pub fn is_of_directory(now: &Identities, kind: EntityKind, name: &str) -> bool {
     match kind {
-        EntityKind::User => ldap::user(now, name).map(|user| user.dn),
-        EntityKind::Group => ldap::group_dn(now, name),
+        EntityKind::User => ldap::is_directory_user(now, name),
+        EntityKind::Group => ldap::is_mapped_group(now, name),
+        _ => false,
+    }
+}
+
+/// The DN for a list, which omits the users and groups whose records are unreadable.
+fn dn_of(now: &Identities, kind: EntityKind, name: &str) -> Option<Dn> {
+    match kind {
+        EntityKind::User => ldap::user(now, name).ok()?.map(|user| user.dn),
+        EntityKind::Group => ldap::group_dn(now, name).ok()?,
         _ => None,
     }
 }
@@ -180,7 +189,7 @@ fn holders(now: &Identities, policy: &str) -> Option<Value> {
         let dns: Vec<Dn> = names.filter_map(|(kind, name)| dn_of(now, kind, name)).collect();
         (!dns.is_empty()).then_some(dns)
     };
-    (holds(now, policy) && !managed::is_managed(policy) && !records::is_record(policy))
+    (holds(now, policy) && !managed::is_managed(policy) && now.named_policy(policy).is_some())
         .then(|| json!({ "policy": policy, "users": dns(EntityKind::User), "groups": dns(EntityKind::Group) }))
 }
 

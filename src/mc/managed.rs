@@ -46,9 +46,9 @@ pub fn create_root(now: &Identities) -> Result<Vec<IdentityChange>, AdminError> 
 }
 
 fn create_policy(now: &Identities, name: &'static str, text: String) -> Result<Vec<IdentityChange>, AdminError> {
-    match now.policies.get(name) {
+    match now.named_policy(name) {
         None => Ok(vec![IdentityChange::Policy(name.to_owned(), Some(text))]),
-        Some(stored) if *stored == text => Ok(Vec::new()),
+        Some(stored) if stored == text => Ok(Vec::new()),
         Some(_) => Err(AdminError::conflict(ManagedError::Taken(EntityKind::Policy, name))),
     }
 }

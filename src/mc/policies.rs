@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -66,7 +65,7 @@ pub async fn info(call: &Call<'_>) -> Reply {
 
 pub async fn list(call: &Call<'_>) -> Reply {
     let now = call.admin().identities().await?;
-    let names = now.policies.keys().map(String::as_str).chain(PREDEFINED);
+    let names = now.named_policies().map(|(name, _)| name.as_str()).chain(PREDEFINED);
     let policies: Map<_, _> = names.filter_map(|name| Some((name.to_owned(), find(&now, name)?))).collect();
     Ok(call::json(StatusCode::OK, &policies.into()))
 }
@@ -174,7 +173,7 @@ impl Holder {
             let refused = |why| AdminError::invalid(format!("policy {name:?} cannot apply to directory users: {why}"));
             document::check_for_directory(now, name).map_err(refused)?;
         }
-        for name in policies.iter().filter(|name| !now.policies.contains_key(name)) {
+        for name in policies.iter().filter(|name| now.named_policy(name).is_none()) {
             let predefined = document::predefined(name).ok_or_else(|| missing(name))?;
             changes.extend(store(
                 now,
@@ -220,7 +219,7 @@ fn store(now: &Identities, name: &str, policy: &MinioPolicy) -> Result<Vec<Ident
 
 /// The document of a policy that `mc` can see.
 fn find(now: &Identities, name: &str) -> Option<Value> {
-    let visible = !records::is_record(name) && !managed::is_managed(name);
+    let visible = identity::policy_name(name).is_ok() && !managed::is_managed(name);
     document::shown(now, name).or_else(|| document::predefined(name)).filter(|_| visible)
 }
 

@@ -6,7 +6,7 @@ use holdfast_gateway_iam::ldap;
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::Details;
 use holdfast_gateway_protocol::document_limits::IDENTITY_NAME_CHARS;
-use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, RecordName};
 
 use crate::admin::AdminError;
 use crate::text::is_invisible;
@@ -32,7 +32,7 @@ pub fn principal_name(text: &str) -> Result<&str, AdminError> {
 
 /// Rejects the name of an internal [record](records) where a policy name is expected.
 pub fn policy_name(name: &str) -> Result<&str, AdminError> {
-    match records::is_record(name) {
+    match RecordName::parse(name).is_some() {
         true => Err(AdminError::NoSuch { kind: EntityKind::Policy, name: name.to_owned() }),
         false => Ok(name),
     }
@@ -51,7 +51,7 @@ pub fn policies_of<'a>(now: &'a Identities, kind: EntityKind, name: &str) -> Res
 
 /// The policies that can be attached and detached by name, which excludes inline policies.
 pub fn named_policies(policies: &BTreeSet<String>) -> BTreeSet<String> {
-    policies.iter().filter(|name| !records::is_record(name)).cloned().collect()
+    policies.iter().filter(|name| RecordName::parse(name).is_none()).cloned().collect()
 }
 
 /// The policies to attach: the requested ones, or else the previous ones. Inline policies always stay, because they may
@@ -61,15 +61,14 @@ pub fn attached(
     before: BTreeSet<String>,
 ) -> Result<BTreeSet<String>, AdminError> {
     let Some(names) = requested else { return Ok(before) };
-    let inline = before.into_iter().filter(|name| records::is_record(name));
+    let inline = before.into_iter().filter(|name| RecordName::parse(name).is_some());
     names.iter().map(|name| policy_name(name).map(str::to_owned)).chain(inline.map(Ok)).collect()
 }
 
 /// The changes that must accompany the removal of an entity: its inline policies, its details and its link to the
 /// directory go too.
 pub fn remove_records(now: &Identities, kind: EntityKind, name: &str) -> Vec<IdentityChange> {
-    let prefix = records::inline::record(kind, name, "");
-    let inline = now.policies.with_prefix(&prefix).map(|(record, _)| IdentityChange::Policy(record.clone(), None));
+    let inline = records::inline::remove_all(now, kind, name).into_iter();
     let link = match kind {
         EntityKind::User => ldap::forget_user(now, name),
         EntityKind::Group => ldap::forget_group(now, name),

@@ -18,7 +18,7 @@ pub fn names(policies: &BTreeSet<String>) -> Vec<String> {
 pub fn document<'a>(now: &'a Identities, kind: EntityKind, owner: &str, name: &str) -> Result<&'a str, AdminError> {
     let record = record(kind, owner, name);
     let is_attached = identity::policies_of(now, kind, owner)?.contains(&record);
-    let text = now.policies.get(&record).filter(|_| is_attached).map(String::as_str);
+    let text = now.policy_document(&record).filter(|_| is_attached);
     text.ok_or_else(|| AdminError::NoSuch { kind: EntityKind::Policy, name: name.to_owned() })
 }
 

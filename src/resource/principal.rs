@@ -90,7 +90,7 @@ pub async fn remove_if(
     let (id, mut removed) = (records::owner_id(&before, &principal.owner()), PrincipalRemoval::default());
     for bucket in admin.buckets().await? {
         let (name, stored) = (bucket.name.as_str(), bucket.document(Document::Policy));
-        removed.owned_buckets.extend((bucket.owner == id).then(|| name.to_owned()));
+        removed.owned_buckets.extend((id.as_ref() == Ok(&bucket.owner)).then(|| name.to_owned()));
         let is_frozen = follows.is_some() && SiteMember::of(&bucket).is_some();
         let erased =
             |policy: Option<&str>| if is_frozen { policy.map(str::to_owned) } else { principal.erase_from(policy?) };

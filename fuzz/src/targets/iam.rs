@@ -6,7 +6,7 @@ use holdfast::iam_simulation::{actions, run as request};
 use holdfast_gateway::iam::only_reads;
 use holdfast_gateway::query_api::QueryForm;
 use holdfast_gateway_iam::policy::Policy;
-use holdfast_wire::identity::{DETAILS_RECORD, INLINE_RECORD, Identities, RecordSubject};
+use holdfast_wire::identity::{Identities, RecordName};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quick_xml::Reader;
 use quick_xml::events::Event;
@@ -77,11 +77,13 @@ fn send(now: &mut Identities, text: &str) -> bool {
     }
     for (name, document) in now.policies.iter() {
         assert!(Policy::identity(document).is_ok(), "{text}: {name}");
-        if name.starts_with(INLINE_RECORD) || name.starts_with(DETAILS_RECORD) {
-            let (kind, owner) = RecordSubject::entity_of(name).expect("a record with an owner");
+        let record = RecordName::parse(name);
+        assert!(!matches!(record, Some(RecordName::Unknown(_))), "{text}: {name}");
+        if let Some(RecordName::Inline { kind, owner, .. } | RecordName::Details { kind, name: owner }) = record {
+            let is_inline = matches!(record, Some(RecordName::Inline { .. }));
             assert!(now.has(kind, owner), "{text}: {name}");
             let holders = Vec::from_iter(now.holders_of(name).map(|(kind, holder)| (kind, holder.as_str())));
-            assert_eq!(holders, Vec::from_iter(name.starts_with(INLINE_RECORD).then_some((kind, owner))), "{text}");
+            assert_eq!(holders, Vec::from_iter(is_inline.then_some((kind, owner))), "{text}");
         }
     }
     let Ok(result) = result else { return false };

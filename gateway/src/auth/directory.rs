@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_gateway_iam::policy::Policy;
+use holdfast_gateway_iam::records::UnreadableRecord;
 use holdfast_gateway_iam::{ldap, records};
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::encryption::secrets::Seal;
@@ -130,11 +131,11 @@ impl<'a> PolicyCompiler<'a> {
         let groups = identities.groups_of(name).map(|(_, group)| group);
         let policies =
             self.all(identities.users.get(name)?.policies.iter().chain(groups.flat_map(|it| &it.policies)))?;
-        let id = records::owner_id(identities, name).into();
+        let id = readable(records::owner_id(identities, name))?.into();
         Some(CallerIdentity::User { name: name.into(), id, access_key: access_key.into(), policies, limits, session })
     }
 
-    /// A role; `None` if it does not exist or one of its policies cannot be read.
+    /// A role; `None` if it does not exist or one of its policies or records cannot be read.
     pub fn role(&mut self, name: &str) -> Option<DirectoryRole> {
         let identity::Role { trust, policies, session_max_s } = self.identities.roles.get(name)?;
         let trust = Policy::trust(trust).inspect_err(|error| {
@@ -145,8 +146,8 @@ impl<'a> PolicyCompiler<'a> {
             trust: trust.ok()?,
             policies: self.all(policies.iter())?,
             session_max_s: *session_max_s,
-            id: records::owner_id(self.identities, &owner).into(),
-            removed_at: records::removed_at(self.identities, &owner),
+            id: readable(records::owner_id(self.identities, &owner))?.into(),
+            removed_at: readable(records::removed_at(self.identities, &owner))?,
         })
     }
 
@@ -173,6 +174,10 @@ fn read(name: &str, text: &str) -> Option<Arc<Policy>> {
         tracing::error!(policy = name, %error, "invalid policy; identities that have it are denied access");
     });
     policy.ok().map(Arc::new)
+}
+
+fn readable<T>(decoded: Result<T, UnreadableRecord>) -> Option<T> {
+    decoded.inspect_err(|error| tracing::error!(%error, "invalid record; its user or role is denied access")).ok()
 }
 
 impl IdentityDirectory {
@@ -230,13 +235,14 @@ impl IdentityDirectory {
     /// A user with the name of the root key is unusable, because it would own everything that root owns.
     pub fn user(&self, name: &str) -> Option<Arc<DirectoryUser>> {
         resolved(&self.users, &self.identities.users, name, |user| {
-            let link = ldap::user(&self.identities, name);
+            let link = readable(ldap::user(&self.identities, name))?;
+            let removed_at = readable(records::removed_at(&self.identities, name))?;
             let access = link.as_ref().map_or(Ok(u64::MAX), |link| link.access(&self.identities, name));
             (!self.root.is(name)).then(|| DirectoryUser {
                 enabled: user.enabled && access.is_ok(),
                 stale_ms: access.unwrap_or(0),
                 session_mark: link.as_ref().map(ldap::LdapUser::session_mark),
-                removed_at: records::removed_at(&self.identities, name),
+                removed_at,
             })
         })
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_gateway_iam::ldap::{self, Dn, LdapBlock, LdapState, LdapUser};
+use holdfast_gateway_iam::records::UnreadableRecord;
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::SiteLink;
@@ -48,6 +49,8 @@ pub enum AdmissionError {
     ReusedName(String),
     #[error("this site is not the primary, so it cannot create or update the user")]
     Standby,
+    #[error(transparent)]
+    Unreadable(#[from] UnreadableRecord),
 }
 
 impl IdentityView {
@@ -72,8 +75,11 @@ impl IdentityView {
     }
 
     /// The user that belongs to a person's entry.
-    pub fn user_of(&self, person: &Person) -> Option<(String, LdapUser)> {
-        ldap::user_with_id(&self.now, &person.id).or_else(|| ldap::pending_user_at(&self.now, &person.dn))
+    pub fn user_of(&self, person: &Person) -> Result<Option<(String, LdapUser)>, UnreadableRecord> {
+        match ldap::user_with_id(&self.now, &person.id)? {
+            None => ldap::pending_user_at(&self.now, &person.dn),
+            known => Ok(known),
+        }
     }
 
     /// `link`, after the directory has confirmed that the person is active.
@@ -98,7 +104,7 @@ impl IdentityView {
     ) -> Result<Admission, AdmissionError> {
         let (now, admission) = (&self.now, self.identify(person, groups, is_valid)?);
         let has_policy = now.users.get(&admission.name).is_some_and(|user| !user.policies.is_empty());
-        let is_in_other_group = now.groups_of(&admission.name).any(|(group, _)| ldap::group_dn(now, group).is_none());
+        let is_in_other_group = now.groups_of(&admission.name).any(|(group, _)| !ldap::is_mapped_group(now, group));
         let has_access = has_policy || is_in_other_group || !admission.groups.is_empty();
         has_access.then_some(admission).ok_or(AdmissionError::Unmapped)
     }
@@ -114,19 +120,22 @@ impl IdentityView {
         if person.is_disabled {
             return Err(AdmissionError::Blocked(LdapBlock::Directory(LdapState::Disabled)));
         }
-        let (name, link) = match (self.user_of(person), person.name.clone()) {
+        let (name, link) = match (self.user_of(person)?, person.name.clone()) {
             (Some(known), _) => known,
             (None, name) if !is_valid(&name) => return Err(AdmissionError::InvalidName(name)),
             (None, name) if !now.users.contains_key(&name) => {
-                let link = LdapUser::new(now, &name, person.dn.clone());
+                let link = LdapUser::new(now, &name, person.dn.clone())?;
                 (name, link)
             }
-            (None, name) if ldap::user(now, &name).is_some() => return Err(AdmissionError::ReusedName(name)),
+            (None, name) if ldap::is_directory_user(now, &name) => return Err(AdmissionError::ReusedName(name)),
             (None, name) => return Err(AdmissionError::LocalName(name)),
         };
         let (user, groups) = (now.users.get(&name), self.mapped(&name, groups));
         if user.is_some_and(|user| !user.enabled) {
             return Err(AdmissionError::Blocked(LdapBlock::Operator));
+        }
+        for group in now.groups_of(&name).map(|(group, _)| group).chain(&groups) {
+            ldap::group_dn(now, group)?;
         }
         let mut link = if self.manages(&name) { self.confirmed(link, person) } else { link };
         let until_ms = link.until_ms(now);

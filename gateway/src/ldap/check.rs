@@ -48,13 +48,13 @@ impl LdapService {
             true => Ok(it.name),
             false => Err(AdmissionError::Standby),
         });
-        let user = admitted.clone().ok().or_else(|| Some(view.user_of(&person)?.0));
+        let user = admitted.clone().ok().or_else(|| Some(view.user_of(&person).ok()??.0));
         let groups = view.mapped(user.as_ref().unwrap_or(&person.name), &dns);
         let mapped = groups.iter().filter_map(|group| now.groups.get(group));
         let mut policies: BTreeSet<String> = mapped.flat_map(|group| group.policies.iter().cloned()).collect();
         if let Some(user) = &user {
             lookup.confirm_left(&person, &ldap::mapped_groups_of(now, user), &dns).await?;
-            let others = now.groups_of(user).filter(|(group, _)| ldap::group_dn(now, group).is_none());
+            let others = now.groups_of(user).filter(|(group, _)| !ldap::is_mapped_group(now, group));
             policies.extend(others.flat_map(|(_, group)| group.policies.iter().cloned()));
             policies.extend(now.users.get(user).into_iter().flat_map(|user| user.policies.iter().cloned()));
         }

@@ -43,7 +43,7 @@ impl LdapService {
         let person = person.ok_or(EnrollError::NotFound)?;
         let groups = lookup.groups(&person).await?;
         let view = self.view().await.map_err(|error| EnrollError::Unavailable(error.to_string()))?;
-        if let Some((name, _)) = view.user_of(&person) {
+        if let Ok(Some((name, _))) = view.user_of(&person) {
             lookup.confirm_left(&person, &ldap::mapped_groups_of(&view.now, &name), &groups).await?;
         }
         let identify = |view: &IdentityView| view.identify(&person, &groups, |name| self.is_new_name(name));

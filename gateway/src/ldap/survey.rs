@@ -34,7 +34,8 @@ impl Survey {
     /// Looks a user up. Only an outage is an error, so that one unreadable entry does not hold up the revocation of others.
     pub async fn of(lookup: &Lookup<'_>, view: &IdentityView, name: String) -> Result<Option<Self>, LdapError> {
         let now = &view.now;
-        let (Some(user), Some(link)) = (now.users.get(&name), ldap::user(now, &name)) else { return Ok(None) };
+        // A user with an unreadable link has no access to revoke.
+        let (Some(user), Ok(Some(link))) = (now.users.get(&name), ldap::user(now, &name)) else { return Ok(None) };
         let groups = ldap::mapped_groups_of(now, &name);
         let finding = match find(lookup, view, &link, &groups).await {
             Ok(finding) => finding,
@@ -75,13 +76,13 @@ impl Survey {
     /// round began is left to the next round.
     pub fn apply(&self, view: &IdentityView, edit: &mut LdapEdit<'_>) -> Vec<String> {
         let (now, name) = (&view.now, &self.name);
-        let current = ldap::user(now, name).filter(|link| link.agrees_with(&self.link));
+        let current = ldap::user(now, name).ok().flatten().filter(|link| link.agrees_with(&self.link));
         let Some(mut link) = current.filter(|_| now.users.contains_key(name) && view.manages(name)) else {
             return Vec::new();
         };
         let mut groups = None;
         match &self.finding {
-            Finding::Active(person, _) | Finding::Inactive(person, _) if other_user(view, &link, person).is_some() => {}
+            Finding::Active(person, _) | Finding::Inactive(person, _) if conflict(view, &link, person).is_some() => {}
             Finding::Active(person, found) => {
                 link = view.confirmed(link, person);
                 groups = (ldap::mapped_groups_of(now, name) == self.groups).then(|| view.mapped(name, found));
@@ -107,8 +108,8 @@ async fn find(
     had: &BTreeMap<String, Dn>,
 ) -> Result<Finding, LdapError> {
     let declared = if link.state == LdapState::Pending { lookup.at(&link.dn).await? } else { None };
-    if let Some(other) = declared.as_ref().and_then(|person| other_user(view, link, person)) {
-        return Ok(Finding::Unconfirmed(format!("the entry {} already belongs to the user {other:?}", link.dn)));
+    if let Some(why) = declared.as_ref().and_then(|person| conflict(view, link, person)) {
+        return Ok(Finding::Unconfirmed(why));
     }
     if let Some(id) = link.id.clone().or_else(|| Some(declared.as_ref()?.id.clone())) {
         if let Some(person) = lookup.admitted(&id).await? {
@@ -136,7 +137,10 @@ async fn find(
     Ok(Finding::Absent)
 }
 
-/// The user who already has the entry for which a pending user was declared.
-fn other_user(view: &IdentityView, link: &LdapUser, person: &Person) -> Option<String> {
-    link.id.is_none().then(|| ldap::user_with_id(&view.now, &person.id)).flatten().map(|(name, _)| name)
+/// Why a pending user cannot get the entry for which it was declared: another user has it, or may have it.
+fn conflict(view: &IdentityView, link: &LdapUser, person: &Person) -> Option<String> {
+    match link.id.is_none().then(|| ldap::user_with_id(&view.now, &person.id))? {
+        Ok(other) => other.map(|(other, _)| format!("the entry {} already belongs to the user {other:?}", link.dn)),
+        Err(error) => Some(error.to_string()),
+    }
 }

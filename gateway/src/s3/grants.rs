@@ -264,9 +264,10 @@ impl S3Service {
             };
             match records::owner_id(&identities, name) {
                 _ if !exists => return Err(invalid_id()),
-                id if id == *named => {}
+                Err(_) => return Err(invalid_id()),
+                Ok(id) if id == *named => {}
                 // Translating it would hand a removed user's grants to the new one when a tool writes an ACL back.
-                id => {
+                Ok(id) => {
                     return Err(s3_error!(
                         InvalidArgument,
                         "Invalid id: {named} was removed; {name} now has the id {id}"

@@ -214,6 +214,9 @@ impl Explainer<'_> {
         let (now, mut compiler) = (self.identities, PolicyCompiler::new(self.identities));
         let refused = |why: &str, who: &str| Explanation::without_statement(false, why, who.to_owned());
         let blocked = |name: &str| {
+            if let Err(error) = records::removed_at(now, name) {
+                return Some(refused(&error.to_string(), name));
+            }
             let block = ldap::block(now, name, self.now_ms)?;
             Some(refused(&block.to_string(), name))
         };
@@ -284,7 +287,7 @@ impl Explainer<'_> {
         let statement = source.and_then(|source| {
             let (text, index) = match source {
                 StatementSource::Identity { policy, statement, .. } => {
-                    (self.identities.policies.get(policy)?.as_str(), statement)
+                    (self.identities.policy_document(policy)?, statement)
                 }
                 StatementSource::Bucket { statement, .. } => (resource_policy?.1, statement),
                 StatementSource::Session { statement, .. } => {
@@ -325,7 +328,7 @@ pub async fn explain(admin: &Admin, request: &ExplainRequest) -> Result<Explanat
         now_ms: admin.seams.clock.unix_millis(),
     };
     let of_key = || Some(identities.keys.get(request.key.as_deref()?)?.user.as_str());
-    let entry = request.user.as_deref().or_else(of_key).and_then(|name| ldap::user(&identities, name));
+    let entry = request.user.as_deref().or_else(of_key).and_then(|name| ldap::user(&identities, name).ok()?);
     Ok(Explanation { ldap: entry.map(|user| user.dn.to_string()), ..explainer.explain(request).await? })
 }
 

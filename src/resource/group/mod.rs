@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::AdminError;
 use crate::resource::identity::{self, attached, named_policies};
 use crate::resource::inline;
-use crate::resource::ldap::parse_dn;
+use crate::resource::ldap::{UNREADABLE_DN, parse_dn};
 
 /// The settings of a group. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -51,7 +51,7 @@ pub fn list(now: &Identities) -> Vec<GroupView> {
             members: group.members.iter().cloned().collect(),
             policies: named_policies(&group.policies),
             inline_policies: inline::names(&group.policies),
-            ldap: ldap::group_dn(now, name).map(|dn| dn.to_string()),
+            ldap: ldap::group_dn(now, name).map_or(Some(UNREADABLE_DN.to_owned()), |dn| Some(dn?.to_string())),
         })
         .collect()
 }
@@ -63,13 +63,14 @@ pub fn changes(now: &Identities, which: &str, spec: &GroupSpec) -> Result<Vec<Id
     next.members = spec.members.clone().map_or(next.members, NameSet::from);
     next.policies = attached(spec.policies.as_ref(), next.policies)?;
     let dn = match spec.ldap.as_deref() {
-        None => ldap::group_dn(now, which),
+        None => ldap::group_dn(now, which)?,
         Some("") => None,
         Some(text) => Some(parse_dn(text)?),
     };
     let is_added = |name: &&String| !known.is_some_and(|group| group.members.contains(name.as_str()));
     if dn.is_some()
-        && let Some(name) = spec.members.iter().flatten().filter(is_added).find(|name| ldap::user(now, name).is_some())
+        && let Some(name) =
+            spec.members.iter().flatten().filter(is_added).find(|name| ldap::is_directory_user(now, name))
     {
         return Err(decided_by_directory(which, name));
     }
@@ -92,7 +93,7 @@ pub fn set_member(
 ) -> Result<Vec<IdentityChange>, AdminError> {
     let mut next = find(now, which)?.clone();
     let is_changed = if is_member { next.members.insert(user.to_owned()) } else { next.members.remove(user) };
-    if is_changed && ldap::group_dn(now, which).is_some() && ldap::user(now, user).is_some() {
+    if is_changed && ldap::is_mapped_group(now, which) && ldap::is_directory_user(now, user) {
         return Err(decided_by_directory(which, user));
     }
     Ok(Vec::from_iter(is_changed.then(|| IdentityChange::Group(which.to_owned(), Some(next)))))
@@ -105,7 +106,7 @@ pub fn rename(now: &Identities, which: &str, new_name: &str) -> Result<Vec<Ident
         return Err(AdminError::Exists { kind, name: new_name.to_owned() });
     }
     // Without its mapping, the new group would keep its directory users for ever.
-    if ldap::group_dn(now, which).is_some() {
+    if ldap::is_mapped_group(now, which) {
         return Err(AdminError::conflict(format!("group {which:?} is mapped to an LDAP group, and cannot be renamed")));
     }
     let (mut changes, mut policies) = (Vec::new(), named_policies(&known.policies));

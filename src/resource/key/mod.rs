@@ -167,7 +167,7 @@ pub async fn sign_out(admin: &Admin, user: &str) -> Result<bool, AdminError> {
         Some(admin.seal.seal(&*admin.seams.random, context, &secret))
     })
     .await?;
-    Ok(admin.change_identities(|now| Ok(Vec::from_iter(ldap::end_sessions(now, user)))).await? || has_keys)
+    Ok(admin.change_identities(|now| Ok(Vec::from_iter(ldap::end_sessions(now, user)?))).await? || has_keys)
 }
 
 /// Replaces the encrypted secrets of one user, or of all, by those that `sealed` returns.

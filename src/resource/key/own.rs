@@ -90,8 +90,8 @@ impl KeyOwner<'_> {
 
     /// The session was verified against the gateway's copy of the identities, which may be older than `now`.
     fn check(self, admin: &Admin, now: &Identities) -> Result<(), OwnKeyError> {
-        let has_access = ldap::user(now, self.name).is_some()
-            && records::owner_id(now, self.name) == self.id
+        let has_access = ldap::is_directory_user(now, self.name)
+            && records::owner_id(now, self.name).is_ok_and(|id| id == self.id)
             && ldap::block(now, self.name, admin.seams.clock.unix_millis()).is_none();
         if has_access { Ok(()) } else { Err(OwnKeyError::NoAccess) }
     }

@@ -11,6 +11,9 @@ use holdfast_gateway_iam::ldap::Dn;
 
 use crate::admin::{Admin, AdminError};
 
+/// Lists show it in place of the DN of a user or group whose record cannot be read.
+pub const UNREADABLE_DN: &str = "(unreadable)";
+
 /// Parses a distinguished name that an operator has given.
 pub fn parse_dn(text: &str) -> Result<Dn, AdminError> {
     text.parse::<Dn>().map_err(AdminError::invalid)

@@ -97,7 +97,7 @@ pub struct LdapStatus {
 
 pub fn status(now: &Identities, servers: Vec<String>, now_ms: u64) -> LdapStatus {
     let mut users = BTreeMap::<String, usize>::new();
-    for name in now.users.keys().filter(|name| ldap::user(now, name).is_some()) {
+    for name in now.users.keys().filter(|name| ldap::is_directory_user(now, name)) {
         let state = ldap::block(now, name, now_ms).map_or("active", |block| block.as_str());
         *users.entry(state.to_owned()).or_default() += 1;
     }
@@ -110,6 +110,6 @@ pub fn status(now: &Identities, servers: Vec<String>, now_ms: u64) -> LdapStatus
         valid_until: ldap::valid_until_ms(now).map(timestamp::format),
         stale: users.contains_key(LdapBlock::Stale.as_str()),
         users,
-        groups: now.groups.keys().filter(|name| ldap::group_dn(now, name).is_some()).count(),
+        groups: now.groups.keys().filter(|name| ldap::is_mapped_group(now, name)).count(),
     }
 }

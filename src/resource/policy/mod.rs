@@ -6,7 +6,6 @@ pub mod review;
 pub mod routes;
 
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
-use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -31,17 +30,17 @@ pub struct PolicyView {
 }
 
 pub fn list(now: &Identities) -> Vec<PolicyView> {
-    let policies = now.policies.iter().filter(|(name, _)| !records::is_record(name));
+    let policies = now.named_policies();
     policies.map(|(name, text)| PolicyView { name: name.clone(), document: document::from_text(text) }).collect()
 }
 
 /// The changes that create or replace a policy.
 pub fn changes(now: &Identities, which: &str, spec: &PolicySpec) -> Result<Vec<IdentityChange>, AdminError> {
-    let (known, text) = (now.policies.get(identity::name(which)?), document::to_text(&spec.document));
-    if known == Some(&text) {
+    let (known, text) = (now.named_policy(identity::name(which)?), document::to_text(&spec.document));
+    if known == Some(text.as_str()) {
         return Ok(Vec::new());
     }
-    Policy::parse_replacing(&text, PolicyKind::Identity, "", known.map(String::as_str))
+    Policy::parse_replacing(&text, PolicyKind::Identity, "", known)
         .map_err(|error| AdminError::Policy { name: which.to_owned(), error })?;
     Ok(vec![IdentityChange::Policy(which.to_owned(), Some(text))])
 }

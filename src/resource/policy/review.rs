@@ -6,7 +6,7 @@ use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_iam::records;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::identity::{INLINE_RECORD, Identities, RecordSubject};
+use holdfast_wire::identity::{Identities, RecordName, RecordSubject};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -43,18 +43,21 @@ impl PolicyFinding {
 
 /// Reviews the policies of users, keys, roles and buckets.
 pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
+    // `check` reports an unreadable original by itself.
+    let original = |policy: &str| records::original(now, policy).ok().flatten();
     let mut found = Vec::new();
-    for (name, text) in now.policies.iter().filter(|(name, _)| !records::is_record(name)) {
+    for (name, text) in now.named_policies() {
         found.extend(of_policy(format!("policy {name}"), text, PolicyKind::Identity, ""));
-        found.extend(dropped_denial(format!("policy {name}"), text, records::original(now, name)));
+        found.extend(dropped_denial(format!("policy {name}"), text, original(name)));
     }
     for (id, text) in now.keys.keys().filter_map(|id| Some((id, records::key_policy(now, id)?))) {
         found.extend(of_policy(format!("key {id}"), text, PolicyKind::Identity, ""));
-        found.extend(dropped_denial(format!("key {id}"), text, records::original(now, &records::key_policy_name(id))));
+        found.extend(dropped_denial(format!("key {id}"), text, original(&records::key_policy_name(id))));
     }
-    for (record, text) in now.policies.with_prefix(INLINE_RECORD) {
-        let label = records::inline::label(record).unwrap_or_default();
-        found.extend(detached(now, record, &label, text));
+    for (record, text) in now.records().filter(|(record, _)| matches!(record, RecordName::Inline { .. })) {
+        let record = record.to_string();
+        let label = records::inline::label(&record).unwrap_or_default();
+        found.extend(detached(now, &record, &label, text));
         found.extend(of_policy(label, text, PolicyKind::Identity, ""));
     }
     for (name, role) in &now.roles {
@@ -63,9 +66,44 @@ pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
     for (name, text) in buckets.iter().filter_map(|it| Some((it.name.as_str(), it.document(Document::Policy)?))) {
         found.extend(of_policy(format!("bucket {name}"), text, PolicyKind::Bucket, name));
     }
-    let accepted = records::accepted(now);
+    mark_accepted(now, found)
+}
+
+/// No finding is accepted while the record of acceptances is unreadable.
+fn mark_accepted(now: &Identities, mut found: Vec<PolicyFinding>) -> Vec<PolicyFinding> {
+    let accepted = records::accepted(now).unwrap_or_default();
     found.iter_mut().for_each(|finding| finding.accepted = accepted.contains(&finding.fingerprint()));
     found
+}
+
+/// Decodes every record, which is too slow for each `cluster status` of a cluster with many directory users.
+fn unreadable_records(now: &Identities) -> Vec<PolicyFinding> {
+    let finding = |record: RecordName<'_>| {
+        let (effect, remedy) = match record {
+            RecordName::Removed(_) => ("no user or role of that name has access", "Use another name."),
+            RecordName::Ended(_) | RecordName::LdapUser(_) => {
+                ("the user or role has no access", "Remove the user or role, and create it again.")
+            }
+            RecordName::LdapGroup(_) => {
+                ("the directory users in the group have no access", "Run `holdfast group set NAME --ldap DN`.")
+            }
+            RecordName::Original(_) => ("`mc admin` shows the translation", "Set the policy again with `mc admin`."),
+            RecordName::Details { .. } => {
+                ("the IAM API cannot change the path, tags or versions", "Remove the entity, and create it again.")
+            }
+            RecordName::Accepted => ("no finding is accepted", "Accept the findings again."),
+            _ => ("the last LDAP synchronization does not count", "The next synchronization replaces it."),
+        };
+        PolicyFinding {
+            policy: format!("record {record}"),
+            index: 0,
+            statement: document::from_text(now.record(record).unwrap_or_default()),
+            issue: format!("the record cannot be read, so {effect}"),
+            remedy: remedy.to_owned(),
+            accepted: false,
+        }
+    };
+    mark_accepted(now, records::unreadable(now).map(finding).collect())
 }
 
 fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<PolicyFinding> {
@@ -118,10 +156,10 @@ fn dropped_denial(policy: String, text: &str, original: Option<String>) -> Optio
     })
 }
 
-/// The findings in all stored policies.
+/// The findings in all stored policies and records.
 pub async fn check(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
     let (now, buckets) = tokio::try_join!(admin.identities(), admin.buckets())?;
-    Ok(findings(&now, &buckets))
+    Ok([findings(&now, &buckets), unreadable_records(&now)].concat())
 }
 
 /// Accepts all current findings, so that `cluster status` no longer reports them. Returns them.
@@ -129,8 +167,7 @@ pub async fn accept(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
     let mut found = check(admin).await?;
     let mut fingerprints: Vec<String> = found.iter().map(PolicyFinding::fingerprint).collect();
     fingerprints.dedup();
-    let changes = |now: &Identities| (records::accepted(now) != fingerprints).then(|| records::accept(&fingerprints));
-    admin.change_identities(|now| Ok(Vec::from_iter(changes(now)))).await?;
+    admin.change_identities(|now| Ok(Vec::from_iter(records::accept(now, &fingerprints)))).await?;
     found.iter_mut().for_each(|finding| finding.accepted = true);
     Ok(found)
 }
@@ -153,6 +190,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn unreadable_records_are_reported_and_unreadable_acceptances_accept_nothing() {
+        let damage = |now: &Identities, record: RecordName<'_>| now.change(vec![record.set(Some("{".to_owned()))]);
+        let listed = |now: &Identities| Vec::from_iter(unreadable_records(now).into_iter().map(|it| it.accepted));
+        let now = damage(&Identities::default(), RecordName::Removed("ann")).unwrap();
+        let found = unreadable_records(&now);
+        assert_eq!(found[0].policy, "record holdfast,removed,ann");
+
+        let now = now.change(Vec::from_iter(records::accept(&now, &[found[0].fingerprint()]))).unwrap();
+        assert_eq!(listed(&now), [true]);
+        assert_eq!(listed(&damage(&now, RecordName::Accepted).unwrap()), [false, false]);
+    }
 
     #[test]
     fn a_denial_that_an_earlier_translation_dropped_is_reported() {

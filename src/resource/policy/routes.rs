@@ -41,7 +41,7 @@ pub fn routes() -> Vec<Route> {
 
 async fn show(admin: Arc<Admin>, request: RouteRequest) -> Result<PolicyView, AdminError> {
     let name = identity::policy_name(request.parameter(0))?.to_owned();
-    match admin.identities().await?.policies.get(&name) {
+    match admin.identities().await?.named_policy(&name) {
         Some(text) => Ok(PolicyView { document: document::from_text(text), name }),
         None => Err(AdminError::NoSuch { kind: EntityKind::Policy, name }),
     }

@@ -3,10 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway_iam::records;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::identity::{Identities, IdentityChange, LDAP_GROUP_RECORD, LDAP_USER_RECORD};
+use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -266,7 +265,7 @@ fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result
     let (mut declared, mut applied) = (now.clone(), 0);
     for UserEntry { name, ldap, enabled, policies } in &spec.users {
         // The keys of a local user in the file must not go to a person who happens to have the same name.
-        if ldap.is_none() && holdfast_gateway_iam::ldap::user(&declared, name).is_some() {
+        if ldap.is_none() && holdfast_gateway_iam::ldap::is_directory_user(&declared, name) {
             return Err(ProvisionError::DirectoryUser(name.clone()).into());
         }
         user::check_not_root(&declared, name, admin.root())?;
@@ -313,21 +312,17 @@ fn key_change(admin: &Admin, now: &Identities, spec: &KeyEntry) -> Result<Vec<Id
 
 /// Describes a change, without secrets. The records that only index others are left out.
 fn describe(change: &IdentityChange) -> Option<String> {
-    let mapping = |kind: &str, name: &str| (!name.contains(',')).then(|| format!("LDAP entry of {kind} {name}"));
     let (kind, name, removed) = match change {
         IdentityChange::User(name, value) => ("user", name, value.is_none()),
         IdentityChange::Group(name, value) => ("group", name, value.is_none()),
         IdentityChange::Role(name, value) => ("role", name, value.is_none()),
-        IdentityChange::Policy(name, _) if let Some(id) = records::key_of(name) => {
-            return Some(format!("policy of key {id}"));
-        }
-        IdentityChange::Policy(name, _) if let Some(name) = name.strip_prefix(LDAP_USER_RECORD) => {
-            return mapping("user", name);
-        }
-        IdentityChange::Policy(name, _) if let Some(name) = name.strip_prefix(LDAP_GROUP_RECORD) => {
-            return mapping("group", name);
-        }
-        IdentityChange::Policy(name, value) => ("policy", name, value.is_none()),
+        IdentityChange::Policy(name, value) => match RecordName::parse(name) {
+            Some(RecordName::KeyPolicy(id)) => return Some(format!("policy of key {id}")),
+            Some(RecordName::LdapUser(user)) => return Some(format!("LDAP entry of user {user}")),
+            Some(RecordName::LdapGroup(group)) => return Some(format!("LDAP entry of group {group}")),
+            Some(RecordName::LdapUserIndex { .. } | RecordName::LdapGroupIndex { .. }) => return None,
+            _ => ("policy", name, value.is_none()),
+        },
         IdentityChange::Key(name, value) => ("key", name, value.is_none()),
     };
     Some(format!("{kind} {name}{}", if removed { " removed" } else { "" }))

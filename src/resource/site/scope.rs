@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway_iam::records;
 use holdfast_gateway_sync::site::{ScopeChange, ScopeOutcome};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::identity::Identities;
@@ -153,11 +152,11 @@ pub async fn change(admin: &Admin, edit: ScopeEdit, request: &ScopeRequest) -> R
 
 /// What the scope `before` replicates, and `after` does not.
 fn withdrawn(before: &SiteScope, after: &SiteScope, identities: &Identities, buckets: &[Bucket]) -> Vec<String> {
-    let Identities { users, groups, roles, policies, .. } = identities;
+    let Identities { users, groups, roles, .. } = identities;
     let names = (users.keys().map(|name| ("user", name)))
         .chain(groups.keys().map(|name| ("group", name)))
         .chain(roles.keys().map(|name| ("role", name)))
-        .chain(policies.keys().filter(|name| !records::is_record(name)).map(|name| ("policy", name)));
+        .chain(identities.named_policies().map(|(name, _)| ("policy", name)));
     let local = names.filter(|(_, name)| after.is_local(name) && !before.is_local(name));
     let excluded = buckets.iter().filter(|it| SiteMember::of(it).is_some() && after.excludes(it.name.as_str()));
     let excluded = excluded.map(|bucket| format!("bucket {}", bucket.name));

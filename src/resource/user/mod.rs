@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::admin::AdminError;
 use crate::resource::identity::{attached, named_policies, principal_name, unless_same};
 use crate::resource::inline;
-use crate::resource::ldap::parse_dn;
+use crate::resource::ldap::{UNREADABLE_DN, parse_dn};
 
 /// The settings of a user. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -46,7 +46,7 @@ pub struct UserView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ldap: Option<String>,
     /// Why a directory user's keys and sessions do not work: `disabled`, `pending`, `disabled-in-directory`,
-    /// `excluded`, `gone`, `stale` or `no-policy`.
+    /// `excluded`, `gone`, `stale`, `no-policy` or `unreadable`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked: Option<String>,
 }
@@ -59,7 +59,7 @@ pub fn list(now: &Identities, now_ms: u64) -> Vec<UserView> {
         inline_policies: inline::names(&user.policies),
         groups: now.groups_of(name).map(|(name, _)| name.clone()).collect(),
         keys: now.keys_of(name).map(|(id, _)| id.clone()).collect(),
-        ldap: ldap::user(now, name).map(|user| user.dn.to_string()),
+        ldap: ldap::user(now, name).map_or(Some(UNREADABLE_DN.to_owned()), |user| Some(user?.dn.to_string())),
         blocked: ldap::block(now, name, now_ms).map(|block| block.as_str().to_owned()),
     };
     now.users.iter().map(view).collect()

@@ -20,10 +20,7 @@ use serde::{Deserialize, Serialize};
 pub use self::entities::{Entities, Entity};
 pub use self::map::{Difference, Differences, Iter, NameMap};
 pub use self::names::NameSet;
-pub use self::record::{
-    DETAILS_RECORD, ENDED_RECORD, INLINE_RECORD, KEY_RECORD, LDAP_GROUP_RECORD, LDAP_ROUND_RECORD, LDAP_USER_RECORD,
-    ORIGINAL_RECORD, REMOVED_RECORD, RecordSubject,
-};
+pub use self::record::{RecordName, RecordSubject};
 pub use self::references::Reference;
 pub use self::transfer::{IdentityEdit, IdentityStamp, IdentityUpdate};
 
@@ -38,7 +35,8 @@ pub struct Identities {
     pub groups: Entities<UserGroup>,
     /// Roles by name.
     pub roles: Entities<Role>,
-    /// IAM policy documents (JSON) by name.
+    /// IAM policy documents (JSON) and [records](RecordName), as they are stored. Only code that stores, compares or
+    /// caches entries uses this map; other code calls [`named_policies`](Self::named_policies) or [`record`](Self::record).
     pub policies: Entities<String>,
     /// Access keys by access key ID.
     pub keys: Entities<AccessKey>,

@@ -1,28 +1,44 @@
-//! The names of the records that gateways store among the policies, and the two that the root group interprets itself.
-//! Each name has a comma, which no policy's name can have. `holdfast_gateway_iam::records` describes them.
+//! The names of the records that are stored among the policies. Each has a comma, which no policy's name can have.
+//! `holdfast_gateway_iam::records` encodes and decodes their contents.
+//!
+//! The names are stored, so they never change. A new fact about an identity gets a field under a new data format.
 
-use super::{EntityKind, IdentityChange};
+use std::fmt;
 
-/// Precedes an access key ID.
-pub const KEY_RECORD: &str = "holdfast,key,";
-/// Precedes the name of a user, or `role/NAME`.
-pub const REMOVED_RECORD: &str = "holdfast,removed,";
-/// Precedes the name of a user, or `role/NAME`.
-pub const ENDED_RECORD: &str = "holdfast,ended,";
-/// Precedes the name of a policy, or of a key's record.
-pub const ORIGINAL_RECORD: &str = "holdfast,original,";
+use super::{EntityKind, Identities, IdentityChange};
 
-/// Precedes `KIND,OWNER,NAME`. Unlike the other records, an inline policy is attached to its owner.
-pub const INLINE_RECORD: &str = "holdfast,inline,";
-/// Precedes `KIND,NAME`.
-pub const DETAILS_RECORD: &str = "holdfast,details,";
-
-/// Precedes the name of a directory user, or `KEY,NAME`.
-pub const LDAP_USER_RECORD: &str = "holdfast,ldap-user,";
-/// Precedes the name of a mapped group, or `KEY,NAME`.
-pub const LDAP_GROUP_RECORD: &str = "holdfast,ldap-group,";
-/// The latest synchronization with the directory.
-pub const LDAP_ROUND_RECORD: &str = "holdfast,ldap-round";
+/// The name of a record. An *owner* is the name of a user, or `role/NAME`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordName<'a> {
+    /// The policy of the access key with this ID.
+    KeyPolicy(&'a str),
+    /// An inline policy. Unlike the other records, it is attached to its user, group or role.
+    Inline { kind: EntityKind, owner: &'a str, name: &'a str },
+    /// The incarnation of an owner, which rises with each removal.
+    Removed(&'a str),
+    /// The version of this cluster's identities at the removal of an owner, unless that is its incarnation.
+    Ended(&'a str),
+    /// The findings of `holdfast policy check` that an operator has accepted.
+    Accepted,
+    /// The MinIO policy that `mc admin` sent for the policy, or the key's policy, that is stored under this name.
+    Original(&'a str),
+    /// The path, tags and other details that the IAM API has set.
+    Details { kind: EntityKind, name: &'a str },
+    /// The link of this user to its entry in the LDAP directory.
+    LdapUser(&'a str),
+    /// Finds a user by the ID or the DN of its entry. Commas in `key` are escaped.
+    LdapUserIndex { key: &'a str, name: &'a str },
+    /// The DN to which this group is mapped.
+    LdapGroup(&'a str),
+    /// Finds a group by that DN. Commas in `key` are escaped.
+    LdapGroupIndex { key: &'a str, name: &'a str },
+    /// The time after which directory users are refused, unless a synchronization renews it.
+    LdapValid,
+    /// The latest synchronization with the directory.
+    LdapRound,
+    /// Any other name with a comma. It is replicated, and not interpreted.
+    Unknown(&'a str),
+}
 
 /// What a record is about, which decides whether a pair of sites replicates it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,34 +49,98 @@ pub enum RecordSubject<'a> {
     AllIdentities,
 }
 
-impl<'a> RecordSubject<'a> {
+impl<'a> RecordName<'a> {
     /// Returns `None` for the name of a policy.
-    pub fn of(name: &'a str) -> Option<Self> {
-        if let Some(id) = name.strip_prefix(KEY_RECORD) {
-            Some(Self::Entity(EntityKind::Key, id))
-        } else if let Some(owner) = name.strip_prefix(REMOVED_RECORD) {
-            let role = owner.strip_prefix("role/").map(|role| Self::Entity(EntityKind::Role, role));
-            Some(role.unwrap_or(Self::Entity(EntityKind::User, owner)))
-        } else if let Some(policy) = name.strip_prefix(ORIGINAL_RECORD) {
-            let key = policy.strip_prefix(KEY_RECORD).map(|id| Self::Entity(EntityKind::Key, id));
-            Some(key.unwrap_or(Self::Entity(EntityKind::Policy, policy)))
-        } else if let Some(rest) = name.strip_prefix(INLINE_RECORD).or_else(|| name.strip_prefix(DETAILS_RECORD)) {
-            Some(Self::of_kind_and_name(rest).unwrap_or(Self::AllIdentities))
-        } else if name.starts_with(LDAP_USER_RECORD) {
-            Some(Self::Entity(EntityKind::User, name.rsplit(',').next()?))
-        } else if name.starts_with(LDAP_GROUP_RECORD) {
-            Some(Self::Entity(EntityKind::Group, name.rsplit(',').next()?))
-        } else if name.starts_with(ENDED_RECORD) || name == LDAP_ROUND_RECORD {
-            Some(Self::Cluster)
-        } else {
-            name.contains(',').then_some(Self::AllIdentities)
+    pub fn parse(stored: &'a str) -> Option<Self> {
+        stored.contains(',').then(|| Self::parse_known(stored).unwrap_or(Self::Unknown(stored)))
+    }
+
+    fn parse_known(stored: &'a str) -> Option<Self> {
+        let rest = stored.strip_prefix("holdfast,")?;
+
+        Some(match rest.split_once(',') {
+            Some(("key", id)) => Self::KeyPolicy(id),
+            Some(("inline", rest)) => {
+                let (kind, rest) = split_kind(rest)?;
+                let (owner, name) = rest.split_once(',')?;
+                Self::Inline { kind, owner, name }
+            }
+            Some(("removed", owner)) => Self::Removed(owner),
+            Some(("ended", owner)) => Self::Ended(owner),
+            Some(("original", policy)) => Self::Original(policy),
+            Some(("details", rest)) => split_kind(rest).map(|(kind, name)| Self::Details { kind, name })?,
+            Some(("ldap-user", rest)) => match rest.rsplit_once(',') {
+                Some((key, name)) => Self::LdapUserIndex { key, name },
+                None => Self::LdapUser(rest),
+            },
+            Some(("ldap-group", rest)) => match rest.rsplit_once(',') {
+                Some((key, name)) => Self::LdapGroupIndex { key, name },
+                None => Self::LdapGroup(rest),
+            },
+            None if rest == "accepted" => Self::Accepted,
+            None if rest == "ldap-valid" => Self::LdapValid,
+            None if rest == "ldap-round" => Self::LdapRound,
+            _ => return None,
+        })
+    }
+
+    pub fn subject(self) -> RecordSubject<'a> {
+        match self {
+            Self::KeyPolicy(id) => RecordSubject::Entity(EntityKind::Key, id),
+            Self::Inline { kind, owner: name, .. } | Self::Details { kind, name } => RecordSubject::Entity(kind, name),
+            Self::Removed(owner) => match owner.strip_prefix("role/") {
+                Some(role) => RecordSubject::Entity(EntityKind::Role, role),
+                None => RecordSubject::Entity(EntityKind::User, owner),
+            },
+            Self::Original(policy) => match Self::parse_known(policy) {
+                Some(key @ Self::KeyPolicy(_)) => key.subject(),
+                _ => RecordSubject::Entity(EntityKind::Policy, policy),
+            },
+            Self::LdapUser(name) | Self::LdapUserIndex { name, .. } => RecordSubject::Entity(EntityKind::User, name),
+            Self::LdapGroup(name) | Self::LdapGroupIndex { name, .. } => RecordSubject::Entity(EntityKind::Group, name),
+            Self::Ended(_) | Self::LdapRound => RecordSubject::Cluster,
+            Self::Accepted | Self::LdapValid | Self::Unknown(_) => RecordSubject::AllIdentities,
         }
     }
 
-    fn of_kind_and_name(text: &'a str) -> Option<Self> {
-        let (kind, rest) = text.split_once(',')?;
-        let kinds = [EntityKind::User, EntityKind::Group, EntityKind::Role, EntityKind::Policy];
-        Some(Self::Entity(kinds.into_iter().find(|it| it.as_str() == kind)?, rest.split(',').next()?))
+    /// The change that stores `text` as it is under this name, or removes the record.
+    pub fn set(self, text: Option<String>) -> IdentityChange {
+        IdentityChange::Policy(self.to_string(), text)
+    }
+}
+
+fn split_kind(text: &str) -> Option<(EntityKind, &str)> {
+    let (kind, rest) = text.split_once(',')?;
+    let kinds = [EntityKind::User, EntityKind::Group, EntityKind::Role, EntityKind::Policy];
+    Some((kinds.into_iter().find(|it| it.as_str() == kind)?, rest))
+}
+
+/// Prints the name as it is stored.
+impl fmt::Display for RecordName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::KeyPolicy(id) => write!(f, "holdfast,key,{id}"),
+            Self::Inline { kind, owner, name } => write!(f, "holdfast,inline,{},{owner},{name}", kind.as_str()),
+            Self::Removed(owner) => write!(f, "holdfast,removed,{owner}"),
+            Self::Ended(owner) => write!(f, "holdfast,ended,{owner}"),
+            Self::Accepted => f.write_str("holdfast,accepted"),
+            Self::Original(policy) => write!(f, "holdfast,original,{policy}"),
+            Self::Details { kind, name } => write!(f, "holdfast,details,{},{name}", kind.as_str()),
+            Self::LdapUser(name) => write!(f, "holdfast,ldap-user,{name}"),
+            Self::LdapUserIndex { key, name } => write!(f, "holdfast,ldap-user,{key},{name}"),
+            Self::LdapGroup(name) => write!(f, "holdfast,ldap-group,{name}"),
+            Self::LdapGroupIndex { key, name } => write!(f, "holdfast,ldap-group,{key},{name}"),
+            Self::LdapValid => f.write_str("holdfast,ldap-valid"),
+            Self::LdapRound => f.write_str("holdfast,ldap-round"),
+            Self::Unknown(stored) => f.write_str(stored),
+        }
+    }
+}
+
+impl<'a> RecordSubject<'a> {
+    /// Returns `None` for the name of a policy.
+    pub fn of(name: &'a str) -> Option<Self> {
+        RecordName::parse(name).map(RecordName::subject)
     }
 
     /// The entity that an entry among the policies describes, which may be the policy itself.
@@ -73,13 +153,65 @@ impl<'a> RecordSubject<'a> {
     }
 }
 
+impl Identities {
+    /// The policies that can be attached by name, with their documents.
+    pub fn named_policies(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.named_policies_from("")
+    }
+
+    /// The named policies whose names are not less than `first`.
+    pub fn named_policies_from<'a>(&'a self, first: &str) -> impl Iterator<Item = (&'a String, &'a String)> + use<'a> {
+        self.policies.iter_from(first).filter(|(name, _)| RecordName::parse(name).is_none())
+    }
+
+    /// The document of a named policy.
+    pub fn named_policy(&self, name: &str) -> Option<&str> {
+        self.policies.get(name).filter(|_| RecordName::parse(name).is_none()).map(String::as_str)
+    }
+
+    /// The document of a named policy, an inline policy or a key's policy, by the name under which it is stored.
+    pub fn policy_document(&self, stored: &str) -> Option<&str> {
+        match RecordName::parse(stored) {
+            None | Some(RecordName::Inline { .. } | RecordName::KeyPolicy(_)) => {
+                self.policies.get(stored).map(String::as_str)
+            }
+            Some(_) => None,
+        }
+    }
+
+    /// The stored text of a record. A comma in a name from a request cannot select a record of another kind.
+    pub fn record(&self, name: RecordName<'_>) -> Option<&str> {
+        let stored = name.to_string();
+        self.policies.get(&stored).filter(|_| RecordName::parse(&stored) == Some(name)).map(String::as_str)
+    }
+
+    /// All records, with their stored texts.
+    pub fn records(&self) -> impl Iterator<Item = (RecordName<'_>, &str)> {
+        self.policies.iter().filter_map(as_record)
+    }
+
+    /// The records whose stored names begin with that of `prefix`, whose last part is usually empty.
+    pub fn records_with_prefix<'a>(
+        &'a self,
+        prefix: RecordName<'_>,
+    ) -> impl Iterator<Item = (RecordName<'a>, &'a str)> + use<'a> {
+        self.policies.with_prefix(&prefix.to_string()).filter_map(as_record)
+    }
+}
+
+fn as_record<'a>((name, text): (&'a String, &'a String)) -> Option<(RecordName<'a>, &'a str)> {
+    Some((RecordName::parse(name)?, text.as_str()))
+}
+
 impl IdentityChange {
     /// The user or `role/NAME` whose name loses its present holder through this change.
     pub fn ended_owner(&self) -> Option<String> {
         match self {
             Self::User(name, None) => Some(name.clone()),
             Self::Role(name, None) => Some(format!("role/{name}")),
-            Self::Policy(name, _) => name.strip_prefix(REMOVED_RECORD).map(str::to_owned),
+            Self::Policy(name, _) if let Some(RecordName::Removed(owner)) = RecordName::parse(name) => {
+                Some(owner.to_owned())
+            }
             _ => None,
         }
     }
@@ -87,6 +219,55 @@ impl IdentityChange {
     /// Ends the sessions of a user or `role/NAME` that began at or before this version of the identities.
     pub fn end_sessions(owner: &str, version: u64) -> Self {
         let text = format!(r#"{{"Id":"{version}","Statement":{{"Action":"*","Effect":"Deny","Resource":"*"}}}}"#);
-        Self::Policy(format!("{ENDED_RECORD}{owner}"), Some(text))
+        RecordName::Ended(owner).set(Some(text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EntityKind::{Group, Key, Policy, Role, User};
+    use super::RecordName as Name;
+    use super::RecordSubject::{AllIdentities, Cluster, Entity};
+    use super::*;
+
+    #[test]
+    fn names_and_subjects_are_those_of_release_0_2_0() {
+        let key = "cn=a%2Cdc=org";
+        for (stored, name, subject) in [
+            ("holdfast,key,AK", Name::KeyPolicy("AK"), Entity(Key, "AK")),
+            ("holdfast,inline,role,app,p", Name::Inline { kind: Role, owner: "app", name: "p" }, Entity(Role, "app")),
+            ("holdfast,removed,ann", Name::Removed("ann"), Entity(User, "ann")),
+            ("holdfast,removed,role/app", Name::Removed("role/app"), Entity(Role, "app")),
+            ("holdfast,ended,role/app", Name::Ended("role/app"), Cluster),
+            ("holdfast,accepted", Name::Accepted, AllIdentities),
+            ("holdfast,original,p", Name::Original("p"), Entity(Policy, "p")),
+            ("holdfast,original,holdfast,key,AK", Name::Original("holdfast,key,AK"), Entity(Key, "AK")),
+            ("holdfast,details,policy,p", Name::Details { kind: Policy, name: "p" }, Entity(Policy, "p")),
+            ("holdfast,ldap-user,ann", Name::LdapUser("ann"), Entity(User, "ann")),
+            ("holdfast,ldap-user,cn=a%2Cdc=org,ann", Name::LdapUserIndex { key, name: "ann" }, Entity(User, "ann")),
+            ("holdfast,ldap-group,ops", Name::LdapGroup("ops"), Entity(Group, "ops")),
+            ("holdfast,ldap-group,cn=a%2Cdc=org,ops", Name::LdapGroupIndex { key, name: "ops" }, Entity(Group, "ops")),
+            ("holdfast,ldap-valid", Name::LdapValid, AllIdentities),
+            ("holdfast,ldap-round", Name::LdapRound, Cluster),
+            ("holdfast,later,ann", Name::Unknown("holdfast,later,ann"), AllIdentities),
+            ("holdfast,details,key,AK", Name::Unknown("holdfast,details,key,AK"), AllIdentities),
+            ("a,b", Name::Unknown("a,b"), AllIdentities),
+        ] {
+            assert_eq!((Name::parse(stored), name.to_string().as_str(), name.subject()), (Some(name), stored, subject));
+        }
+        assert_eq!(Name::parse("holdfast"), None);
+    }
+
+    #[test]
+    fn a_name_from_a_request_finds_no_entry_of_another_kind() {
+        let stored = ["holdfast,key,AK", "holdfast,ldap-user,id=1,ann", "team"];
+        let policies = stored.into_iter().map(|name| (name.to_owned(), "text".to_owned())).collect();
+        let now = Identities { policies, ..Identities::default() };
+
+        assert_eq!(Vec::from_iter(now.named_policies().map(|(name, _)| name)), ["team"]);
+        assert_eq!(stored.map(|name| now.named_policy(name).is_some()), [false, false, true]);
+        assert_eq!(stored.map(|name| now.policy_document(name).is_some()), [true, false, true]);
+        assert_eq!(now.record(Name::LdapUserIndex { key: "id=1", name: "ann" }), Some("text"));
+        assert_eq!(now.record(Name::LdapUser("id=1,ann")), None);
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
 use crate::id::BucketName;
-use crate::identity::{INLINE_RECORD, Identities, IdentityChange, KEY_RECORD, LDAP_USER_RECORD, RecordSubject};
+use crate::identity::{Identities, IdentityChange, RecordName};
 use crate::replication::SiteRole;
 
 impl SiteSettings {
@@ -40,18 +40,14 @@ fn may_grant(change: &IdentityChange, before: &Identities, after: &Identities) -
             let mut members = group.members.differences(&old.members);
             old.policies != group.policies || members.any(|(name, is_added)| is_added || after.users.contains_key(name))
         }),
-        // The directory may have enabled the user again.
-        IdentityChange::Policy(name, Some(_)) if name.starts_with(LDAP_USER_RECORD) => {
-            before.policies.contains_key(name)
-        }
-        IdentityChange::Policy(name, text) => match name.strip_prefix(KEY_RECORD) {
-            Some(key) => before.keys.contains_key(key) && after.keys.contains_key(key),
-            // A policy that is new or gone counts through whoever it is attached to.
-            None => {
-                (RecordSubject::of(name).is_none() || name.starts_with(INLINE_RECORD))
-                    && text.is_some()
-                    && before.policies.contains_key(name)
+        IdentityChange::Policy(name, text) => match RecordName::parse(name) {
+            Some(RecordName::KeyPolicy(key)) => before.keys.contains_key(key) && after.keys.contains_key(key),
+            // A policy that is new or gone counts through whoever it is attached to. A changed link may mean that the
+            // directory has enabled the user again.
+            None | Some(RecordName::Inline { .. } | RecordName::LdapUser(_) | RecordName::LdapUserIndex { .. }) => {
+                text.is_some() && before.policies.contains_key(name)
             }
+            Some(_) => false,
         },
     }
 }

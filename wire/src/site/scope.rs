@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::feed::target::matches;
-use crate::identity::{EntityKind, INLINE_RECORD, Identities, IdentityChange, RecordSubject, Reference};
+use crate::identity::{EntityKind, Identities, IdentityChange, RecordName, RecordSubject, Reference};
 
 /// The user that owns the site key, unless an operator names another key. It is always local.
 pub const SITE_USER: &str = "holdfast-site";
@@ -95,8 +95,8 @@ impl SiteScope {
     /// The reference, if it is one between a local and a replicated identity.
     pub fn crosses(&self, (by_kind, by, kind, name): Reference<'_>) -> Option<CrossReference> {
         // A key and an inline policy are local if their owner is.
-        let crosses =
-            by_kind != EntityKind::Key && !name.starts_with(INLINE_RECORD) && self.is_local(by) != self.is_local(name);
+        let is_inline = matches!(RecordName::parse(name), Some(RecordName::Inline { .. }));
+        let crosses = by_kind != EntityKind::Key && !is_inline && self.is_local(by) != self.is_local(name);
         crosses.then(|| CrossReference { by_kind, by: by.clone(), kind, name: name.clone() })
     }
 }

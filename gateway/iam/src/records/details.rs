@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::identity::{DETAILS_RECORD, EntityKind, Identities, IdentityChange};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, RecordName};
 use serde::{Deserialize, Serialize};
 
-use super::{note, read_note};
+use super::{UnreadableRecord, read_json, remove, write_text};
 
 /// The default is that of an entity which the IAM API has never changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,23 +47,24 @@ impl Default for Details {
 }
 
 impl Details {
-    pub fn of(identities: &Identities, kind: EntityKind, name: &str) -> Self {
-        read_note(identities, &record(kind, name)).and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+    pub fn of(identities: &Identities, kind: EntityKind, name: &str) -> Result<Self, UnreadableRecord> {
+        Ok(read_json(identities, RecordName::Details { kind, name })?.unwrap_or_default())
     }
 
-    /// The change that stores these details, unless there is nothing to change.
-    pub fn store(&self, identities: &Identities, kind: EntityKind, name: &str) -> Option<IdentityChange> {
-        let change = || note(record(kind, name), &serde_json::json!(self).to_string());
-        (Self::of(identities, kind, name) != *self).then(change)
+    /// The change that stores these details, unless there is nothing to change. It refuses to replace an unreadable
+    /// record, which may hold the earlier versions of a policy.
+    pub fn store(
+        &self,
+        identities: &Identities,
+        kind: EntityKind,
+        name: &str,
+    ) -> Result<Option<IdentityChange>, UnreadableRecord> {
+        let change = || write_text(RecordName::Details { kind, name }, &serde_json::json!(self).to_string());
+        Ok((Self::of(identities, kind, name)? != *self).then(change))
     }
 
     /// The change that removes the details of an entity, if it has any.
     pub fn remove(identities: &Identities, kind: EntityKind, name: &str) -> Option<IdentityChange> {
-        let record = record(kind, name);
-        identities.policies.contains_key(&record).then_some(IdentityChange::Policy(record, None))
+        remove(identities, RecordName::Details { kind, name })
     }
-}
-
-fn record(kind: EntityKind, name: &str) -> String {
-    format!("{DETAILS_RECORD}{},{name}", kind.as_str())
 }

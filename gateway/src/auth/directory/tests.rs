@@ -1,5 +1,5 @@
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::identity::{AccessKey, IdentityChange, Role, User, UserGroup};
+use holdfast_wire::identity::{AccessKey, IdentityChange, RecordName, Role, User, UserGroup};
 use holdfast_wire::seam::OsRandom;
 use proptest::prelude::{ProptestConfig, prop, proptest};
 
@@ -96,4 +96,32 @@ fn a_new_version_parses_only_changed_policies_and_resolves_only_the_keys_in_use(
     assert_eq!(Vec::from_iter(second.keys.read().keys()), ["ann"]);
     let third = second.updated(&now.change(changes(&now, (3, 0, 1))).unwrap());
     assert!(!Arc::ptr_eq(&policy(&second), &policy(&third)));
+}
+
+#[test]
+fn an_unreadable_record_ends_the_keys_and_sessions_of_its_subject_only() {
+    let mut now = Identities { version: 5, ..Identities::default() };
+    for step in [(3, 0, 0), (0, 0, 0), (0, 1, 0), (2, 1, 0), (6, 0, 0), (6, 1, 1)] {
+        now = now.change(changes(&now, step)).unwrap();
+    }
+    // Whether the keys of ann and bob work, and a session in which ann has assumed the role bob.
+    let access = |now: &Identities| {
+        let directory = directory(now);
+        let session = Provenance { user: Some("ann".into()), ..directory.provenance(0, None) };
+        let [ann, bob] = ["ann", "bob"].map(|id| directory.key(id).is_some_and(|key| key.works(0)));
+        [ann, bob, directory.role_of_session("bob", &session, 0).is_some()]
+    };
+    assert_eq!(access(&now), [true; 3]);
+
+    for (record, expected) in [
+        (RecordName::Removed("ann"), [false, true, false]),
+        (RecordName::Ended("ann"), [false, true, false]),
+        (RecordName::LdapUser("ann"), [false, true, false]),
+        (RecordName::Removed("role/bob"), [true, true, false]),
+        (RecordName::Ended("role/bob"), [true, true, false]),
+        (RecordName::KeyPolicy("ann"), [false, true, true]),
+    ] {
+        let damaged = now.change(vec![record.set(Some("unreadable".to_owned()))]).unwrap();
+        assert_eq!(access(&damaged), expected, "{record}");
+    }
 }

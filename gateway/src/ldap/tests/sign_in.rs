@@ -1,5 +1,5 @@
 use futures::future::join_all;
-use holdfast_wire::identity::Role;
+use holdfast_wire::identity::{RecordName, Role};
 use tokio::time::Instant;
 
 use super::*;
@@ -132,7 +132,7 @@ async fn a_renamed_entry_keeps_its_user_and_the_next_holder_of_the_name_inherits
 async fn sessions_end_with_a_sign_out_a_removal_or_the_entry_and_so_do_assumed_roles() {
     let world = World::with_keys(&["ann", "bob"]).await;
     let session = world.session("ann").await.unwrap();
-    world.change(Vec::from_iter(ldap::end_sessions(&world.now(), "ann")));
+    world.change(Vec::from_iter(ldap::end_sessions(&world.now(), "ann").unwrap()));
     assert!(world.caller(&session).await.is_none() && world.block("ann").await.is_none());
 
     let (session, now) = (world.session("bob").await.unwrap(), world.now());
@@ -152,6 +152,27 @@ async fn sessions_end_with_a_sign_out_a_removal_or_the_entry_and_so_do_assumed_r
     world.directory.delete(&person_dn("ann"));
     world.round().await.unwrap();
     assert!(world.caller(&own).await.is_none() && world.caller(&assumed).await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_link_or_mapping_ends_keys_and_sessions_and_allows_no_new_ones() {
+    for record in [RecordName::LdapUser("ann"), RecordName::LdapGroup("readers")] {
+        let world = World::with_keys(&["ann"]).await;
+        let session = world.session("ann").await.unwrap();
+        let readable = world.now().record(record).map(str::to_owned);
+
+        world.change(vec![record.set(Some("unreadable".to_owned()))]);
+        world.round().await.unwrap();
+        assert_eq!(world.block("ann").await, Some(LdapBlock::Unreadable), "{record}");
+        assert!(world.caller(&session).await.is_none() && world.session("ann").await.is_err(), "{record}");
+
+        world.directory.set(&person_dn("ann"), "uid", &["anna"]);
+        assert!(world.session("anna").await.is_err(), "{record}: a new name must not give the entry a new user");
+
+        world.change(vec![record.set(readable)]);
+        assert_eq!(world.block("ann").await, None, "{record}");
+        assert!(world.session("anna").await.is_ok(), "{record}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -63,8 +63,11 @@ fn retired(id: &str, before: &Identities, after: &Identities) -> Option<String> 
         Principal::User(name) => all.users.contains_key(name),
         Principal::Role(name) => all.roles.contains_key(name),
     };
-    let is_unchanged = records::owner_id(before, name) == id && exists(before) == exists(after);
-    (records::owner_id(after, name) == id && !is_unchanged).then(|| format!("{name};0"))
+    let next = records::owner_id(after, name);
+    let is_unchanged = records::owner_id(before, name) == next && exists(before) == exists(after);
+    // An unreadable record may stand for any ID.
+    let may_be_taken = next.ok().is_none_or(|next| next == id);
+    (may_be_taken && !is_unchanged).then(|| format!("{name};0"))
 }
 
 #[cfg(test)]
@@ -72,7 +75,7 @@ mod tests {
     use holdfast_gateway_iam::removal::TRUSTS_NOBODY;
     use holdfast_gateway_protocol::fixtures::bucket;
     use holdfast_wire::id::ClusterId;
-    use holdfast_wire::identity::{Role, User};
+    use holdfast_wire::identity::{RecordName, Role, User};
     use holdfast_wire::site::SiteScope;
 
     use super::*;
@@ -118,5 +121,15 @@ mod tests {
         assert!(is_retired((false, true), (false, false)), "the name becomes local");
         assert!(!is_retired((false, true), (false, true)) && !is_retired((false, false), (false, false)));
         assert!(!is_retired((false, true), (true, true)), "the new holder has another ID");
+    }
+
+    #[test]
+    fn an_unreadable_incarnation_may_be_that_of_any_owner() {
+        let readable = identities(true, true);
+        let unreadable = readable.change(vec![RecordName::Removed("ann").set(Some("{".to_owned()))]).unwrap();
+
+        assert_eq!(retired("ann;5", &readable, &unreadable).as_deref(), Some("ann;0"));
+        assert_eq!(retired("ann;5", &unreadable, &readable).as_deref(), Some("ann;0"));
+        assert_eq!(retired("ann;5", &unreadable, &unreadable), None);
     }
 }

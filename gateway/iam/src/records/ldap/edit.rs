@@ -27,7 +27,7 @@ impl<'a> LdapEdit<'a> {
             let user = User { enabled: true, policies: BTreeSet::new() };
             self.changes.push(IdentityChange::User(name.to_owned(), Some(user)));
         }
-        let before = user(now, name);
+        let before = user(now, name).ok().flatten();
         if before.as_ref().is_none_or(|before| !before.agrees_with(next)) {
             phrases.push(format!("the entry {} is {}", next.dn, next.state.as_str()));
         }
@@ -38,6 +38,10 @@ impl<'a> LdapEdit<'a> {
         let had: BTreeSet<String> = mapped_groups_of(now, name).into_keys().collect();
         for group in had.symmetric_difference(wanted) {
             let Some(stored) = now.groups.get(group) else { continue };
+            // `had` omits a group whose mapping is unreadable.
+            if stored.members.contains(name) == wanted.contains(group) {
+                continue;
+            }
             let members = &mut self.groups.entry(group.clone()).or_insert_with(|| stored.clone()).members;
             if wanted.contains(group) {
                 members.insert(name.to_owned());

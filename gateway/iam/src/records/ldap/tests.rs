@@ -1,9 +1,10 @@
 use std::collections::BTreeSet;
 
-use holdfast_wire::identity::{EntityKind, RecordSubject, User, UserGroup};
+use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, RecordName, RecordSubject, User, UserGroup};
 
 use super::*;
 use crate::records;
+use crate::records::tests::{damaged, stored};
 
 fn dn(text: &str) -> Dn {
     text.parse().unwrap()
@@ -21,7 +22,7 @@ fn new_user(name: &str) -> IdentityChange {
 fn team() -> Identities {
     let now = Identities::default().change(vec![new_user("bob")]).unwrap();
     let now = now.change(set_group(&now, "team", group(&["bob"]), Some(&dn("cn=team,dc=org")))).unwrap();
-    let mut link = LdapUser::new(&now, "ann", dn("uid=ann,dc=org"));
+    let mut link = LdapUser::new(&now, "ann", dn("uid=ann,dc=org")).unwrap();
     (link.id, link.state, link.confirmed_until_ms) = (Some("entryuuid=1".to_owned()), LdapState::Active, 100);
     let mut edit = LdapEdit::new(&now);
     edit.set("ann", &link, Some(&["team".to_owned()].into()));
@@ -73,7 +74,7 @@ fn a_record_that_an_older_release_left_behind_does_not_pass_to_the_next_user() {
     assert_eq!((block(&now, "ann", 99), block(&now, "ann", 100)), (None, Some(LdapBlock::Stale)));
     let again = vec![IdentityChange::User("ann".to_owned(), None), new_user("ann")];
     let now = now.change([records::mark_removed(&now, "ann"), again].concat()).unwrap();
-    assert_eq!((user(&now, "ann"), user_with_id(&now, "entryuuid=1")), (None, None));
+    assert_eq!((user(&now, "ann"), user_with_id(&now, "entryuuid=1")), (Ok(None), Ok(None)));
 }
 
 #[test]
@@ -84,5 +85,83 @@ fn the_keys_of_directory_users_have_contexts_that_older_releases_do_not_know() {
         let context = records::context_for(&now, "AK", "ann", has_policy);
         let others = [records::seal_context("AK", false), records::seal_context("AK", true)];
         assert!(!others.contains(&context) && context != records::context_for(&now, "AK", "ann", !has_policy));
+    }
+}
+
+#[test]
+fn the_records_have_the_bytes_of_release_0_2_0() {
+    let now = team();
+    let round = LdapRound { started_ms: 1, completed_ms: Some(2), error: None };
+    let now = now.change([set_round(&now, &round).unwrap(), set_valid_until(&now, 3).unwrap()].into()).unwrap();
+
+    let link = concat!(
+        r#"{\"dn\":\"uid=ann,dc=org\",\"id\":\"entryuuid=1\",\"state\":\"active\",\"confirmed_until_ms\":100,"#,
+        r#"\"deadline_ms\":null,\"declared\":null,\"sign_outs\":0,\"owner\":\"ann\"}"#
+    );
+    let expected = [
+        ("holdfast,ldap-group,cn=team%2Cdc=org,team", "null"),
+        ("holdfast,ldap-group,team", r#"\"cn=team,dc=org\""#),
+        ("holdfast,ldap-round", r#"{\"started_ms\":1,\"completed_ms\":2,\"error\":null}"#),
+        ("holdfast,ldap-user,ann", link),
+        ("holdfast,ldap-user,entryuuid=1,ann", "null"),
+        ("holdfast,ldap-user,uid=ann%2Cdc=org,ann", "null"),
+        ("holdfast,ldap-valid", "3"),
+    ];
+    assert_eq!(now.policies, stored(&expected).policies);
+    assert_eq!(records::unreadable(&now).next(), None);
+    assert_eq!(records::context_for(&now, "AK", "ann", false), b"holdfast,ldap-user,AK");
+    assert_eq!(records::context_for(&now, "AK", "ann", true), b"holdfast,ldap-user,holdfast,key,AK");
+}
+
+#[test]
+fn an_unreadable_link_blocks_its_user_and_its_entry_until_the_user_is_removed() {
+    let entry = dn("uid=ann,dc=org");
+    for now in damaged(&team(), RecordName::LdapUser("ann")) {
+        assert_eq!(block(&now, "ann", 0), Some(LdapBlock::Unreadable));
+        assert_eq!(records::context_for(&now, "AK", "ann", false), b"holdfast,ldap-user,AK");
+        assert!(user_with_id(&now, "entryuuid=1").is_err() && end_sessions(&now, "ann").is_err());
+        for name in ["ann", "other"] {
+            assert!(matches!(declare_user(&now, name, &entry), Err(LdapLinkError::Unreadable(_))), "{name}");
+        }
+
+        let forgotten = now.change(forget_user(&now, "ann")).unwrap();
+        assert_eq!(forgotten.records_with_prefix(RecordName::LdapUser("")).next(), None);
+    }
+}
+
+#[test]
+fn an_unreadable_mapping_blocks_the_directory_users_in_the_group_until_it_is_replaced() {
+    let (old, new) = (dn("cn=team,dc=org"), dn("cn=other,dc=org"));
+    for now in damaged(&team(), RecordName::LdapGroup("team")) {
+        assert_eq!((block(&now, "ann", 0), block(&now, "bob", 0)), (Some(LdapBlock::Unreadable), None));
+        assert!(is_mapped_group(&now, "team"));
+
+        for found in [BTreeSet::new(), ["team".to_owned()].into()] {
+            let mut edit = LdapEdit::new(&now);
+            edit.set("ann", &user(&now, "ann").unwrap().unwrap(), Some(&found));
+            assert_eq!(edit.finish(), [], "a round changes nothing");
+        }
+
+        for mapping in [Some(&old), Some(&new), None] {
+            let after = now.change(set_group(&now, "team", group(&["ann", "bob"]), mapping)).unwrap();
+            assert_eq!(after.groups["team"], group(&["bob"]));
+            assert_eq!(group_dn(&after, "team"), Ok(mapping.cloned()));
+            assert_eq!(groups_at(&after, &old).len(), usize::from(mapping == Some(&old)));
+        }
+    }
+}
+
+#[test]
+fn an_unreadable_deadline_has_passed_and_an_unreadable_round_has_failed() {
+    let renewed = team().change(vec![set_valid_until(&team(), 900).unwrap()]).unwrap();
+    assert_eq!(block(&renewed, "ann", 500), None);
+    for now in damaged(&renewed, RecordName::LdapValid) {
+        assert_eq!(block(&now, "ann", 500), Some(LdapBlock::Stale));
+        assert_eq!(now.change(vec![set_valid_until(&now, 900).unwrap()]).unwrap(), renewed);
+    }
+
+    for now in damaged(&renewed, RecordName::LdapRound) {
+        let last = round(&now).unwrap();
+        assert!(last.started_ms == 0 && last.error.unwrap().contains("holdfast,ldap-round"));
     }
 }

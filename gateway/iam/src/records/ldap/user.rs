@@ -1,10 +1,11 @@
 //! Directory users, and the one rule that decides whether their keys and sessions work.
 
-use holdfast_wire::identity::{Identities, IdentityChange, LDAP_USER_RECORD};
+use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use serde::{Deserialize, Serialize};
 
-use super::{Dn, indexed, read, reindex, valid_until_ms, write};
-use crate::records::owner_id;
+use super::index::LdapIndex;
+use super::{Dn, group_dn, valid_until_ms};
+use crate::records::{UnreadableRecord, owner_id, read_json, remove, update_json};
 
 /// What the directory last said about a user. It is separate from `User::enabled`, which only operators change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +74,8 @@ pub enum LdapBlock {
     Stale,
     #[error("the user has no policy and is in no group")]
     NoPolicy,
+    #[error("a record of the user or of one of its groups cannot be read; run `holdfast policy check`")]
+    Unreadable,
 }
 
 impl LdapBlock {
@@ -83,6 +86,7 @@ impl LdapBlock {
             Self::Directory(state) => state.as_str(),
             Self::Stale => "stale",
             Self::NoPolicy => "no-policy",
+            Self::Unreadable => "unreadable",
         }
     }
 }
@@ -96,12 +100,14 @@ pub enum LdapLinkError {
     OtherEntry { user: String, dn: Dn },
     #[error("the directory entry {dn} already belongs to user {user:?}")]
     Declared { user: String, dn: Dn },
+    #[error(transparent)]
+    Unreadable(#[from] UnreadableRecord),
 }
 
 impl LdapUser {
     /// A pending link for the user `name`.
-    pub fn new(now: &Identities, name: &str, dn: Dn) -> Self {
-        Self {
+    pub fn new(now: &Identities, name: &str, dn: Dn) -> Result<Self, UnreadableRecord> {
+        Ok(Self {
             dn,
             id: None,
             state: LdapState::Pending,
@@ -109,8 +115,8 @@ impl LdapUser {
             deadline_ms: None,
             declared: None,
             sign_outs: 0,
-            owner: owner_id(now, name),
-        }
+            owner: owner_id(now, name)?,
+        })
     }
 
     /// When the user becomes stale, in Unix milliseconds.
@@ -123,6 +129,10 @@ impl LdapUser {
         let user = now.users.get(name).filter(|user| user.enabled).ok_or(LdapBlock::Operator)?;
         if self.state != LdapState::Active {
             return Err(LdapBlock::Directory(self.state));
+        }
+        // The directory could not take the user out of such a group, and to ignore the group could end a denial.
+        if now.groups_of(name).any(|(group, _)| group_dn(now, group).is_err()) {
+            return Err(LdapBlock::Unreadable);
         }
         // Otherwise somebody who has left their last group would keep the buckets that they own.
         if user.policies.is_empty() && now.groups_of(name).next().is_none() {
@@ -148,43 +158,62 @@ impl LdapUser {
 }
 
 /// The link of a directory user; `None` for a local user.
-pub fn user(now: &Identities, name: &str) -> Option<LdapUser> {
-    stored(now, name).filter(|link| link.owner == owner_id(now, name))
+pub fn user(now: &Identities, name: &str) -> Result<Option<LdapUser>, UnreadableRecord> {
+    let Some(link) = stored(now, name)? else { return Ok(None) };
+    Ok((link.owner == owner_id(now, name)?).then_some(link))
 }
 
-fn stored(now: &Identities, name: &str) -> Option<LdapUser> {
-    read(now, &format!("{LDAP_USER_RECORD}{name}"))
+/// Whether a user has a link, even an unreadable one.
+pub fn is_directory_user(now: &Identities, name: &str) -> bool {
+    user(now, name) != Ok(None)
+}
+
+fn stored(now: &Identities, name: &str) -> Result<Option<LdapUser>, UnreadableRecord> {
+    read_json(now, RecordName::LdapUser(name))
 }
 
 /// The names that have a link.
 pub fn user_names(now: &Identities) -> Vec<String> {
-    let names = now.policies.with_prefix(LDAP_USER_RECORD).map(|(record, _)| &record[LDAP_USER_RECORD.len()..]);
-    names.filter(|name| !name.contains(',')).map(str::to_owned).collect()
+    let names = now.records_with_prefix(RecordName::LdapUser("")).filter_map(|(record, _)| match record {
+        RecordName::LdapUser(name) => Some(name.to_owned()),
+        _ => None,
+    });
+    names.collect()
 }
 
 /// The user whose entry has this ID.
-pub fn user_with_id(now: &Identities, id: &str) -> Option<(String, LdapUser)> {
+pub fn user_with_id(now: &Identities, id: &str) -> Result<Option<(String, LdapUser)>, UnreadableRecord> {
     found_by(now, id, |link| link.id.as_deref() == Some(id))
 }
 
 /// The pending user that was declared with this DN.
-pub fn pending_user_at(now: &Identities, dn: &Dn) -> Option<(String, LdapUser)> {
+pub fn pending_user_at(now: &Identities, dn: &Dn) -> Result<Option<(String, LdapUser)>, UnreadableRecord> {
     found_by(now, dn.as_str(), |link| link.dn == *dn && link.state == LdapState::Pending)
 }
 
 /// The user whose entry was last seen at this DN, or who was declared with it.
-pub fn user_at(now: &Identities, dn: &Dn) -> Option<String> {
-    found_by(now, dn.as_str(), |link| link.dn_key() == Some(dn.as_str())).map(|(name, _)| name)
+pub fn user_at(now: &Identities, dn: &Dn) -> Result<Option<String>, UnreadableRecord> {
+    Ok(found_by(now, dn.as_str(), |link| link.dn_key() == Some(dn.as_str()))?.map(|(name, _)| name))
 }
 
-fn found_by(now: &Identities, key: &str, fits: impl Fn(&LdapUser) -> bool) -> Option<(String, LdapUser)> {
-    let mut names = indexed(now, LDAP_USER_RECORD, key).into_iter().filter(|name| now.users.contains_key(name));
-    names.find_map(|name| user(now, &name).filter(&fits).map(|link| (name, link)))
+/// Fails at an unreadable link, because its entry would otherwise get a new user, without the denials of the old one.
+fn found_by(
+    now: &Identities,
+    key: &str,
+    fits: impl Fn(&LdapUser) -> bool,
+) -> Result<Option<(String, LdapUser)>, UnreadableRecord> {
+    for name in LdapIndex::Users.names(now, key).into_iter().filter(|name| now.users.contains_key(name)) {
+        if let Some(link) = user(now, name)?.filter(&fits) {
+            return Ok(Some((name.to_owned(), link)));
+        }
+    }
+    Ok(None)
 }
 
 /// Why the keys and sessions of a directory user do not work. `None` if they do, and for a local user.
 pub fn block(now: &Identities, name: &str, now_ms: u64) -> Option<LdapBlock> {
-    match user(now, name)?.access(now, name) {
+    let Ok(link) = user(now, name) else { return Some(LdapBlock::Unreadable) };
+    match link?.access(now, name) {
         Ok(until_ms) => (now_ms >= until_ms).then_some(LdapBlock::Stale),
         Err(block) => Some(block),
     }
@@ -194,7 +223,8 @@ pub fn block(now: &Identities, name: &str, now_ms: u64) -> Option<LdapBlock> {
 /// moved or gone, so that a later entry at that DN inherits nothing.
 pub fn declare_user(now: &Identities, name: &str, dn: &Dn) -> Result<Vec<IdentityChange>, LdapLinkError> {
     let exists = now.users.contains_key(name);
-    match user(now, name).filter(|_| exists) {
+    let link = if exists { user(now, name)? } else { None };
+    match link {
         Some(link) if link.dn == *dn || link.declared.as_ref() == Some(dn) => return Ok(Vec::new()),
         Some(link) if link.id.is_some() || now.keys_of(name).next().is_some() => {
             return Err(LdapLinkError::OtherEntry { user: name.to_owned(), dn: link.dn });
@@ -202,10 +232,10 @@ pub fn declare_user(now: &Identities, name: &str, dn: &Dn) -> Result<Vec<Identit
         None if exists => return Err(LdapLinkError::Local(name.to_owned())),
         _ => {}
     }
-    if let Some(user) = user_at(now, dn) {
+    if let Some(user) = user_at(now, dn)? {
         return Err(LdapLinkError::Declared { user, dn: dn.clone() });
     }
-    Ok(set_user(now, name, Some(&LdapUser { declared: Some(dn.clone()), ..LdapUser::new(now, name, dn.clone()) })))
+    Ok(set_user(now, name, Some(&LdapUser { declared: Some(dn.clone()), ..LdapUser::new(now, name, dn.clone())? })))
 }
 
 /// The changes that must accompany the removal of a user.
@@ -214,17 +244,27 @@ pub fn forget_user(now: &Identities, name: &str) -> Vec<IdentityChange> {
 }
 
 /// The change that ends the console and STS sessions of a directory user.
-pub fn end_sessions(now: &Identities, name: &str) -> Option<IdentityChange> {
-    let link = user(now, name)?;
-    write(now, format!("{LDAP_USER_RECORD}{name}"), Some(&LdapUser { sign_outs: link.sign_outs + 1, ..link }))
+pub fn end_sessions(now: &Identities, name: &str) -> Result<Option<IdentityChange>, UnreadableRecord> {
+    let Some(link) = user(now, name)? else { return Ok(None) };
+    Ok(update_json(now, RecordName::LdapUser(name), &LdapUser { sign_outs: link.sign_outs + 1, ..link }))
 }
 
 pub(super) fn set_user(now: &Identities, name: &str, next: Option<&LdapUser>) -> Vec<IdentityChange> {
-    let before = stored(now, name);
-    let (old, new) = (before.as_ref().and_then(LdapUser::dn_key), next.and_then(LdapUser::dn_key));
-    let mut changes = reindex(now, LDAP_USER_RECORD, name, old, new);
-    let (old, new) = (before.as_ref().and_then(|link| link.id.as_deref()), next.and_then(|link| link.id.as_deref()));
-    changes.extend(reindex(now, LDAP_USER_RECORD, name, old, new));
-    changes.extend(write(now, format!("{LDAP_USER_RECORD}{name}"), next));
+    let record = RecordName::LdapUser(name);
+    let new_keys = index_keys(next);
+    let (before, mut changes) = match stored(now, name) {
+        Ok(before) => (before, Vec::new()),
+        Err(_) => (None, LdapIndex::Users.clear(now, name, &new_keys)),
+    };
+
+    for (old, new) in index_keys(before.as_ref()).into_iter().zip(new_keys) {
+        changes.extend(LdapIndex::Users.replace(now, name, old, new));
+    }
+    changes.extend(next.map_or_else(|| remove(now, record), |next| update_json(now, record, next)));
     changes
+}
+
+/// The DN and the ID by which a user is found.
+fn index_keys(link: Option<&LdapUser>) -> [Option<&str>; 2] {
+    [link.and_then(LdapUser::dn_key), link.and_then(|link| link.id.as_deref())]
 }

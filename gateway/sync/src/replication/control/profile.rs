@@ -102,7 +102,7 @@ impl Replicator {
         let name = bucket.owner.split(';').next().unwrap_or_default();
         let is_role = name.strip_prefix("role/").is_some_and(|role| identities.roles.contains_key(role));
         let exists = is_role || identities.users.contains_key(name);
-        let owner = (exists && owner_id(&identities, name) == bucket.owner).then(|| name.to_owned());
+        let owner = (exists && owner_id(&identities, name).is_ok_and(|id| id == bucket.owner)).then(|| name.to_owned());
         let documents = SETTINGS.into_iter().filter(|(kind, _)| bucket.document(*kind).is_some()).map(|(_, name)| name);
         let settings = documents.chain((!bucket.tags.is_empty()).then_some("bucket tags")).map(str::to_owned).collect();
         let is_confidential = self.partner(bucket, &link_of(bucket)?.other).await?.is_confidential();
