@@ -7,6 +7,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use holdfast_gateway_iam::policy::action::{ADMIN_READ, ADMIN_WRITE};
 use holdfast_gateway_iam::policy::principal::{ACCOUNT, canonical_arn};
 use holdfast_gateway_protocol::document_limits::IAM_FORM_BYTES;
 use holdfast_gateway_protocol::error::custom;
@@ -19,7 +20,7 @@ use sha2::{Digest, Sha256};
 
 use crate::audit::INTERRUPTED;
 use crate::auth::facts::CallerContext;
-use crate::auth::rights::{ADMIN_READ, ADMIN_WRITE, decide_without_bucket};
+use crate::auth::rights::decide_without_bucket;
 use crate::auth::{Keyring, access};
 use crate::call::{Call, CallerIdentity, DeniedAction, IamNote};
 use crate::guard::credentials::IAM_SERVICE;

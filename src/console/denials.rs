@@ -3,9 +3,9 @@
 
 use holdfast_gateway::audit::BUCKET_POLICY;
 use holdfast_gateway::auth::required::ResourceRef;
-use holdfast_gateway::auth::rights::ADMIN_READ;
 use holdfast_gateway::auth::{Requester, Rights};
 use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway_iam::policy::action::ADMIN_READ;
 use holdfast_wire::audit::AuditFilter;
 use http::{Response, StatusCode};
 use serde_json::{Value, json as object};

@@ -2,8 +2,8 @@
 //! a folder's buttons.
 
 use holdfast_gateway::auth::required::ResourceRef;
-use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
 use holdfast_gateway::auth::{Requester, Rights};
+use holdfast_gateway_iam::policy::action::{ADMIN_READ, ADMIN_WRITE};
 use serde::Serialize;
 
 use super::reply::ConsoleError;

@@ -9,12 +9,12 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::auth::rights::ADMIN_WRITE;
 use holdfast_gateway::call::CallerIdentity;
 use holdfast_gateway::ldap::{LdapLogin, LdapService};
 use holdfast_gateway::sts;
 use holdfast_gateway::sts::code::{AuthorizationCode, RelyingParty};
 use holdfast_gateway::sts::federated_user::FederatedUser;
+use holdfast_gateway_iam::policy::action::ADMIN_WRITE;
 use holdfast_gateway_protocol::document_limits::SIGN_IN_BYTES;
 use http::{HeaderValue, Response, StatusCode, header};
 use serde::{Deserialize, Serialize};

@@ -4,6 +4,7 @@
 //! next to its translation, because clients read policies back to compare or edit them.
 
 use holdfast_gateway_iam::policy::action;
+use holdfast_gateway_iam::policy::minio::{ELEMENTS, translate, translate_for_directory};
 use holdfast_gateway_iam::policy::pattern::Pattern;
 use holdfast_gateway_iam::records;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
@@ -11,8 +12,6 @@ use serde_json::{Map, Value, json};
 
 use super::{ldap, managed};
 use crate::resource::policy::document::{from_text, list};
-use crate::resource::provision::minio::directory_policy::translate_for_directory;
-use crate::resource::provision::minio::{ELEMENTS, translate};
 
 pub const PREDEFINED: [&str; 5] = ["consoleAdmin", "diagnostics", "readonly", "readwrite", "writeonly"];
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_gateway_iam::policy::minio::uses_sign_in_name;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -17,7 +18,6 @@ use crate::admin::AdminError;
 use crate::resource::group::{self, GroupSpec};
 use crate::resource::identity;
 use crate::resource::policy::{self, PolicySpec};
-use crate::resource::provision::minio::directory_policy::uses_sign_in_name;
 use crate::resource::user::{self, UserSpec};
 use crate::text::timestamp;
 

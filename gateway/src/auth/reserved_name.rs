@@ -3,13 +3,14 @@
 //! Such a grant is given to a name, and the creator of a bucket becomes its owner, who may use it. The name is therefore
 //! reserved whenever no bucket has it. This needs no stored state, so it covers the grants of every release.
 
+use holdfast_gateway_iam::policy::action::ADMIN_WRITE;
 use holdfast_gateway_iam::policy::{AccessQuery, Decision, Effect};
 use holdfast_wire::remote::{Remote, Remotes};
 use s3s::{S3Result, s3_error};
 
 use super::facts::{CallerContext, RequestFacts};
 use super::required::{RequiredAction, ResourceRef};
-use super::rights::{ADMIN_WRITE, decide_without_bucket};
+use super::rights::decide_without_bucket;
 use crate::call::{Call, DeniedAction, Params};
 
 const CREATE_BUCKET: &str = "s3:CreateBucket";

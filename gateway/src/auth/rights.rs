@@ -14,11 +14,6 @@ use super::keyring::Keyring;
 use super::required::{RequiredAction, ResourceRef};
 use crate::call::{CallerIdentity, ClientOrigin, Params, named};
 
-/// The permission to read the cluster's state: nodes, users and policies.
-pub const ADMIN_READ: &str = "admin:Read";
-/// The permission to change what [`ADMIN_READ`] shows, and therefore to obtain any other permission.
-pub const ADMIN_WRITE: &str = "admin:Write";
-
 /// A caller and the context of its request.
 #[derive(Clone, Copy)]
 pub struct Requester<'a> {

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use holdfast_gateway_iam::policy::action::ASSUME_ROLE;
 use holdfast_gateway_iam::policy::condition::fold;
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use holdfast_gateway_iam::policy::principal::ACCOUNT;
@@ -12,9 +13,6 @@ use holdfast_gateway_iam::policy::{
 use super::federated_user::{ASSUME_WITH_TOKEN, FederatedUser};
 use crate::auth::facts::{CallerContext, claim_of};
 use crate::call::named;
-
-/// The action of a signed request.
-pub const ASSUME_ROLE: &str = "sts:AssumeRole";
 
 /// A request to assume a role.
 pub struct RoleAssumption<'a> {

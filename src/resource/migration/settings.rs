@@ -1,5 +1,6 @@
 //! Copies the settings of a source bucket, for migrations of whole stores.
 
+use holdfast_gateway_iam::policy::minio::{Translation, translate_bucket_policy};
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_sync::migration::notifications::SourceNotifications;
 use holdfast_gateway_sync::migration::source;
@@ -10,7 +11,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::{Admin, AdminError};
-use crate::resource::provision::minio::{Translation, translate_bucket_policy};
 use crate::resource::remote;
 use crate::resource::remote::request::remote_error;
 

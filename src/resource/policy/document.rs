@@ -1,15 +1,7 @@
 //! Policy documents as JSON values and as stored text.
 
+pub use holdfast_gateway_iam::policy::list;
 use serde_json::Value;
-
-/// The elements of a policy's list, which may be written as a single value.
-pub fn list(value: &Value) -> &[Value] {
-    match value {
-        Value::Null => &[],
-        Value::Array(values) => values,
-        one => std::slice::from_ref(one),
-    }
-}
 
 /// The statement of a policy at `index`.
 pub fn statement(document: &Value, index: usize) -> Option<Value> {

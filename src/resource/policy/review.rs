@@ -1,6 +1,7 @@
 //! Finds statements of stored policies that have no effect, or whose meaning was corrected in a later release.
 
 use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
+use holdfast_gateway_iam::policy::minio::translate;
 use holdfast_gateway_iam::policy::review::review;
 use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use holdfast_gateway_iam::records;
@@ -15,7 +16,6 @@ use sha2::{Digest, Sha256};
 use super::document;
 use crate::admin::{Admin, AdminError};
 use crate::resource::identity;
-use crate::resource::provision::minio::translate;
 
 /// One issue in one statement of a stored policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]

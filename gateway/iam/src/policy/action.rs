@@ -8,6 +8,14 @@ pub const TAG_RESOURCE: &str = "s3:TagResource";
 /// MinIO's action for deleting a bucket with its contents. Bucket policies cannot name it either.
 pub const FORCE_DELETE_BUCKET: &str = "s3:ForceDeleteBucket";
 
+/// The permission to read the cluster's state: nodes, users and policies.
+pub const ADMIN_READ: &str = "admin:Read";
+/// The permission to change what [`ADMIN_READ`] shows, and therefore to obtain any other permission.
+pub const ADMIN_WRITE: &str = "admin:Write";
+
+/// The action of a signed request to assume a role.
+pub const ASSUME_ROLE: &str = "sts:AssumeRole";
+
 /// The kind of resource that an action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActionLevel {

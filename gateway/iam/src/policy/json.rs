@@ -6,6 +6,7 @@ use std::fmt;
 
 use holdfast_gateway_protocol::document_limits::POLICY_BYTES;
 use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::Value;
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Json {
@@ -89,6 +90,15 @@ pub fn within_limit(mut text: String) -> String {
         });
     }
     text
+}
+
+/// The elements of a policy's list, which may be written as a single value.
+pub fn list(value: &Value) -> &[Value] {
+    match value {
+        Value::Null => &[],
+        Value::Array(values) => values,
+        one => std::slice::from_ref(one),
+    }
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub use self::condition::{ConditionFacts, NoFacts};
 pub use self::document::{Effect, Policy, PolicyKind, Statement};
 pub use self::error::{MalformedPolicy, PolicyProblem};
 pub use self::evaluate::{AccessQuery, Decision, PolicySet, StatementSource, evaluate};
-pub use self::json::within_limit;
+pub use self::json::{list, within_limit};
 pub use self::position::TextPosition;
 pub use self::principal::Caller;
 

@@ -13,7 +13,7 @@ use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use super::kms::{DECRYPT, GENERATE_DATA_KEY};
 use super::pattern::Pattern;
 use super::principal::Principals;
-use crate::policy::action::TAG_RESOURCE;
+use crate::policy::action::{ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE, TAG_RESOURCE};
 
 /// An issue in one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,7 +99,7 @@ impl Issue {
 pub fn enforced_actions() -> BTreeSet<&'static str> {
     let served = Operation::ALL.iter().filter(|operation| operation.row().support != OperationSupport::Refused);
     let s3 = served.flat_map(|operation| operation.row().needs).map(|need| need.action);
-    let others = ["sts:AssumeRole", "sts:AssumeRoleWithWebIdentity", "admin:Read", "admin:Write"];
+    let others = [ASSUME_ROLE, "sts:AssumeRoleWithWebIdentity", ADMIN_READ, ADMIN_WRITE];
     s3.chain(others).chain([DECRYPT, GENERATE_DATA_KEY, TAG_RESOURCE]).collect()
 }
 

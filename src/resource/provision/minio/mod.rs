@@ -1,16 +1,10 @@
 //! Converts the output of `mc admin cluster iam export` into a `provision.toml`.
 //!
-//! No user gains or loses a permission. If a policy cannot be [translated](policy) exactly, its users are disabled.
+//! No user gains or loses a permission. If a policy cannot be [translated](translate) exactly, its users are disabled.
 
-mod actions;
-mod condition;
 pub mod convert;
 mod directory;
-pub mod directory_policy;
 pub mod naming;
-mod policy;
-mod resource;
-mod services;
 #[cfg(test)]
 mod tests;
 
@@ -19,13 +13,12 @@ use std::path::PathBuf;
 
 use holdfast_gateway_iam::ldap::Dn;
 use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
+use holdfast_gateway_iam::policy::minio::{Translation, translate, translate_for_directory};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
-use self::directory_policy::translate_for_directory;
-pub use self::policy::{ELEMENTS, Translation, translate, translate_bucket_policy};
 use super::{GroupEntry, KeyEntry, PolicyEntry, Provision, UserEntry};
 use crate::resource::{identity, key};
 use crate::text::secret;

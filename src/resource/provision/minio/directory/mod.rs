@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_gateway_iam::ldap::Dn;
+use holdfast_gateway_iam::policy::minio::{translate_for_directory, uses_sign_in_name};
 use serde_json::Value;
 
-use super::directory_policy::{translate_for_directory, uses_sign_in_name};
 use super::{
     Account, ConvertedExport, Export, Mapping, NO_OWNER_ACCESS, Translation, names, naming, no_owner_access,
     whole_policy,

@@ -8,7 +8,7 @@
 
 use serde_json::{Map, Value};
 
-use super::policy::{Translation, translate};
+use super::translate::{Translation, translate};
 
 const NAME_IN_MINIO: &str = "ldap:username";
 const NAME: &str = "aws:username";

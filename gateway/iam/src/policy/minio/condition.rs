@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use holdfast_gateway_iam::policy::ConditionFacts;
-use holdfast_gateway_iam::policy::condition::{Condition, Operator, fold};
-use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey};
 use serde_json::{Map, Value};
 
 use super::resource::check_variables;
-use crate::resource::policy::document::list;
+use crate::policy::ConditionFacts;
+use crate::policy::condition::{Condition, Operator, fold};
+use crate::policy::keys::{ActionKey, ConditionKey, GlobalKey};
+use crate::policy::list;
 
 /// The `Condition` of a statement for one action.
 #[derive(Debug, PartialEq)]

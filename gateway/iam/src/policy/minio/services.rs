@@ -1,14 +1,12 @@
 //! Translates denials of KMS, STS and admin actions. MinIO's grants of them are not translated, but a user can get such
 //! permissions from another policy in Holdfast, and the denial has to hold then.
 
-use holdfast_gateway::auth::rights::{ADMIN_READ, ADMIN_WRITE};
-use holdfast_gateway::sts::trust::ASSUME_ROLE;
-use holdfast_gateway_iam::policy::kms::{DECRYPT, GENERATE_DATA_KEY, KeyPattern, is_key_action};
-use holdfast_gateway_iam::policy::pattern::Pattern;
-use holdfast_gateway_iam::policy::principal::ACCOUNT;
-
 use super::actions::{Actions, Coverage};
 use super::resource::{ResourceElement, Resources, check_variables};
+use crate::policy::action::{ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE};
+use crate::policy::kms::{DECRYPT, GENERATE_DATA_KEY, KeyPattern, is_key_action};
+use crate::policy::pattern::Pattern;
+use crate::policy::principal::ACCOUNT;
 
 /// The actions outside S3 that a user's policies decide.
 const ACTIONS: [&str; 5] = [ADMIN_READ, ADMIN_WRITE, DECRYPT, GENERATE_DATA_KEY, ASSUME_ROLE];

@@ -1,8 +1,7 @@
 //! Translates MinIO's resources. MinIO matches a bucket request as `BUCKET/`, so `BUCKET/*` also covers the bucket.
 
-use holdfast_gateway_iam::policy::pattern::Pattern;
-
 use super::actions::MinioTarget;
+use crate::policy::pattern::Pattern;
 
 const ARN: &str = "arn:aws:s3:::";
 

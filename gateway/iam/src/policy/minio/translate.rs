@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_gateway_iam::policy::evaluate::{OWNER_ACCESS, SHOW_BUCKET, SHOW_BY_PREFIX};
-use holdfast_gateway_iam::policy::keys::ActionKey;
-use holdfast_gateway_iam::policy::{Policy, PolicyKind};
 use serde_json::{Map, Value, json};
 
 use super::actions::{self, Actions, MinioTarget};
 use super::condition::{self, Translated};
 use super::resource::{ResourceElement, Resources};
 use super::services;
-use crate::resource::policy::document::list;
+use crate::policy::evaluate::{OWNER_ACCESS, SHOW_BUCKET, SHOW_BY_PREFIX};
+use crate::policy::keys::ActionKey;
+use crate::policy::list;
+use crate::policy::{Policy, PolicyKind};
 
 const LIST_BUCKETS: &str = "s3:ListAllMyBuckets";
 /// The actions that S3 requires along with another one, and MinIO does not.

@@ -1,9 +1,9 @@
 //! Which of MinIO's actions decide each of Holdfast's. The source is the handlers of MinIO RELEASE.2025-01-20.
 
-use holdfast_gateway_iam::policy::action;
-use holdfast_gateway_iam::policy::action::{ActionLevel, FORCE_DELETE_BUCKET};
-use holdfast_gateway_iam::policy::pattern::Pattern;
-use holdfast_gateway_iam::policy::review::enforced_actions;
+use crate::policy::action;
+use crate::policy::action::{ActionLevel, FORCE_DELETE_BUCKET};
+use crate::policy::pattern::Pattern;
+use crate::policy::review::enforced_actions;
 
 /// Actions that MinIO checks for the same requests as S3 does.
 const SAME: [&str; 35] = [
