@@ -24,6 +24,9 @@ COPY wire wire
 COPY cluster cluster
 COPY replica replica
 COPY gateway gateway
+COPY text text
+COPY tls tls
+COPY logging logging
 COPY console console
 COPY tests tests
 COPY fuzz fuzz

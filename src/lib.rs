@@ -6,7 +6,6 @@
 mod admin;
 mod audit;
 mod backup;
-mod cache;
 mod claims;
 mod cli;
 pub mod cluster;
@@ -27,13 +26,13 @@ mod release;
 mod resource;
 mod sdk;
 mod sign_in;
-mod text;
-mod tls;
 mod watch;
 
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
+use holdfast_text as text;
+use holdfast_tls as tls;
 
 use crate::cli::Cli;
 use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};

@@ -11,6 +11,7 @@ use holdfast_gateway_iam::records;
 use holdfast_gateway_store::encryption::KeyProvider;
 use holdfast_gateway_store::remote::RemoteShared;
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_logging::AuditLog;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::encryption::secrets::Seal;
@@ -21,7 +22,6 @@ use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use holdfast_wire::seam::Seams;
 
 use super::error::AdminError;
-use crate::audit::log::AuditLog;
 use crate::cluster::{Cluster, OperationError};
 
 /// How often a change is recomputed after a concurrent change.

@@ -7,11 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_logging::AuditLog;
 use holdfast_wire::audit::{AUDIT_FIND, AUDIT_PUBLISH, AuditEntry, AuditFilter, page};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
 
-use super::log::AuditLog;
 use crate::cluster::{Cluster, status};
 
 /// How often new records are sent. A user who was denied asks for the reason at once, perhaps on another gateway.

@@ -1,4 +1,3 @@
-//! The audit log of this process, and the search in the recent records of the whole cluster.
+//! The search in the recent [audit records](holdfast_logging::AuditLog) of the whole cluster.
 
 pub mod activity;
-pub mod log;

@@ -1,5 +1,6 @@
 //! Logging settings.
 
+use holdfast_logging::LogFormat;
 use tracing_subscriber::EnvFilter;
 
 use super::key::ConfigKey;
@@ -16,17 +17,6 @@ const SILENCED_LIBRARIES: [&str; 6] =
 #[error("log: {filter:?} is not a level (error, warn, info, debug, trace) or a filter like info,holdfast=debug")]
 pub struct LogFilterError {
     filter: String,
-}
-
-/// The format of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogFormat {
-    /// Text on a terminal, JSON otherwise.
-    Auto,
-    /// One JSON object per line.
-    Json,
-    /// Human-readable lines.
-    Text,
 }
 
 /// Logging settings. They are read first, so that later failures can be logged.

@@ -9,7 +9,7 @@ use super::arguments::{self, Invocation};
 use super::translation::{Machine, translate};
 use super::variables::Variables;
 use super::webhooks;
-use crate::config::{Config, LogConfig, LogFormat, MinioConfig};
+use crate::config::{Config, LogConfig, MinioConfig};
 
 type Pairs<'a> = &'a [(&'a str, &'a str)];
 
@@ -52,7 +52,7 @@ fn flags_may_stand_anywhere_and_in_any_spelling() {
         assert!(config.linger.is_zero() && config.bootstrap_wait.is_zero());
     }
     let (_, log) = with_files("server /d --json --quiet", &[], &[]).unwrap();
-    assert_eq!((&*log.filter, log.format), ("warn", LogFormat::Json));
+    assert_eq!((&*log.filter, log.format), ("warn", holdfast_logging::LogFormat::Json));
     assert_eq!(with_files("server /d --quiet=false", &[], &[]).unwrap().1.filter, "info");
     assert_eq!(arguments::parse(&["server", "--help"]).unwrap(), Invocation::Help);
     assert_eq!(arguments::parse(&["-v"]).unwrap(), Invocation::Version);

@@ -19,6 +19,7 @@ use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::outbound::proxy::ProxySettings;
 use holdfast_gateway_store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_logging::AuditLog;
 use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::faults::FaultInjector;
 use holdfast_wire::handshake::ClusterSecret;
@@ -26,7 +27,6 @@ use holdfast_wire::seam::{Listener, Net, Seams};
 
 use super::error::StartError;
 use super::ops;
-use crate::audit::log::AuditLog;
 use crate::config::{Config, Secret, oidc};
 use crate::master_keys::MasterKeys;
 use crate::resource::identity::principal_name;

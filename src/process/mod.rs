@@ -1,6 +1,7 @@
 //! The life cycle of a server process: startup from its settings, supervision and orderly shutdown.
 
 pub mod announce;
+mod cache;
 pub mod claims;
 pub mod command;
 pub mod compose;
@@ -8,7 +9,6 @@ pub mod dev;
 pub mod error;
 pub mod gateway;
 pub mod initial;
-pub mod logging;
 pub mod machine;
 pub mod metrics;
 pub mod minio;

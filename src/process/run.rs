@@ -13,7 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{dev, logging, minio, profile};
+use super::{dev, minio, profile};
 use crate::command::flags::Flags;
 use crate::command::print::Stream::Stdout;
 use crate::command::{AnyError, FAILED, USAGE_ERROR, print_error};
@@ -113,7 +113,7 @@ fn configure(mut config: Config, log: &LogConfig) -> Result<(Config, Option<Expo
     // Values that are not UTF-8 cannot be ours.
     let variable = |name: &str| std::env::var(name).ok();
     let Some(traced) = traces::settings(&variable, &config.name, config.release.version)? else {
-        logging::start(log, None)?;
+        holdfast_logging::start(log.env_filter()?, log.format, None);
         return Ok((config, None));
     };
     config.sampling = traced.sampling;
@@ -126,7 +126,7 @@ fn configure(mut config: Config, log: &LogConfig) -> Result<(Config, Option<Expo
         }
     };
     let (spans, exporter) = traces::exporter(traced, sources.clock);
-    logging::start(log, Some(spans))?;
+    holdfast_logging::start(log.env_filter()?, log.format, Some(spans));
     Ok((config, Some((exporter, net))))
 }
 

@@ -18,7 +18,6 @@ use super::slot::{DiskSlot, PendingOrder};
 use crate::cluster::Cluster;
 use crate::config::MemoryBudget;
 use crate::host::mounts::Mount;
-use crate::process::logging;
 
 const RESTART: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
 /// A node that has run for this long is restarted without the delays of its earlier failures.
@@ -208,7 +207,7 @@ impl DiskKeeper {
     fn assignment(&self, nodes: &NodeList) -> (Assignment, bool) {
         let Machine { config, disks, .. } = &*self.machine;
         let inherited = |key: &str| disks.inherited.iter().find(|(name, _)| *name == key).map(|(_, it)| it.reveal());
-        let logs_text = logging::is_text(inherited("log-format"));
+        let logs_text = holdfast_logging::is_text(inherited("log-format"));
         let threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
         let threads = (2 * threads / disks.disks.len()).min(threads).clamp(2, 256);
         let defaults = [("shards", nodes.default_shards().to_string()), ("threads", threads.to_string())];

@@ -8,12 +8,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use holdfast_gateway_store::outbound::proxy::ProxySettings;
+use holdfast_logging::AuditLog;
 use holdfast_replica::file::{Files, RealFiles};
 use holdfast_replica::group::Guards;
 use holdfast_replica::node::NodeConfig;
 use holdfast_wire::seam::{Random, Seams};
 
-use crate::audit::log::AuditLog;
 use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::{AnyError, USAGE_ERROR, print_error};
 use crate::config::{Config, ConfiguredPeer, ProbeAddress, node_config, peers};

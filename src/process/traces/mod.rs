@@ -2,7 +2,6 @@
 //! variables. Disabled unless an endpoint is set. Spans that the collector does not accept in time are dropped and
 //! counted in the log; requests never wait for it.
 
-mod layer;
 mod protobuf;
 mod settings;
 
@@ -10,11 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_gateway_store::outbound::{HttpClient, buffered};
+use holdfast_logging::{SpanRecord, Spans};
 use holdfast_wire::seam::Net;
 use holdfast_wire::transport::LogThrottle;
 use http::{Request, header};
 use http_body_util::{BodyExt, Limited};
-pub use layer::{SpanRecord, Spans};
 pub use settings::{OtlpSettings, settings};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};

@@ -10,12 +10,15 @@ use holdfast_tests::sim::scenario::Scenario;
 use holdfast_wire::planted::PlantedBug;
 
 /// Folders whose files pages name.
-const FOLDERS: [&str; 12] = [
+const FOLDERS: [&str; 15] = [
     "src",
     "wire",
     "cluster",
     "replica",
     "gateway",
+    "text",
+    "tls",
+    "logging",
     "tests",
     "fuzz",
     "examples",

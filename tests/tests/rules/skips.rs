@@ -14,8 +14,9 @@ pub fn root() -> &'static Path {
 
 /// All Rust files of the workspace but this one, with their text.
 pub fn sources() -> Vec<(PathBuf, String)> {
-    let mut open =
-        ["src", "wire", "cluster", "replica", "gateway", "tests", "fuzz/src"].map(|dir| root().join(dir)).to_vec();
+    let mut open = ["src", "wire", "cluster", "replica", "gateway", "text", "tls", "logging", "tests", "fuzz/src"]
+        .map(|dir| root().join(dir))
+        .to_vec();
     let mut found = Vec::new();
     while let Some(path) = open.pop() {
         if path.is_dir() {

@@ -1,18 +1,14 @@
-//! The tiers of the gateway's body cache other than memory: [a directory](folder) and [Redis](redis).
-
-mod folder;
-mod redis;
+//! Opens the tiers of the body cache that the settings name.
 
 use std::sync::Arc;
 
+use holdfast_gateway_cache::{FolderTier, RedisTier};
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::cache::tier::Tier;
 use holdfast_replica::file::Files;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::Random;
 
-use self::folder::FolderTier;
-use self::redis::RedisTier;
 use crate::config::CacheTier;
 
 /// Opens the cache, if any tiers are configured. A tier that cannot be opened is skipped: that slows reads down, but

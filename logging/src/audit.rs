@@ -9,10 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_gateway::audit::{AuditRecord, AuditSink, RequiredPermission};
 use holdfast_replica::file::{File, Files, OpenMode};
+use holdfast_text::{is_unprintable, printable_json};
 use holdfast_wire::audit::{AuditEntry, AuditFilter, RecentAuditEntries};
 use parking_lot::Mutex;
-
-use crate::text::{is_unprintable, printable_json};
 
 /// The maximum size of a field as JSON, in bytes. It holds the path of the longest key, with every byte percent-encoded.
 const FIELD_MAX: usize = 4096;

@@ -4,9 +4,9 @@
 use std::fmt;
 use std::io::{self, IsTerminal};
 
+use holdfast_text::{printable, printable_json};
 use holdfast_wire::context::{self, SPANS};
 use tracing::{Event, Subscriber};
-use tracing_subscriber::Layer;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::{DefaultFields, Format, Json, Writer};
@@ -14,17 +14,26 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Layer};
 
-use crate::config::{LogConfig, LogFilterError, LogFormat};
-use crate::process::traces::Spans;
-use crate::text::{printable, printable_json};
+use crate::spans::Spans;
+
+/// The format of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogFormat {
+    /// Text on a terminal, JSON otherwise.
+    Auto,
+    /// One JSON object per line.
+    Json,
+    /// Human-readable lines.
+    Text,
+}
 
 /// Starts logging, and collecting spans if they are wanted. Call once, before anything logs.
-pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterError> {
-    let filter = config.env_filter()?;
+pub fn start(filter: EnvFilter, format: LogFormat, spans: Option<Spans>) {
     let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
     let on_terminal = io::stderr().is_terminal();
-    let lines = match config.format {
+    let lines = match format {
         LogFormat::Text => lines.with_ansi(on_terminal).fmt_fields(PrintableFields).event_format(text()).boxed(),
         LogFormat::Auto if on_terminal => lines.fmt_fields(PrintableFields).event_format(text()).boxed(),
         LogFormat::Json | LogFormat::Auto => lines.json().event_format(json()).boxed(),
@@ -37,7 +46,6 @@ pub fn start(config: &LogConfig, spans: Option<Spans>) -> Result<(), LogFilterEr
             subscriber.with(spans.with_filter(only)).init();
         }
     }
-    Ok(())
 }
 
 /// Whether this value of `log-format` makes this process log text.
@@ -167,7 +175,10 @@ mod tests {
             tracing::warn!(plain = key, shown = %key, error, "failed to copy {key}");
         });
         let [json, text] = all.split_terminator('\n').collect::<Vec<_>>()[..] else { panic!("{all:?}") };
-        assert!(!json.contains(crate::text::is_unprintable) && !text.contains(crate::text::is_unprintable), "{all:?}");
+        assert!(
+            !json.contains(holdfast_text::is_unprintable) && !text.contains(holdfast_text::is_unprintable),
+            "{all:?}"
+        );
         let json: serde_json::Value = serde_json::from_str(json).unwrap();
         assert_eq!([&json["plain"], &json["shown"], &json["span"]["key"]], [key; 3]);
         assert_eq!(text.matches("forged").count(), 5, "{text}");

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use holdfast_replica::file;
+use holdfast_text::{TextFileError, pem};
 use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::{CertifiedKey, SigningKey};
 
 use super::{CertKeyPair, Sources, der, provider};
-use crate::text::{TextFileError, pem};
 
 /// A certificate or key cannot be used. Each message is one line.
 #[derive(Debug, thiserror::Error)]
