@@ -97,16 +97,29 @@ pub fn serve_websites(config: &Config, server: &Gateway, service: &S3Service, li
     }
 }
 
+/// The components that a gateway shares with the rest of its process.
+pub struct GatewayParts<'a> {
+    pub router: &'a Router,
+    pub seams: &'a Seams,
+    pub workers: &'a Workers,
+    pub keys: &'a MasterKeys,
+    pub providers: OidcNets,
+    pub directory: Option<Arc<dyn LdapDirectory>>,
+    pub remotes: Arc<RemoteShared>,
+    pub cache: Option<Arc<BodyCache>>,
+    pub minio: Option<MinioDefaults>,
+    pub faults: Option<&'a FaultInjector>,
+    pub audit: AuditLog,
+}
+
 /// Starts the gateway.
 pub async fn start(
     config: &Config,
     root: &crate::config::RootCredentials,
-    (router, remotes, cache, minio): (&Router, Arc<RemoteShared>, Option<Arc<BodyCache>>, Option<MinioDefaults>),
-    (seams, providers, keys, workers): (&Seams, OidcNets, &MasterKeys, &Workers),
-    directory: Option<Arc<dyn LdapDirectory>>,
-    faults: Option<&FaultInjector>,
-    audit: AuditLog,
+    parts: GatewayParts<'_>,
 ) -> Result<AssembledGateway, StartError> {
+    let GatewayParts { router, seams, workers, keys, providers, directory, remotes, cache, minio, faults, audit } =
+        parts;
     let (access, secret) = (root.access.clone(), SigningSecret::new(root.secret.reveal()));
     let key =
         if minio.is_some() { RootKey::with_any_characters(access, secret) } else { RootKey::new(access, secret) }?;

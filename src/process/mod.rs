@@ -12,7 +12,6 @@ pub mod initial;
 pub mod machine;
 pub mod metrics;
 pub mod minio;
-mod node;
 pub mod ops;
 pub mod profile;
 pub mod protobuf;
