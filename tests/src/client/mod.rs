@@ -7,6 +7,7 @@ pub mod form;
 pub mod meanwhile;
 pub mod plain;
 pub mod raw;
+pub mod retries;
 pub mod sdk;
 pub mod sign;
 pub mod xml;

@@ -13,16 +13,17 @@ use crate::client::sign::Keys;
 pub struct Options {
     /// Path style (`http://host/bucket/key`) rather than virtual-host style.
     pub path_style: bool,
-    /// Attempts per call; 1 = no retries.
+    /// Attempts per call. Only a test that injects faults may allow more than one, and it counts the retries with a
+    /// [`RetryCounter`](super::retries::RetryCounter).
     pub attempts: u32,
     /// The timeout of one attempt.
     pub timeout: Duration,
 }
 
 impl Default for Options {
-    /// A typical user's configuration.
+    /// A single attempt, because a retry would hide an error of a healthy cluster.
     fn default() -> Self {
-        Self { path_style: true, attempts: 5, timeout: Duration::from_secs(30) }
+        Self { path_style: true, attempts: 1, timeout: Duration::from_secs(30) }
     }
 }
 

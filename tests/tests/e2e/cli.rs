@@ -34,6 +34,7 @@ impl Aws {
             (text("AWS_EC2_METADATA_DISABLED"), text("true")),
             (text("AWS_CONFIG_FILE"), dir.join("config").display().to_string()),
             (text("AWS_SHARED_CREDENTIALS_FILE"), text("/dev/null")),
+            (text("AWS_MAX_ATTEMPTS"), text("1")),
             (text("AWS_PAGER"), String::new()),
         ];
         Ok(Self { dir, gateways: cluster.gateways(), env })

@@ -233,6 +233,7 @@ async fn shell(dir: &Path, script: &str) -> Result<String, Failure> {
         .env("HOME", dir)
         .env("AWS_PROFILE", "elsewhere")
         .env("AWS_SESSION_TOKEN", "of-somebody-else")
+        .env("AWS_MAX_ATTEMPTS", "1")
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .stdin(Stdio::null())
         .kill_on_drop(true)

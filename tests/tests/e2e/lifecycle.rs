@@ -12,6 +12,7 @@ use aws_sdk_s3::types::{
     Transition, TransitionDefaultMinimumObjectSize as Smallest, TransitionStorageClass, VersioningConfiguration,
 };
 use futures::{StreamExt, TryStreamExt};
+use holdfast_tests::client::retries::RetryCounter;
 use holdfast_tests::client::sdk::{self, Options as Sdk};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
@@ -204,6 +205,11 @@ async fn nothing_expires_twice_while_leaders_change_and_die() {
         });
         futures::stream::iter(puts).buffer_unordered(16).try_collect::<Vec<_>>().await?;
         set(&s3, vec![rule("all", "k/").expiration(days(1))]).await?;
+
+        // From here on leaders change, and the node that is killed may be the client's gateway.
+        let retries = RetryCounter::default();
+        let retrying = Sdk { attempts: 5, ..Sdk::default() };
+        let s3 = retries.attach(&sdk::client(&cluster.endpoint(0), cluster.keys(), &retrying));
         let (begun, mut changes, mut killed) = (std::time::Instant::now(), 0, false);
         loop {
             let (versions, markers) = counted(&s3).await?;
@@ -233,6 +239,7 @@ async fn nothing_expires_twice_while_leaders_change_and_die() {
         let keys: std::collections::BTreeSet<_> = markers.iter().collect();
         assert_eq!(keys.len(), OBJECTS, "one of each");
         assert_eq!(markers.len(), OBJECTS);
+        println!("{} of {} listings needed another attempt", retries.retried_calls(), changes + 2);
         Ok(())
     })
     .await;

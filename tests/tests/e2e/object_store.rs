@@ -10,7 +10,7 @@ use http::Method;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum, S3ConditionalPut, S3CopyIfNotExists};
 use object_store::integration::*;
 use object_store::path::Path;
-use object_store::{Error, ObjectStoreExt};
+use object_store::{Error, ObjectStoreExt, RetryConfig};
 
 const BUCKET: &str = "store";
 const OTHER: &str = "other";
@@ -23,6 +23,7 @@ fn builder(cluster: &Cluster, at: usize) -> AmazonS3Builder {
         .with_bucket_name(BUCKET)
         .with_access_key_id(&cluster.keys().access)
         .with_secret_access_key(&cluster.keys().secret)
+        .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
         .with_conditional_put(S3ConditionalPut::ETagMatch)
         .with_copy_if_not_exists(S3CopyIfNotExists::Multipart)
 }

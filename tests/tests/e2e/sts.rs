@@ -240,6 +240,8 @@ async fn service_accounts_and_users_take_on_roles() {
                 .env("AWS_ACCESS_KEY_ID", key["access_key"].as_str().unwrap_or_default())
                 .env("AWS_SECRET_ACCESS_KEY", key["secret_key"].as_str().unwrap_or_default())
                 .envs(key["session_token"].as_str().map(|token| ("AWS_SESSION_TOKEN", token)))
+                .env("AWS_MAX_ATTEMPTS", "1")
+                .env("AWS_EC2_METADATA_DISABLED", "true")
                 .env("AWS_CONFIG_FILE", "/dev/null")
                 .env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null")
                 .kill_on_drop(true)

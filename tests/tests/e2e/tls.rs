@@ -53,6 +53,7 @@ impl Secured {
         command.args(args).current_dir(self.cluster.dir()).kill_on_drop(true);
         command.env("AWS_ACCESS_KEY_ID", &keys.access).env("AWS_SECRET_ACCESS_KEY", &keys.secret);
         command.env("AWS_DEFAULT_REGION", "us-east-1").env("AWS_EC2_METADATA_DISABLED", "true");
+        command.env("AWS_MAX_ATTEMPTS", "1");
         command.env("AWS_CONFIG_FILE", "/dev/null").env("HOLDFAST_ADMIN_TOKEN", "an-admin-token-for-tests");
         sound(command.output().await?)
     }

@@ -5,11 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use aws_sdk_s3::Client;
-use aws_sdk_s3::config::interceptors::BeforeTransmitInterceptorContextRef;
-use aws_sdk_s3::config::{ConfigBag, Intercept, RuntimeComponents};
-use aws_sdk_s3::error::BoxError;
 use aws_sdk_s3::primitives::ByteStream;
 use bytes::Bytes;
+use holdfast_tests::client::retries::RetryCounter;
 use holdfast_tests::client::sdk;
 use holdfast_tests::cluster::balancer::Balancer;
 use holdfast_tests::cluster::{Cluster, Options, binary};
@@ -25,29 +23,6 @@ const CLIENTS: u64 = 4;
 const OBJECTS: u64 = 40;
 /// The SDK's default number of attempts.
 const ATTEMPTS: u32 = 3;
-
-/// Counts calls that needed another attempt.
-#[derive(Clone, Debug, Default)]
-struct RetryCounter(Arc<AtomicU64>);
-
-impl Intercept for RetryCounter {
-    fn name(&self) -> &'static str {
-        "Again"
-    }
-
-    fn read_before_transmit(
-        &self,
-        context: &BeforeTransmitInterceptorContextRef<'_>,
-        _: &RuntimeComponents,
-        _: &mut ConfigBag,
-    ) -> Result<(), BoxError> {
-        // The SDK numbers its attempts there, from 1.
-        let attempt = context.request().headers().get("amz-sdk-request");
-        let attempt = attempt.ok_or_else(|| BoxError::from("the SDK does not number its attempts"))?;
-        self.0.fetch_add(u64::from(attempt.contains("attempt=2;")), Ordering::Relaxed);
-        Ok(())
-    }
-}
 
 /// SDK clients that put and get until they are told to stop. The first call that fails, all its retries spent, ends it.
 struct Load {
@@ -136,7 +111,7 @@ async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
         let options = sdk::Options { attempts: ATTEMPTS, ..sdk::Options::default() };
         let s3 = sdk::client(&balancer.endpoint(), cluster.keys(), &options);
         let again = RetryCounter::default();
-        let counting = Client::from_conf(s3.config().to_builder().interceptor(again.clone()).build());
+        let counting = again.attach(&s3);
         let made = async || s3.create_bucket().bucket("load").send().await.map_err(|error| error.to_string());
         wait::until("a bucket, through the balancer", WITHIN, made).await?;
 
@@ -168,7 +143,7 @@ async fn a_rolling_upgrade_works_under_load_and_downgrade_is_refused() {
             assert_eq!(problems.contains("different versions: 0.2.0, 0.3.0"), at < 2, "{problems}");
         }
         let calls = load.end().await?;
-        let again = again.0.load(Ordering::Relaxed);
+        let again = again.retried_calls();
         println!(
             "FIGURE releases beside each other: {calls} calls, {again} of them needed another attempt, none failed"
         );

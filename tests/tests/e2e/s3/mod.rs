@@ -1,5 +1,6 @@
 //! The AWS SDK for Rust against three real nodes.
 
+mod attempts;
 mod listings;
 mod multipart;
 mod objects;
