@@ -1,12 +1,11 @@
 //! Tests the conditions that the Kubernetes manifests create: starts with missing peers, drains, restarts under load,
 //! arbitrary user ids and read-only root file systems.
 
-use std::cell::Cell;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::client::raw::{Call, Raw, expect};
 use holdfast_tests::cluster::node::Node;
 use holdfast_tests::cluster::ports::Ports;
 use holdfast_tests::cluster::{Cluster, Options, binary};
@@ -38,37 +37,47 @@ async fn operate(cluster: &Cluster, through: usize, args: &[&str]) -> Result<Str
     if output.status.success() || told { Ok(said) } else { Err(Failure::new(format!("{args:?}: {said}"))) }
 }
 
-/// Puts as an SDK would: up to three times, at another gateway after a failure. Whether it was stored.
-async fn put(gateways: &[String], cluster: &Cluster, number: usize) -> bool {
-    for attempt in 0..3 {
-        let gateway = &gateways[(number + attempt) % gateways.len()];
-        let mut s3 = Raw::new(gateway, cluster.keys().clone(), Duration::from_secs(15));
-        let call = Call::object(Method::PUT, "load", &format!("d{}/{number}", number % 16)).body("x");
-        if s3.call(call).await.is_ok_and(|reply| reply.status == StatusCode::OK) {
-            return true;
-        }
-        tokio::time::sleep(Duration::from_millis(100 << attempt)).await;
-    }
-    false
+/// Stores object `number` with a single request.
+async fn put(gateway: &str, cluster: &Cluster, number: usize) -> Test {
+    let mut s3 = Raw::new(gateway, cluster.keys().clone(), Duration::from_secs(15));
+    let call = Call::object(Method::PUT, "load", &format!("d{}/{number}", number % 16)).body("x");
+    expect(&mut s3, call, StatusCode::OK).await.map(drop)
 }
 
-/// Puts one after the other until `work` is over; how many there were. Each must be stored.
+/// Puts as an SDK would: up to three times, at another gateway after a failure. Returns the number of retries.
+async fn put_with_retries(gateways: &[String], cluster: &Cluster, number: usize) -> Result<usize, Failure> {
+    let mut retries = 0;
+    while let Err(failure) = put(&gateways[(number + retries) % gateways.len()], cluster, number).await {
+        if retries == 2 {
+            return Err(Failure::new(format!("put {number} failed three times: {failure}")));
+        }
+        tokio::time::sleep(Duration::from_millis(100 << retries)).await;
+        retries += 1;
+    }
+    Ok(retries)
+}
+
+/// Puts one object after another until `work` is over, and prints how many retries that took. Each must be stored.
 async fn under_load<T>(
     cluster: &Cluster,
     gateways: Vec<String>,
     work: impl Future<Output = Result<T, Failure>>,
-) -> Result<(T, usize), Failure> {
-    let count = Cell::new(0);
+) -> Result<T, Failure> {
+    let mut puts = 0;
+    let mut retries = 0;
     let load = async {
-        while put(&gateways, cluster, count.get()).await {
-            count.set(count.get() + 1);
+        loop {
+            retries += put_with_retries(&gateways, cluster, puts).await?;
+            puts += 1;
         }
-        Failure::new(format!("put {} failed three times", count.get()))
     };
-    tokio::select! {
-        failed = load => Err(failed),
-        done = work => Ok((done?, count.get())),
-    }
+    let outcome = tokio::select! {
+        failed = load => failed,
+        done = work => done,
+    };
+
+    println!("{puts} puts needed {retries} retries");
+    outcome
 }
 
 async fn bucket(cluster: &Cluster) -> Test {
@@ -91,10 +100,9 @@ async fn a_node_is_drained_under_load_removed_and_comes_back_on_its_old_disk() {
             let waited = operate(cluster, 1, &["drained", "--wait"]).await?;
             Ok((drained, waited))
         };
-        let ((drained, waited), puts) = under_load(cluster, gateways, both).await?;
+        let (drained, waited) = under_load(cluster, gateways, both).await?;
         assert!(drained.contains("n2 is drained"), "{drained}");
         assert!(waited.contains("n2 is drained"), "{waited}");
-        println!("{puts} puts during the drain");
         let status = cluster.status(0).await?;
         let n2 = status.nodes.iter().find(|node| node.name == "n2").map(|node| node.id);
         assert!(status.groups.iter().all(|group| !group.voters.iter().any(|id| Some(*id) == n2)));
@@ -126,7 +134,7 @@ async fn a_node_is_drained_under_load_removed_and_comes_back_on_its_old_disk() {
 async fn two_of_three_start_while_the_third_has_no_name() {
     on_cluster(Options::default(), async |cluster| -> Test {
         bucket(cluster).await?;
-        assert!(put(&cluster.gateways(), cluster, 1).await);
+        put(&cluster.gateways()[1], cluster, 1).await?;
         for at in 0..3 {
             cluster.node(at).kill();
         }
@@ -144,7 +152,9 @@ async fn two_of_three_start_while_the_third_has_no_name() {
             cluster.node_ready(at).await?;
         }
         let gateways = cluster.gateways()[..2].to_vec();
-        assert!(put(&gateways, cluster, 2).await, "two of three are a majority");
+        // Two of three are a majority, but the shard may not have a leader yet.
+        let retries = put_with_retries(&gateways, cluster, 2).await?;
+        println!("the first put after the restart needed {retries} retries");
         // The write went to one shard; others may still elect.
         let probe = || async {
             let said = operate(cluster, 0, &["status"]).await.map_err(|failure| failure.to_string())?;
