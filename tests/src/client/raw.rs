@@ -18,6 +18,26 @@ use tokio::task::JoinHandle;
 
 use crate::client::chunked::{CHUNKED, Tamper};
 use crate::client::sign::{Keys, Signer, UNSIGNED, encode, query_string};
+use crate::cluster::Cluster;
+use crate::failure::Failure;
+
+/// How long a client from [`raw`] waits for each response.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A client of the gateway of node `at`, with the root user's key.
+pub fn raw(cluster: &Cluster, at: usize) -> Raw {
+    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), TIMEOUT)
+}
+
+/// Sends `call` once, and fails unless the response has this status.
+pub async fn expect(client: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, Failure> {
+    let request = format!("{} {}", call.method, call.path);
+    let reply = client.call(call).await?;
+    if reply.status != status {
+        return Err(Failure::new(format!("{request}: {} instead of {status}: {}", reply.status, reply.text())));
+    }
+    Ok(reply)
+}
 
 /// A request to be signed and sent.
 #[derive(Clone, Debug)]

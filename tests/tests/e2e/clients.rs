@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use holdfast_tests::bench::load::{self, Case, Kind, Target};
 use holdfast_tests::body;
-use holdfast_tests::client::raw::{Call, Raw, Reply};
+use holdfast_tests::client::raw::{Call, Raw, expect, raw};
 use holdfast_tests::client::xml;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
@@ -27,19 +27,6 @@ const SENT: [i64; 6] = [0, -1, 250, 500, 990, 1000];
 /// The number of orphaned blobs that a dying gateway may leave: the complete body of a put and of a part may be on all
 /// three nodes before its entry is proposed.
 const NAMELESS: u64 = 2 * 3;
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
-
-async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, Failure> {
-    let what = format!("{} {}", call.method, call.path);
-    let reply = raw.call(call).await?;
-    match reply.status == status {
-        true => Ok(reply),
-        false => Err(Failure::new(format!("{what}: {} instead of {status}: {}", reply.status, reply.text()))),
-    }
-}
 
 fn part_of(body: &Bytes, sent: i64) -> Bytes {
     let len = if sent < 0 { 1 } else { body.len() * sent as usize / 1000 };

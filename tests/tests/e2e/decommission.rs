@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::client::raw::{Call, raw};
 use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::rng::Rng;
@@ -17,16 +17,12 @@ const OBJECTS: u64 = 40;
 const SIZE: usize = 100_000;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(180);
 
-fn client(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
-
 fn key(number: u64) -> String {
     format!("d{number}/k")
 }
 
 async fn fill(cluster: &Cluster) -> Test {
-    let mut raw = client(cluster, 0);
+    let mut raw = raw(cluster, 0);
     assert_eq!(raw.call(Call::bucket(Method::PUT, "old")).await?.status, StatusCode::OK);
     for number in 0..OBJECTS {
         let put = Call::object(Method::PUT, "old", &key(number)).body(Rng::new(number).bytes(SIZE));
@@ -36,7 +32,7 @@ async fn fill(cluster: &Cluster) -> Test {
 }
 
 async fn read_all(cluster: &Cluster, at: usize) -> Test {
-    let mut raw = client(cluster, at);
+    let mut raw = raw(cluster, at);
     for number in 0..OBJECTS {
         let reply = raw.call(Call::object(Method::GET, "old", &key(number))).await?;
         let intact = reply.status == StatusCode::OK && reply.body == Rng::new(number).bytes(SIZE);

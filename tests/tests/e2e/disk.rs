@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use holdfast_tests::client::raw::{Call, Raw, Reply};
+use holdfast_tests::client::raw::{Call, expect, raw};
 use holdfast_tests::cluster::node::Node;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
@@ -25,19 +25,6 @@ const WRITABLE: Duration = Duration::from_secs(20);
 const HANDED_OVER: Duration = Duration::from_secs(10);
 /// How long writes may stop because of one full disk.
 const GAP: Duration = Duration::from_secs(5);
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
-
-async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, Failure> {
-    let what = format!("{} {}", call.method, call.path);
-    let reply = raw.call(call).await?;
-    match reply.status == status {
-        true => Ok(reply),
-        false => Err(Failure::new(format!("{what}: {} instead of {status}: {}", reply.status, reply.text()))),
-    }
-}
 
 /// The file of a node that holds a piece of a body, and where in it.
 fn find(node: &Node, piece: &[u8]) -> Option<(PathBuf, u64)> {

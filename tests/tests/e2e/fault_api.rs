@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use holdfast_tests::client::plain;
-use holdfast_tests::client::raw::{Call, Raw, Reply};
+use holdfast_tests::client::raw::{Call, expect, raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::{fault, wait};
@@ -16,19 +16,6 @@ type Test = Result<(), Failure>;
 
 fn options() -> Options {
     Options { env: vec![("HOLDFAST_ENABLE_FAULTS".to_owned(), "true".to_owned())], ..Options::default() }
-}
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(20))
-}
-
-async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, Failure> {
-    let what = format!("{} {}", call.method, call.path);
-    let reply = raw.call(call).await?;
-    match reply.status == status {
-        true => Ok(reply),
-        false => Err(Failure::new(format!("{what}: {} instead of {status}: {}", reply.status, reply.text()))),
-    }
 }
 
 async fn order(cluster: &Cluster, through: usize, args: &[&str]) -> Result<String, Failure> {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use holdfast_tests::body;
 use holdfast_tests::client::meanwhile::{RequestTimings, meanwhile};
-use holdfast_tests::client::raw::{Call, Raw, Reply};
+use holdfast_tests::client::raw::{Call, Raw, expect, raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::fault;
@@ -24,19 +24,6 @@ const SHARDS: u32 = 4;
 const USUAL: Duration = Duration::from_millis(50);
 /// The documented limit on a write outage.
 const GAP: Duration = Duration::from_secs(3);
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
-
-async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, Failure> {
-    let what = format!("{} {}", call.method, call.path);
-    let reply = raw.call(call).await?;
-    match reply.status == status {
-        true => Ok(reply),
-        false => Err(Failure::new(format!("{what}: {} instead of {status}: {}", reply.status, reply.text()))),
-    }
-}
 
 /// Kills a node, measures the gap and brings it back.
 async fn kill_one(cluster: &mut Cluster, storm: &Storm, victim: usize) -> Result<Duration, Failure> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use aws_sdk_s3::primitives::{DateTime, DateTimeFormat};
 use holdfast_tests::bench::load::{self, Case, Kind, Target};
-use holdfast_tests::client::raw::{Call, Raw, Reply};
+use holdfast_tests::client::raw::{Call, Raw, expect, raw};
 use holdfast_tests::cluster::cgroup::Cgroup;
 use holdfast_tests::cluster::clock::Clock;
 use holdfast_tests::cluster::tool::run;
@@ -21,19 +21,6 @@ use http::{Method, StatusCode};
 type Test = Result<(), Failure>;
 
 const SHARDS: usize = 4;
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
-
-async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Reply, Failure> {
-    let what = format!("{} {}", call.method, call.path);
-    let reply = raw.call(call).await?;
-    match reply.status == status {
-        true => Ok(reply),
-        false => Err(Failure::new(format!("{what}: {} instead of {status}: {}", reply.status, reply.text()))),
-    }
-}
 
 /// What lifecycle rules call a day.
 const DAY: Duration = Duration::from_secs(2);

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_tests::client::meanwhile::meanwhile;
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::client::raw::{Call, raw};
 use holdfast_tests::cluster::netns::Network;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
@@ -25,10 +25,6 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const LOSSY_DEADLINE: Duration = Duration::from_millis(11_500);
 /// Client operations per fault. One of three gateways is unreachable, and a client that picks it waits 8 or 15 s.
 const OPERATIONS: u64 = 20;
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
 
 /// Injects a fault, waits until every group accepts writes despite it, and heals. Returns the longest write outage.
 async fn spell(

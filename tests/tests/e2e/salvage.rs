@@ -5,17 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use holdfast_tests::client::raw::{Call, Raw, Reply};
+use holdfast_tests::client::raw::{Call, Reply, raw};
 use holdfast_tests::cluster::{CHANGE_WITHIN, Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::{fault, wait};
 use http::{Method, StatusCode};
 
 type Test = Result<(), Failure>;
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
 
 async fn put(cluster: &Cluster, at: usize, key: &str, body: impl Into<Bytes>) -> Result<Reply, Failure> {
     let reply = raw(cluster, at).call(Call::object(Method::PUT, "bkt", key).body(body)).await?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_tests::bench::load::{self, Case, Kind, Target};
 use holdfast_tests::body;
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::client::raw::{Call, raw};
 use holdfast_tests::cluster::strace::Strace;
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
@@ -21,10 +21,6 @@ type Test = Result<(), Failure>;
 
 const SHARDS: usize = 4;
 const GAP: Duration = Duration::from_secs(3);
-
-fn raw(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(15))
-}
 
 /// Traces node `at`, or reports a skip and returns `None` if that is impossible.
 fn trace(cluster: &mut Cluster, at: usize, (kinds, what): (&str, &str), arguments: &[&str]) -> Option<Strace> {

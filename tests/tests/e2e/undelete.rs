@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use holdfast_tests::client::raw::{Call, Raw};
+use holdfast_tests::client::raw::{Call, expect, raw};
 use holdfast_tests::cluster::{Cluster, Options};
 use holdfast_tests::failure::{Failure, on_cluster};
 use holdfast_tests::{body, wait};
@@ -14,19 +14,6 @@ type Test = Result<(), Failure>;
 
 /// Too large to travel in the log.
 const LARGE: usize = 300_000;
-
-fn client(cluster: &Cluster, at: usize) -> Raw {
-    Raw::new(&cluster.gateways()[at], cluster.keys().clone(), Duration::from_secs(20))
-}
-
-async fn expect(raw: &mut Raw, call: Call, status: StatusCode) -> Result<Vec<u8>, Failure> {
-    let what = format!("{} {}", call.method, call.path);
-    let reply = raw.call(call).await?;
-    match reply.status == status {
-        true => Ok(reply.body.to_vec()),
-        false => Err(Failure::new(format!("{what}: {} instead of {status}: {}", reply.status, reply.text()))),
-    }
-}
 
 /// Runs `holdfast undelete`, which must succeed; its JSON.
 async fn undelete(cluster: &Cluster, at: usize, args: &[&str]) -> Result<Value, Failure> {
@@ -45,7 +32,7 @@ fn column(rows: &Value, name: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undelete_restores_objects_with_their_data() {
     on_cluster(Options::default(), async |cluster| -> Test {
-        let mut s3 = client(cluster, 0);
+        let mut s3 = raw(cluster, 0);
         expect(&mut s3, Call::bucket(Method::PUT, "bkt"), StatusCode::OK).await?;
         let (large, small) = (body::make(1, LARGE), body::make(2, 100));
         let put = |key: &str, bytes: &[u8]| Call::object(Method::PUT, "bkt", key).body(bytes.to_vec());
@@ -66,7 +53,7 @@ async fn undelete_restores_objects_with_their_data() {
             cluster.node(at).start()?;
         }
         cluster.ready().await?;
-        let mut s3 = client(cluster, 1);
+        let mut s3 = raw(cluster, 1);
         let gone = undelete(cluster, 1, &["bkt", "--list"]).await?;
         assert_eq!(column(&gone, "key"), ["d/large", "d/small", "e/kept"], "{gone}");
         assert_eq!(column(&gone, "why"), ["deleted", "overwritten", "deleted"], "{gone}");
@@ -80,13 +67,13 @@ async fn undelete_restores_objects_with_their_data() {
         let back: Value = serde_json::from_str(back)?;
         assert_eq!(column(&back, "back"), ["true", "false", "false"], "{back}");
         let got = expect(&mut s3, Call::object(Method::GET, "bkt", "d/large"), StatusCode::OK).await?;
-        assert!(got == large, "other bytes came back");
+        assert!(got.body == large, "other bytes came back");
         let back = undelete(cluster, 0, &["bkt", "d/small", "--replace"]).await?;
         assert_eq!(column(&back, "back"), ["true"], "{back}");
-        assert!(expect(&mut s3, Call::object(Method::GET, "bkt", "d/small"), StatusCode::OK).await? == small);
+        assert!(expect(&mut s3, Call::object(Method::GET, "bkt", "d/small"), StatusCode::OK).await?.body == small);
         let back = undelete(cluster, 0, &["bkt", "--prefix", ""]).await?;
         assert_eq!(column(&back, "key"), ["e/kept"], "what its key has no object for: {back}");
-        assert_eq!(expect(&mut s3, Call::object(Method::GET, "bkt", "e/kept"), StatusCode::OK).await?, b"kept");
+        assert_eq!(expect(&mut s3, Call::object(Method::GET, "bkt", "e/kept"), StatusCode::OK).await?.body, "kept");
         let (code, printed) = cluster.holdfast(0, &["undelete", "no-such-bucket"]).await?;
         assert_eq!(code, Some(1), "{printed}");
 
@@ -103,9 +90,9 @@ async fn undelete_restores_objects_with_their_data() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_with_more_versions_than_a_page_hides_no_other_key() {
     on_cluster(Options { nodes: 1, ..Options::default() }, async |cluster| -> Test {
-        let mut s3 = client(cluster, 0);
+        let mut s3 = raw(cluster, 0);
         expect(&mut s3, Call::bucket(Method::PUT, "bkt"), StatusCode::OK).await?;
-        let writers = (0..16).map(|_| client(cluster, 0)).map(async |mut s3| -> Test {
+        let writers = (0..16).map(|_| raw(cluster, 0)).map(async |mut s3| -> Test {
             for _ in 0..64 {
                 expect(&mut s3, Call::object(Method::PUT, "bkt", "app/lock"), StatusCode::OK).await?;
             }
