@@ -248,22 +248,11 @@ impl FakeNode {
             cluster: CLUSTER,
             node: info(self.id),
             clock_ms: CLOCK_UNKNOWN,
-            not_ready: None,
             load: *self.load.lock(),
             groups: groups.collect(),
             layout: Arc::new(cluster.layout.clone()),
-            full: false,
             custody: true,
-            hashes: Default::default(),
-            durable: Default::default(),
-            may_bootstrap: false,
-            quiescent: Default::default(),
-            takes_fragments: false,
-            takes_unhashed: false,
-            cluster_format: None,
-            files: Default::default(),
-            unreadable: Vec::new(),
-            build: None,
+            ..Heartbeat::default()
         }
     }
 

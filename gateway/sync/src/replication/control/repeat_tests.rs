@@ -20,7 +20,7 @@ use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedRequest, FeedResponse, FeedStatus, ReaderStatus, ShardFeeds};
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, Load, NodeInfo, RaftRole};
+use holdfast_wire::heartbeat::{CLOCK_UNKNOWN, GroupStatus, Heartbeat, Layout, NodeInfo, RaftRole};
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote;
@@ -162,22 +162,10 @@ fn heartbeat() -> Heartbeat {
         cluster: ClusterId(1),
         node: node.clone(),
         clock_ms: CLOCK_UNKNOWN,
-        not_ready: None,
-        load: Load::default(),
         groups: statuses.collect(),
         layout: Arc::new(Layout { version: 1, draining: Vec::new(), nodes: vec![node], map, copies: 1 }),
-        full: false,
         custody: true,
-        hashes: Default::default(),
-        durable: Default::default(),
-        may_bootstrap: false,
-        quiescent: Default::default(),
-        takes_fragments: false,
-        takes_unhashed: false,
-        cluster_format: None,
-        files: Default::default(),
-        unreadable: Vec::new(),
-        build: None,
+        ..Heartbeat::default()
     }
 }
 

@@ -117,8 +117,6 @@ pub(in crate::site) fn storage_obstacles<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use holdfast_wire::heartbeat::{NodeInfo, UnreadableBlobs};
     use holdfast_wire::id::{ClusterId, GroupId};
 
@@ -130,23 +128,12 @@ mod tests {
         let heartbeat = |(id, state): (u64, char)| Heartbeat {
             cluster: ClusterId(1),
             node: NodeInfo { id: NodeId(id), name: format!("n{id}"), address: String::new(), version: String::new() },
-            clock_ms: 0,
-            not_ready: None,
-            load: Default::default(),
-            groups: Default::default(),
-            layout: Arc::default(),
             full: state == 'f',
             custody: true,
-            hashes: Default::default(),
-            durable: Default::default(),
-            may_bootstrap: false,
-            quiescent: Default::default(),
             takes_fragments: true,
             takes_unhashed: true,
-            cluster_format: None,
-            files: Default::default(),
             unreadable: Vec::from_iter((state == 'l').then_some(lost)),
-            build: None,
+            ..Heartbeat::default()
         };
         let running: Vec<_> = (1..).zip(states.chars()).filter(|(_, state)| *state != 'd').map(heartbeat).collect();
         let voters = [1, 2, 3].map(NodeId);
