@@ -9,9 +9,9 @@ use bytes::{BufMut, Bytes};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use holdfast_replica::index::BlobRow;
-use holdfast_wire::seam::{Clock, Random, Seams};
+use holdfast_wire::seam::{Random, Seams, TokioClock};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::admin::client::ClientError;
 use crate::backup::blob_set::ListedBlob;
@@ -31,14 +31,6 @@ impl Random for SeededRandom {
     }
 }
 
-struct TokioClock(Instant);
-
-impl Clock for TokioClock {
-    fn unix_millis(&self) -> u64 {
-        1_800_000_000_000 + self.0.elapsed().as_millis() as u64
-    }
-}
-
 #[derive(Clone)]
 pub struct MemoryStore {
     /// Each file's content and the time at which it was written.
@@ -50,7 +42,7 @@ pub struct MemoryStore {
 
 impl MemoryStore {
     pub async fn new(seed: u64) -> Self {
-        let clock = Arc::new(TokioClock(Instant::now()));
+        let clock = Arc::new(TokioClock::start());
         let seams = Seams { clock, random: Arc::new(SeededRandom(Mutex::new(seed))), ..Seams::real() };
         let store = Self { files: Arc::default(), seams, pauses: false };
         crate::backup::manifest::check(&store, true).await.unwrap();

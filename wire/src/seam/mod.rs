@@ -10,6 +10,7 @@ mod net;
 mod random;
 mod repoll;
 pub mod scheduler;
+mod seeded;
 mod shared_port;
 mod slow_reader;
 
@@ -23,6 +24,7 @@ pub use memory::MemoryNet;
 pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside, local_ip_towards};
 pub use random::{OsRandom, Random};
 pub use scheduler::Scheduler;
+pub use seeded::{SIMULATED_EPOCH_MS, SeededRandom, TokioClock};
 pub use shared_port::{SharedPort, UnroutedConnection, adopt, split_disk};
 
 /// The outside world as one process sees it.

@@ -108,15 +108,7 @@ async fn ack_all_waits_for_the_bytes_of_uploads_and_of_writes_that_name_older_bl
     let rename = Write::Rename(RenameObject { bucket, key: renamed, from_key: key, condition, from_condition });
     let write = async |request: u128, write: &Write| {
         let (request, write) = (RequestId(request), write.clone());
-        let write = WriteRequest {
-            group: SHARD,
-            request,
-            ack: Some(AckMode::All),
-            deadline_ms: 2000,
-            write,
-            actor: Default::default(),
-            pin: Default::default(),
-        };
+        let write = WriteRequest { request, ack: Some(AckMode::All), deadline_ms: 2000, ..write_request(SHARD, write) };
         let service = stand.cluster.nodes[1].as_ref().unwrap().service();
         service.call(Request::Write(write), Body::empty()).await.map(|(response, _)| response)
     };

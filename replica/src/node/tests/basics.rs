@@ -141,7 +141,7 @@ async fn a_removed_node_that_is_started_again_is_a_member_of_nothing() {
     cluster.start_node(3).await;
     cluster.until("the fourth node has joined", || cluster.nodes[3].as_ref().unwrap().inner.host().is_ok()).await;
     let removed = cluster.nodes[2].as_ref().unwrap().inner.host().unwrap().id();
-    let remove = RootRequest::RemoveNode { request: RequestId(OsRandom.next_u128()), node: removed };
+    let remove = RootRequest::RemoveNode { request: request_id(), node: removed };
     assert_eq!(cluster.ask(Request::Root(remove)).await, Response::Done);
     let groups = |cluster: &Cluster, at: usize| {
         cluster.nodes[at].as_ref().and_then(|node| node.inner.host().ok()).map_or(9, |host| host.groups().len())

@@ -210,15 +210,8 @@ async fn a_full_index_disk_refuses_large_objects_too() {
     cluster.disks[0].set_capacity(cluster.disks[0].used() + (30 << 20));
     cluster.until("the node reports it", || cluster.host(0).handler.health.is_disk_full()).await;
     let (id, key) = (cluster.upload(bucket, "more", large()).await, "more".parse().unwrap());
-    let write = WriteRequest {
-        group: cluster.shard_of(bucket, &key),
-        request: RequestId(1),
-        ack: None,
-        deadline_ms: 3000,
-        write: Write::Put(put(bucket, key, NewBody::Blob { id, len: large().len() as u64 })),
-        actor: Default::default(),
-        pin: Default::default(),
-    };
+    let group = cluster.shard_of(bucket, &key);
+    let write = write_request(group, Write::Put(put(bucket, key, NewBody::Blob { id, len: large().len() as u64 })));
     let written = cluster.running_node(0).service().call(Request::Write(write), Body::empty()).await;
     assert_eq!(written.err(), Some(CallError::NoSpace));
 }

@@ -4,12 +4,17 @@ use super::*;
 use crate::index::command::Command;
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::deleted::{PURGED, PurgedKeys, PurgedQuery, Undelete};
-use holdfast_wire::request::{DeleteKey, Refusal};
+use holdfast_wire::request::Refusal;
 
 /// A collector that hardly rests.
 fn busy() -> NodeConfig {
     let (gc_every, orphan_search_every) = (Duration::from_millis(50), Duration::from_secs(1));
     NodeConfig { gc_every, orphan_search_every, gc_grace: Duration::ZERO, ..NodeConfig::default() }
+}
+
+async fn undelete(cluster: &Cluster, bucket: BucketId, key: &str) -> WriteOutcome {
+    let undelete = Undelete { bucket, key: key.parse().unwrap(), seq: None, replace: false };
+    cluster.write_key(key, Write::Undelete(undelete)).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -18,36 +23,14 @@ async fn what_is_gone_is_kept_until_its_time_is_over_and_then_its_bytes_go_every
     let bucket = cluster.create_bucket("photos").await.id;
     let bytes = Bytes::from(vec![7; 300_000]);
     cluster.put_blob(bucket, "a/k", bytes.clone()).await;
-    let key: ObjectKey = "a/k".parse().unwrap();
-    let group = cluster.shard_of(bucket, &key);
-    let write = async |write: Write| {
-        let request = RequestId(OsRandom.next_u128());
-        let write = WriteRequest {
-            group,
-            request,
-            ack: None,
-            deadline_ms: 3000,
-            write,
-            actor: Default::default(),
-            pin: Default::default(),
-        };
-        match cluster.ask(Request::Write(write)).await {
-            Response::Written { outcome, .. } => outcome,
-            other => panic!("{other:?}"),
-        }
-    };
-    let delete = || {
-        let keys = vec![DeleteKey::current(key.clone(), Default::default())];
-        Write::Delete { bucket, keys, bypass_governance: false }
-    };
-    let undelete = || Write::Undelete(Undelete { bucket, key: key.clone(), seq: None, replace: false });
-    write(delete()).await;
-    let back = write(undelete()).await;
+    let group = cluster.shard_of(bucket, &"a/k".parse().unwrap());
+    cluster.delete(bucket, "a/k").await;
+    let back = undelete(&cluster, bucket, "a/k").await;
     assert!(matches!(back, WriteOutcome::Stored { .. }), "{back:?}");
     let found = cluster.get(0, bucket, "a/k", ReadMode::Strong).await;
     assert!(found.is_ok_and(|found| found == Some(bytes)), "its bytes are there");
 
-    write(delete()).await;
+    cluster.delete(bucket, "a/k").await;
     let used = |at: usize| cluster.disks[at].used();
     let before: Vec<u64> = (0..3).map(used).collect();
     // Its time is over, as the leader's collector would say.
@@ -64,7 +47,7 @@ async fn what_is_gone_is_kept_until_its_time_is_over_and_then_its_bytes_go_every
     }
     let gone = || (0..3).all(|at| used(at) + 250_000 < before[at]);
     cluster.until("its bytes are gone from every disk", gone).await;
-    assert_eq!(write(undelete()).await, WriteOutcome::Refused(Refusal::NotKept));
+    assert_eq!(undelete(&cluster, bucket, "a/k").await, WriteOutcome::Refused(Refusal::NotKept));
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,20 +62,7 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
     cluster.disks[follower].set_capacity((5 * LEN as u64 + 1000) * 20);
     for number in 0..9 {
         cluster.put_blob(bucket, &key(number), Bytes::from(vec![number as u8; LEN])).await;
-        let keys = vec![DeleteKey::current(key(number).parse().unwrap(), Default::default())];
-        let write = Write::Delete { bucket, keys, bypass_governance: false };
-        let request = RequestId(OsRandom.next_u128());
-        cluster
-            .ask(Request::Write(WriteRequest {
-                group,
-                request,
-                ack: None,
-                deadline_ms: 3000,
-                write,
-                actor: Default::default(),
-                pin: Default::default(),
-            }))
-            .await;
+        cluster.delete(bucket, &key(number)).await;
         sleep(Duration::from_millis(5)).await;
     }
     let member = |at: usize| cluster.nodes[at].as_ref()?.inner.host().ok()?.group(group).ok();
@@ -109,21 +79,8 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
     let purged: Vec<_> = purged.into_iter().map(|keys| (keys.first, keys.covered)).collect();
     assert_eq!(purged, [(key(0), true), (key(1), false), (key(2), false), (key(3), false)]);
     for (number, expected) in [(3, false), (4, true), (8, true)] {
-        let key = key(number).parse().unwrap();
-        let write = Write::Undelete(Undelete { bucket, key, seq: None, replace: false });
-        let request = RequestId(OsRandom.next_u128());
-        let write = WriteRequest {
-            group,
-            request,
-            ack: None,
-            deadline_ms: 3000,
-            write,
-            actor: Default::default(),
-            pin: Default::default(),
-        };
-        let answer = cluster.ask(Request::Write(write)).await;
-        let back = matches!(answer, Response::Written { outcome: WriteOutcome::Stored { .. }, .. });
-        assert_eq!(back, expected, "object {number}: {answer:?}");
+        let outcome = undelete(&cluster, bucket, &key(number)).await;
+        assert_eq!(matches!(outcome, WriteOutcome::Stored { .. }), expected, "object {number}: {outcome:?}");
     }
 }
 
@@ -131,7 +88,7 @@ async fn what_can_be_brought_back_takes_a_bounded_part_of_the_disk_and_the_oldes
 async fn an_upload_is_nobodys_orphan_before_its_entry_comes() {
     let cluster = Cluster::start(3, busy()).await;
     for disk in &cluster.disks {
-        drop(disk.clone().with_clock(Arc::new(SystemClock)));
+        drop(disk.clone().with_clock(clock()));
     }
     let bucket = cluster.create_bucket("photos").await.id;
     let bytes = Bytes::from(vec![7; 300_000]);

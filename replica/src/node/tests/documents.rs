@@ -24,7 +24,7 @@ async fn replace(
     to: Option<&str>,
 ) -> Result<(), RootRefusal> {
     let replace = RootRequest::ReplaceDocument {
-        request: RequestId(OsRandom.next_u128()),
+        request: request_id(),
         name: name.clone(),
         kind: Document::Policy,
         from: from.map(str::to_owned),
@@ -86,8 +86,7 @@ async fn a_lowered_quota_counts_as_installed_only_when_the_shares_have_shrunk() 
     let Bucket { id, name, .. } = cluster.create_bucket("photos").await;
     let quota = |objects| BucketChange::Quota(Some(Quota { bytes: None, objects: Some(objects) }));
     let change = async |change: BucketChange| {
-        let request =
-            RootRequest::ChangeBucket { request: RequestId(OsRandom.next_u128()), name: name.clone(), change };
+        let request = RootRequest::ChangeBucket { request: request_id(), name: name.clone(), change };
         assert!(matches!(cluster.ask(Request::Root(request)).await, Response::Bucket(_)));
     };
     change(quota(1000)).await;
@@ -126,7 +125,7 @@ async fn nobody_loses_what_another_adds_to_a_document() {
                 }
             }
             let tags = vec![("newest".to_owned(), own)];
-            let request = RequestId(OsRandom.next_u128());
+            let request = request_id();
             let change = RootRequest::ChangeBucket { request, name: name.clone(), change: BucketChange::Tags(tags) };
             assert!(matches!(cluster.ask(Request::Root(change)).await, Response::Bucket(_)));
         }

@@ -77,7 +77,7 @@ impl CodedStand {
     }
 
     async fn switch(&self, enabled: bool) {
-        let request = RootRequest::SetErasure { request: RequestId(OsRandom.next_u128()), enabled };
+        let request = RootRequest::SetErasure { request: request_id(), enabled };
         let response = self.stand.cluster.ask(Request::Root(request)).await;
         assert!(!matches!(response, Response::RootRefused(_)), "{response:?}");
     }

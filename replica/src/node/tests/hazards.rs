@@ -1,8 +1,11 @@
 //! The two ways in which linearizable reads of a Raft group go stale after a restart, each with its guard off and on:
 //! with it off the staleness must show, or the test proves nothing.
+//!
+//! The scenarios decide who is elected and when, so their outcome does not depend on the seed.
 
 use openraft::ReadPolicy;
 
+use super::seeding::repeatable;
 use super::*;
 use crate::group::{Guards, RaftGroup};
 use crate::index::command::Command;
@@ -10,121 +13,105 @@ use holdfast_wire::bucket::AckMode;
 
 const SHARD: GroupId = GroupId(1);
 
-async fn cluster(guards: Guards) -> Cluster {
-    Cluster::start(3, NodeConfig { guards, ..NodeConfig::default() }).await
+/// Starts three nodes, and returns the shard's leader and its two followers. The followers never start an election.
+async fn with_passive_followers(guards: Guards) -> (Cluster, usize, [usize; 2]) {
+    let cluster = Cluster::start(3, NodeConfig { guards, ..NodeConfig::default() }).await;
+    let leader = cluster.leading(SHARD).await;
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    for follower in followers {
+        member(&cluster, follower).await.raft().runtime_config().elect(false);
+    }
+    (cluster, leader, followers)
 }
 
-fn leader(cluster: &Cluster) -> Option<(usize, Arc<RaftGroup>)> {
-    let leaders = cluster.nodes.iter().enumerate().filter_map(|(at, node)| {
-        let group = node.as_ref()?.inner.host().ok()?.group(SHARD).ok()?;
-        group.leads().then(|| (group.status().term, at, group))
-    });
-    leaders.max_by_key(|(term, _, _)| *term).map(|(_, at, group)| (at, group))
+/// Waits until the shard runs on a node.
+async fn member(cluster: &Cluster, at: usize) -> Arc<RaftGroup> {
+    cluster.until("the shard runs", || cluster.group(at).is_some()).await;
+    cluster.group(at).expect("it was just seen")
 }
 
-/// Commits one entry; its index, if it was acknowledged.
-async fn commit(group: &RaftGroup) -> Option<u64> {
+/// Commits one entry, and returns its index.
+async fn commit(group: &RaftGroup) -> u64 {
     let deadline = Instant::now() + Duration::from_millis(500);
     let proposed = group.propose(None, Command::Collect { before_ms: 0 }, AckMode::Majority, deadline).await;
-    proposed.ok().map(|proposed| proposed.index)
+    proposed.expect("a leader with a majority commits").index
 }
 
-/// Cuts the leader's power just behind an acknowledged write and starts it again at once. It is asked for a read index
-/// before its followers can tell it what is committed; they confirm it a moment later: whether the index is behind that
-/// write.
-async fn stale_after_leader_restart(guards: Guards) -> bool {
-    let mut cluster = cluster(guards).await;
-    let (at, group) = leader(&cluster).expect("a leader");
+/// Cuts the leader's power just after an acknowledged write and starts it again at once. It is asked for a read index
+/// before its followers can tell it what is committed, and they confirm it a moment later. Returns whether the first
+/// index that it provides is behind that write.
+async fn is_stale_after_leader_restart(guards: Guards) -> bool {
+    let (mut cluster, leader, followers) = with_passive_followers(guards).await;
     let mut acknowledged = 0;
     for _ in 0..20 {
-        acknowledged = commit(&group).await.expect("a healthy group commits");
+        acknowledged = commit(&*member(&cluster, leader).await).await;
     }
-    drop(group);
-    cluster.cut_power(at);
-    let others: Vec<usize> = (0..3).filter(|other| *other != at).collect();
-    others.iter().for_each(|other| cluster.net.cut(&name(at), &name(*other)));
-    // The start waits half a second for peers that do not answer. They must not elect another leader meanwhile.
-    cluster.net.cut(&name(others[0]), &name(others[1]));
-    cluster.start_node(at).await;
-    cluster.until("the group runs", || cluster.group(at).is_some()).await;
-    let group = cluster.group(at).expect("just seen");
-    let mut stale = false;
-    for _ in 0..20 {
-        let asking = group.read_index(Instant::now() + Duration::from_millis(200));
-        let healing = async {
-            sleep(Duration::from_millis(5)).await;
-            others.iter().for_each(|other| cluster.net.heal(&name(at), &name(*other)));
-        };
-        let (asked, ()) = tokio::join!(asking, healing);
-        stale |= asked.is_ok_and(|index| index < acknowledged);
-    }
-    stale
+
+    cluster.cut_power(leader);
+    followers.iter().for_each(|follower| cluster.net.cut(&name(leader), &name(*follower)));
+    cluster.start_node(leader).await;
+    let restarted = member(&cluster, leader).await;
+
+    let read = async {
+        let deadline = Instant::now() + Duration::from_secs(20);
+        loop {
+            match restarted.read_index(deadline).await {
+                Ok(index) => return index,
+                Err(error) => assert!(Instant::now() < deadline, "no read index: {error}"),
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let heal = async {
+        sleep(Duration::from_millis(5)).await;
+        followers.iter().for_each(|follower| cluster.net.heal(&name(leader), &name(*follower)));
+    };
+    let (index, ()) = tokio::join!(read, heal);
+    index < acknowledged
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_leader_that_resumes_without_an_election_reads_stale_data() {
+    let guards = Guards { elect_after_restart: false, silence_after_restart: false };
+    repeatable(async { assert!(is_stale_after_leader_restart(guards).await) }).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_restarted_leader_reads_nothing_stale_because_it_is_elected_anew() {
-    let unguarded = Guards { elect_after_restart: false, silence_after_restart: false };
-    let guarded = Guards { elect_after_restart: true, silence_after_restart: false };
-    // A single restart does not always expose the hazard.
-    let mut found = false;
-    for _ in 0..10 {
-        found = found || stale_after_leader_restart(unguarded).await;
-    }
-    assert!(found, "without the guard the test must find a stale read");
-    for _ in 0..3 {
-        assert!(!stale_after_leader_restart(guarded).await);
-    }
+    let guards = Guards { elect_after_restart: true, silence_after_restart: false };
+    repeatable(async { assert!(!is_stale_after_leader_restart(guards).await) }).await;
 }
 
-/// Cuts the leader off one follower, then off the other, which restarts at that moment and votes the first one into
-/// leadership: whether the old leader, on the strength of its lease, still answers with an index behind the new one's
-/// writes.
-async fn stale_lease_after_follower_restart(guards: Guards) -> bool {
-    let mut cluster = cluster(guards).await;
-    let (old, old_group) = leader(&cluster).expect("a leader");
-    let (bounced, rival) = match old {
-        0 => (1, 2),
-        1 => (0, 2),
-        _ => (0, 1),
-    };
-    commit(&old_group).await.expect("a healthy group commits");
-    cluster.net.cut(&name(old), &name(rival));
-    sleep(Duration::from_millis(800)).await;
+/// Cuts the leader off one follower, so that its lease rests on the other alone. That one is cut off too, restarts, and
+/// stands for election as early as it can. Returns whether the old leader, relying on its lease, still provides a read
+/// index that is behind the new leader's first write.
+async fn is_stale_after_follower_restart(guards: Guards) -> bool {
+    let (mut cluster, leader, [grantor, voter]) = with_passive_followers(guards).await;
+    let old_leader = member(&cluster, leader).await;
+    cluster.net.cut(&name(leader), &name(voter));
+    sleep(2 * cluster.config.timings.silence()).await;
+    // This renews the lease.
+    commit(&old_leader).await;
 
-    cluster.net.cut(&name(old), &name(bounced));
-    drop(cluster.nodes[bounced].take());
-    cluster.net.kill(&name(bounced));
-    cluster.start_node(bounced).await;
-    let until = Instant::now() + Duration::from_millis(1500);
-    let mut newest = 0;
-    while Instant::now() < until {
-        if let Some((at, group)) = leader(&cluster)
-            && at != old
-            && let Some(index) = commit(&group).await
-        {
-            newest = index;
-        }
-        if newest > 0
-            && let Ok(linearizer) = old_group.raft().get_read_linearizer(ReadPolicy::LeaseRead).await
-            && linearizer.read_log_id().index() < newest
-        {
-            return true;
-        }
-        sleep(Duration::from_millis(1)).await;
-    }
-    assert!(newest > 0, "a new leader must have written");
-    false
+    cluster.net.cut(&name(leader), &name(grantor));
+    cluster.kill(grantor);
+    cluster.start_node(grantor).await;
+    let new_leader = member(&cluster, grantor).await;
+    new_leader.raft().trigger().elect(false).await.expect("the shard runs");
+    cluster.until("the restarted follower leads", || new_leader.leads()).await;
+    let acknowledged = commit(&new_leader).await;
+
+    let lease_read = old_leader.raft().get_read_linearizer(ReadPolicy::LeaseRead).await;
+    lease_read.is_ok_and(|linearizer| linearizer.read_log_id().index() < acknowledged)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_votes_at_once_after_a_restart_breaks_the_lease_that_it_granted() {
+    let guards = Guards { silence_after_restart: false, ..Guards::default() };
+    repeatable(async { assert!(is_stale_after_follower_restart(guards).await) }).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_lease_outlives_the_restart_of_a_follower_that_granted_it() {
-    let unguarded = Guards { silence_after_restart: false, ..Guards::default() };
-    let mut found = false;
-    for _ in 0..4 {
-        found = found || stale_lease_after_follower_restart(unguarded).await;
-    }
-    assert!(found, "without the guard the test must find a stale read");
-    for _ in 0..2 {
-        assert!(!stale_lease_after_follower_restart(Guards::default()).await);
-    }
+    repeatable(async { assert!(!is_stale_after_follower_restart(Guards::default()).await) }).await;
 }

@@ -37,6 +37,7 @@ mod salvaged_shards;
 mod salvaging;
 mod scale;
 mod scrubbing;
+mod seeding;
 mod splitting;
 mod uploads;
 mod volumes;
@@ -52,10 +53,10 @@ use holdfast_wire::id::{BlobId, BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::{Attributes, NewBody};
 use holdfast_wire::placement::{Placement, hash};
 use holdfast_wire::request::{
-    Freshness, GetObject, PutObject, RangeSpec, Read, ReadRequest, Request, Response, RootRequest, TrailingField,
-    Write, WriteOutcome, WriteRequest,
+    DeleteKey, Freshness, GetObject, PutObject, RangeSpec, Read, ReadRequest, Request, Response, RootRequest,
+    TrailingField, Write, WriteOutcome, WriteRequest,
 };
-use holdfast_wire::seam::{MemoryNet, OsRandom, Random, Seams, SystemClock};
+use holdfast_wire::seam::{MemoryNet, OsRandom, Random, Seams};
 use holdfast_wire::service::{Body, ServiceResponse};
 use tokio::time::{Instant, sleep};
 
@@ -64,6 +65,7 @@ use crate::file::{PowerCut, SimulatedFiles};
 use crate::group::Timings;
 use crate::index::engine::MemoryEngine;
 use life::Life;
+use seeding::{clock, random};
 
 /// Nodes n1, n2, … of one cluster.
 struct Cluster {
@@ -111,6 +113,11 @@ impl Cluster {
         cluster
     }
 
+    /// The seams of a process on `host`.
+    fn seams(&self, host: &str) -> Seams {
+        Seams { net: self.net.host(host), clock: clock(), random: random(), ..Seams::real() }
+    }
+
     async fn start_node(&mut self, at: usize) {
         self.nodes[at] = Some(self.starting(at).await.expect("the node starts"));
     }
@@ -133,7 +140,7 @@ impl Cluster {
         };
         self.over[at] = Arc::default();
         let engine = Arc::new(Life::new(self.engines[at].clone(), self.over[at].clone()));
-        let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
+        let seams = self.seams(&name(at));
         Node::start(config, seams, files, engine)
     }
 
@@ -228,7 +235,7 @@ impl Cluster {
 
     async fn create_bucket(&self, name: &str) -> Bucket {
         let request = RootRequest::CreateBucket {
-            request: RequestId(OsRandom.next_u128()),
+            request: request_id(),
             name: name.parse().expect("a bucket name"),
             owner: "owner".to_owned(),
             placement: Placement::RootDirectory,
@@ -274,7 +281,7 @@ impl Cluster {
     /// Streams a body to one node.
     async fn upload_at(&self, at: usize, bucket: BucketId, key: &str, bytes: &Bytes) -> Result<BlobId, CallError> {
         let group = self.shard_of(bucket, &key.parse().expect("a key"));
-        let blob = BlobId(OsRandom.next_u128());
+        let blob = BlobId(random().next_u128());
         let chunks: Vec<_> = bytes.chunks(100_000).map(|chunk| Ok(Bytes::copy_from_slice(chunk))).collect();
         let body = Body::streamed(futures::stream::iter(chunks));
         let service = self.nodes[at].as_ref().expect("it runs").service();
@@ -282,39 +289,35 @@ impl Cluster {
         service.call(Request::UploadBlob { group, blob, len }, body).await.map(|_| blob)
     }
 
-    /// Writes the object that names a blob.
-    async fn commit(&self, bucket: BucketId, key: &str, blob: BlobId, len: u64) {
-        let key: ObjectKey = key.parse().expect("a key");
-        let write = WriteRequest {
-            group: self.shard_of(bucket, &key),
-            request: RequestId(OsRandom.next_u128()),
-            ack: None,
-            deadline_ms: 3000,
-            write: Write::Put(put(bucket, key, NewBody::Blob { id: blob, len })),
-            actor: Default::default(),
-            pin: Default::default(),
-        };
-        match self.ask(Request::Write(write)).await {
-            Response::Written { outcome: WriteOutcome::Stored { .. }, .. } => {}
+    /// Sends a write to the shard of `key`, and returns its outcome.
+    async fn write_key(&self, key: &str, write: Write) -> WriteOutcome {
+        let group = self.shard_of(write.bucket(), &key.parse().expect("a key"));
+        match self.ask(Request::Write(write_request(group, write))).await {
+            Response::Written { outcome, .. } => outcome,
             other => panic!("{other:?}"),
         }
     }
 
-    async fn put(&self, bucket: BucketId, key: &str, bytes: &[u8]) -> u64 {
-        let key: ObjectKey = key.parse().expect("a key");
-        let write = WriteRequest {
-            group: self.shard_of(bucket, &key),
-            request: RequestId(OsRandom.next_u128()),
-            ack: None,
-            deadline_ms: 3000,
-            write: Write::Put(put(bucket, key, NewBody::Inline(Bytes::copy_from_slice(bytes)))),
-            actor: Default::default(),
-            pin: Default::default(),
-        };
-        match self.ask(Request::Write(write)).await {
-            Response::Written { outcome: WriteOutcome::Stored { seq, .. }, .. } => seq.index,
+    /// Stores an object, and returns its log index.
+    async fn put_body(&self, bucket: BucketId, key: &str, body: NewBody) -> u64 {
+        match self.write_key(key, Write::Put(put(bucket, key.parse().expect("a key"), body))).await {
+            WriteOutcome::Stored { seq, .. } => seq.index,
             other => panic!("{other:?}"),
         }
+    }
+
+    /// Writes the object that names a blob.
+    async fn commit(&self, bucket: BucketId, key: &str, blob: BlobId, len: u64) {
+        self.put_body(bucket, key, NewBody::Blob { id: blob, len }).await;
+    }
+
+    async fn put(&self, bucket: BucketId, key: &str, bytes: &[u8]) -> u64 {
+        self.put_body(bucket, key, NewBody::Inline(Bytes::copy_from_slice(bytes))).await
+    }
+
+    async fn delete(&self, bucket: BucketId, key: &str) {
+        let keys = vec![DeleteKey::current(key.parse().expect("a key"), Default::default())];
+        self.write_key(key, Write::Delete { bucket, keys, bypass_governance: false }).await;
     }
 
     async fn get(&self, at: usize, bucket: BucketId, key: &str, mode: ReadMode) -> Result<Option<Bytes>, CallError> {
@@ -341,6 +344,23 @@ impl Cluster {
             (Response::Absent(_), _) => Ok(None),
             (other, _) => panic!("{other:?}"),
         }
+    }
+}
+
+fn request_id() -> RequestId {
+    RequestId(random().next_u128())
+}
+
+/// A write with a new request ID and the bucket's acknowledgement mode.
+fn write_request(group: GroupId, write: Write) -> WriteRequest {
+    WriteRequest {
+        group,
+        request: request_id(),
+        ack: None,
+        deadline_ms: 3000,
+        write,
+        actor: Default::default(),
+        pin: Default::default(),
     }
 }
 

@@ -17,15 +17,8 @@ async fn write_with(
     write: Write,
     key: &str,
 ) -> (WriteOutcome, AckMode) {
-    let write = WriteRequest {
-        group: cluster.shard_of(write.bucket(), &key.parse().unwrap()),
-        request: RequestId(request),
-        ack: Some(ack),
-        deadline_ms: 3000,
-        write,
-        actor: Default::default(),
-        pin: Default::default(),
-    };
+    let group = cluster.shard_of(write.bucket(), &key.parse().unwrap());
+    let write = WriteRequest { request: RequestId(request), ack: Some(ack), ..write_request(group, write) };
     match cluster.ask(Request::Write(write)).await {
         Response::Written { outcome, ack } => (outcome, ack),
         other => panic!("{other:?}"),

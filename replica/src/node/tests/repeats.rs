@@ -8,15 +8,9 @@ use holdfast_wire::request::Refusal;
 /// Returns the outcome, and whether the write's blob is unused.
 async fn attempt(cluster: &Cluster, bucket: BucketId, body: NewBody) -> (WriteOutcome, bool) {
     let key: ObjectKey = "a/k".parse().unwrap();
-    let write = WriteRequest {
-        group: cluster.shard_of(bucket, &key),
-        request: RequestId::of_client(&[1; 32]),
-        ack: None,
-        deadline_ms: 3000,
-        write: Write::Put(put(bucket, key, body)),
-        actor: Default::default(),
-        pin: Default::default(),
-    };
+    let group = cluster.shard_of(bucket, &key);
+    let request = RequestId::of_client(&[1; 32]);
+    let write = WriteRequest { request, ..write_request(group, Write::Put(put(bucket, key, body))) };
     match cluster.ask(Request::Write(write)).await {
         Response::WrittenOnce { outcome, unused_blob, .. } => (outcome, unused_blob),
         other => panic!("{other:?}"),

@@ -5,8 +5,7 @@ mod together;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::backup::BackupRequest;
-use holdfast_wire::condition::WriteCondition;
-use holdfast_wire::request::{DeleteKey, TrailingField};
+use holdfast_wire::request::TrailingField;
 
 use super::*;
 use crate::index::command::{Command, Envelope};
@@ -37,24 +36,6 @@ impl Cluster {
             self.cut(at, group, &mut kept).await;
         }
         kept
-    }
-
-    pub(super) async fn delete(&self, bucket: BucketId, key: &str) {
-        let key: ObjectKey = key.parse().expect("a key");
-        let write = WriteRequest {
-            group: self.shard_of(bucket, &key),
-            request: RequestId(OsRandom.next_u128()),
-            ack: None,
-            deadline_ms: 3000,
-            write: Write::Delete {
-                bucket,
-                keys: vec![DeleteKey::current(key, WriteCondition::default())],
-                bypass_governance: false,
-            },
-            actor: Default::default(),
-            pin: Default::default(),
-        };
-        self.ask(Request::Write(write)).await;
     }
 
     /// A cluster of nodes on empty disks, none of which runs.
@@ -89,7 +70,7 @@ impl Cluster {
             address: format!("{}:1", name(at)),
             ..self.config.clone()
         };
-        let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
+        let seams = self.seams(&name(at));
         let restore = RestoreConfig {
             source: Arc::new(kept.clone()),
             backup: None,
@@ -187,7 +168,7 @@ async fn no_version_id_repeats_however_often_a_backup_is_restored() {
 
 impl Cluster {
     async fn delete_bucket(&self, bucket: &Bucket) {
-        let request = RootRequest::DeleteBucket { request: RequestId(OsRandom.next_u128()), name: bucket.name.clone() };
+        let request = RootRequest::DeleteBucket { request: request_id(), name: bucket.name.clone() };
         assert_eq!(self.ask(Request::Root(request)).await, Response::Done);
     }
 }

@@ -11,7 +11,7 @@ fn id(cluster: &Cluster, at: usize) -> NodeId {
 }
 
 async fn drain(cluster: &Cluster, node: NodeId, drain: bool) {
-    let request = RootRequest::DrainNode { request: RequestId(OsRandom.next_u128()), node, drain };
+    let request = RootRequest::DrainNode { request: request_id(), node, drain };
     assert!(matches!(cluster.ask(Request::Root(request)).await, Response::Done));
 }
 

@@ -22,33 +22,18 @@ impl Cluster {
         Self::start(1, NodeConfig { replicas: 1, ..NodeConfig::default() }).await
     }
 
-    async fn write_to(&self, bucket: BucketId, key: &str, write: Write) {
-        let (group, request) = (self.shard_of(bucket, &key.parse().unwrap()), RequestId(OsRandom.next_u128()));
-        let answer = self
-            .ask(Request::Write(WriteRequest {
-                group,
-                request,
-                ack: None,
-                deadline_ms: 3000,
-                write,
-                actor: Default::default(),
-                pin: Default::default(),
-            }))
-            .await;
-        assert!(
-            matches!(&answer, Response::Written { outcome, .. } if !matches!(outcome, WriteOutcome::Refused(_))),
-            "{answer:?}"
-        );
+    async fn write_accepted(&self, key: &str, write: Write) {
+        let outcome = self.write_key(key, write).await;
+        assert!(!matches!(outcome, WriteOutcome::Refused(_)), "{outcome:?}");
     }
 
     async fn configure(&self, bucket: &Bucket, change: BucketChange) {
-        let request =
-            RootRequest::ChangeBucket { request: RequestId(OsRandom.next_u128()), name: bucket.name.clone(), change };
+        let request = RootRequest::ChangeBucket { request: request_id(), name: bucket.name.clone(), change };
         assert!(matches!(self.ask(Request::Root(request)).await, Response::Bucket(_)));
     }
 
     async fn stored_blobs(&self) -> BlobStore {
-        BlobStore::open(Arc::new(self.disks[0].process()), "/data/blobs".into(), Arc::new(SystemClock)).await.unwrap()
+        BlobStore::open(Arc::new(self.disks[0].process()), "/data/blobs".into(), clock()).await.unwrap()
     }
 }
 
@@ -69,18 +54,18 @@ async fn no_entry_of_any_kind_stays_without_its_bytes() {
         let id = cluster.upload(locked.id, "held", large()).await;
         let mut version = put(locked.id, "held".parse().unwrap(), NewBody::Blob { id, len: LEN });
         version.attributes.lock.legal_hold = Some(true);
-        cluster.write_to(locked.id, "held", Write::Put(version)).await;
+        cluster.write_accepted("held", Write::Put(version)).await;
         missing.extend((number != 1).then_some(id));
     }
     let (key, id): (ObjectKey, _) = ("open".parse().unwrap(), cluster.upload(plain, "open", large()).await);
     let (upload, attributes) = (UploadId(1), Attributes::default());
     let begun =
         Upload { id: upload, key: key.clone(), initiated_ms: 0, owner: String::new(), attributes, checksum: None };
-    cluster.write_to(plain, "open", Write::CreateUpload { bucket: plain, upload: begun }).await;
+    cluster.write_accepted("open", Write::CreateUpload { bucket: plain, upload: begun }).await;
     let body = NewBody::Blob { id, len: LEN };
     let part =
         PutPart { bucket: plain, key, upload, number: 1, etag: "etag".to_owned(), checksum: None, body, salt: None };
-    cluster.write_to(plain, "open", Write::PutPart(part)).await;
+    cluster.write_accepted("open", Write::PutPart(part)).await;
     missing.push(id);
     cluster.stop_node(0).await;
     let blobs = cluster.stored_blobs().await;

@@ -55,7 +55,7 @@ impl CodedRemains {
 
     async fn blobs(&self, at: usize) -> BlobStore {
         let files = Arc::new(self.cluster.disks[at].process());
-        BlobStore::open(files, "/data/blobs".into(), Arc::new(SystemClock)).await.unwrap()
+        BlobStore::open(files, "/data/blobs".into(), clock()).await.unwrap()
     }
 
     fn index(&self) -> Index {

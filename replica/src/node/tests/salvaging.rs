@@ -15,7 +15,7 @@ impl Cluster {
             address: format!("{}:1", name(at)),
             ..self.config.clone()
         };
-        let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
+        let seams = self.seams(&name(at));
         Salvage::open(config, &seams, Arc::new(self.disks[at].process()), self.engines[at].clone()).await
     }
 
@@ -57,7 +57,7 @@ async fn one_disk_of_three_becomes_a_cluster_that_grows_again() {
     cluster.lose_all_but(0);
     // As if the bytes of one object had not come to the survivor yet.
     let files = Arc::new(cluster.disks[0].process());
-    let blobs = BlobStore::open(files, "/data/blobs".into(), Arc::new(SystemClock)).await.unwrap();
+    let blobs = BlobStore::open(files, "/data/blobs".into(), clock()).await.unwrap();
     blobs.remove(group, late).await.unwrap();
 
     let (remains, lost) = cluster.salvage(0).await;
@@ -186,7 +186,7 @@ impl Cluster {
             listen: format!("{}:1", name(at)),
             ..self.config.clone()
         };
-        let seams = Seams { net: self.net.host(&name(at)), ..Seams::real() };
+        let seams = self.seams(&name(at));
         let engine = self.engines[at].clone();
         let started = Node::start(config, seams, Arc::new(self.disks[at].process()), engine).await;
         started.map(drop).map_err(|error| error.to_string())
@@ -207,7 +207,7 @@ async fn stores_and_targets_keep_their_settings_and_lose_their_secrets() {
     let target = [(RemoteSetting::Kind, "webhook"), (RemoteSetting::Buckets, "*")];
     let remotes = [("store", &[][..]), ("target", &target[..])];
     for (name, settings) in remotes {
-        let (request, expect) = (RequestId(OsRandom.next_u128()), stored(&cluster).version);
+        let (request, expect) = (request_id(), stored(&cluster).version);
         let remote = Some(remote(settings, b"secret"));
         let change = RootRequest::ChangeRemote { request, expect, name: name.to_owned(), remote };
         assert_eq!(cluster.ask(Request::Root(change)).await, Response::Done);

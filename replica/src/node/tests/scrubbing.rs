@@ -101,7 +101,7 @@ async fn it_tells_of_a_log_that_has_rotted_since_it_was_written() {
         cluster.disks[0].corrupt(&root.join(&file.name), flip).unwrap();
     }
     // Unlike the one before by the clock, too.
-    std::thread::sleep(Duration::from_millis(2));
+    sleep(Duration::from_millis(2)).await;
     order(&cluster, ScrubCommand::Start);
     wait(&cluster, "the next one has ended", within, || last(&cluster).finished_ms > before).await;
     assert!(last(&cluster).log_damaged > 0, "{:?}", last(&cluster));
@@ -128,7 +128,7 @@ async fn a_fragment_that_nothing_calls_for_is_damage_and_a_lost_object_is_named(
 
     cluster.stop_node(0).await;
     let (files, engine) = (Arc::new(cluster.disks[0].process()), cluster.engines[0].clone());
-    let report = crate::verify::verify(files, Path::new("/data"), engine, Arc::new(SystemClock)).await;
+    let report = crate::verify::verify(files, Path::new("/data"), engine, clock()).await;
     let problem =
         format!("group {shard}: blob {blob} is stored as the fragment of seat 0 with k = 2 instead of a copy");
     assert_eq!(report.problems, [problem]);

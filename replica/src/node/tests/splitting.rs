@@ -98,7 +98,7 @@ impl Cluster {
 
     /// That of a gateway which has just started.
     pub(super) fn router(&self) -> Router {
-        let seams = Seams { net: self.net.host("gateway"), ..Seams::real() };
+        let seams = self.seams("gateway");
         let client = Client::new(seams.clone(), self.config.secret.clone());
         Router::new(
             Membership::start(client, None, vec!["n1:1".into()], seams.clone()),

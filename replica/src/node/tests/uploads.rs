@@ -57,15 +57,7 @@ async fn a_write_that_misstates_a_length_or_names_what_too_few_hold_is_refused()
         let blob = cluster.upload_at(receiver, bucket, "a/k", &bytes).await.unwrap();
         let name = async |len: u64| {
             let body = NewBody::Blob { id: blob, len };
-            let write = WriteRequest {
-                group,
-                request: RequestId(OsRandom.next_u128()),
-                ack: None,
-                deadline_ms: 3000,
-                write: Write::Put(put(bucket, "a/k".parse().unwrap(), body)),
-                actor: Default::default(),
-                pin: Default::default(),
-            };
+            let write = write_request(group, Write::Put(put(bucket, "a/k".parse().unwrap(), body)));
             let service = cluster.nodes[leader].as_ref().unwrap().service();
             service.call(Request::Write(write), Body::empty()).await.map(|(response, _)| response)
         };

@@ -3,14 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use holdfast_wire::seam::{Clock, Random, Scheduler, Seams};
-use parking_lot::Mutex;
+use holdfast_wire::seam::{Clock, SIMULATED_EPOCH_MS, Scheduler, Seams, SeededRandom};
 
 use super::Cluster;
 use crate::rng::Rng;
-
-/// Unix milliseconds at the start of every run.
-const EPOCH_MS: u64 = 1_800_000_000_000;
 
 /// Wall-clock time of one host.
 #[derive(Clone, Default)]
@@ -28,18 +24,8 @@ impl HostClock {
 
 impl Clock for HostClock {
     fn unix_millis(&self) -> u64 {
-        let now = EPOCH_MS + self.now_ms.load(Ordering::Relaxed);
+        let now = SIMULATED_EPOCH_MS + self.now_ms.load(Ordering::Relaxed);
         now.saturating_add_signed(self.skew_ms.load(Ordering::Relaxed))
-    }
-}
-
-/// Randomness of one process.
-struct Seeded(Mutex<Rng>);
-
-impl Random for Seeded {
-    fn fill(&self, buffer: &mut [u8]) {
-        let len = buffer.len();
-        buffer.copy_from_slice(&self.0.lock().bytes(len));
     }
 }
 
@@ -53,7 +39,7 @@ impl Cluster {
         let salt = host.bytes().fold(life, |salt, byte| salt.wrapping_mul(257) + u64::from(byte));
         // Mix the salt, so that adjacent salts do not yield the same sequence shifted by one.
         let [seed, salt] = [self.seed, salt].map(|number| Rng::new(number).next_u64());
-        let random = Seeded(Mutex::new(Rng::new(seed ^ salt.rotate_left(32))));
+        let random = SeededRandom::new(seed ^ salt.rotate_left(32));
         Seams {
             net: self.net.host(host),
             clock: Arc::new(clock),
