@@ -60,8 +60,11 @@ async function send(method, path, body, value = header) {
   // A response that is not JSON comes from a proxy that requires a sign-in.
   const ours = response.headers.get("content-type")?.startsWith("application/json");
   if (response.type === "opaqueredirect" || (!ours && response.status < 500)) return { status: 401, body: { error: "not signed in" } };
-  const answer = ours ? await response.json().catch(() => null) : null;
-  return { status: response.status, body: answer ?? { error: `The server returned HTTP ${response.status}` } };
+  // `null` is a valid response, such as the lag of a bucket that is not replicated. No JSON parses to `undefined`.
+  const answer = ours ? await response.json().catch(() => undefined) : undefined;
+  if (!response.ok) return { status: response.status, body: answer?.error ? answer : { error: `The server returned HTTP ${response.status}` } };
+  if (answer === undefined) throw new Failure("The server's response is incomplete");
+  return { status: response.status, body: answer };
 }
 
 /** Calls a route of the console or the admin API.
