@@ -1,26 +1,17 @@
 """One node, a Kubernetes API in memory, and a provisioner between them, all on loopback."""
 
 import json
-import subprocess
-import time
 import urllib.error
 import urllib.request
 
-import botocore.session
 from api import CLAIMS, CLASSES, RECORDS, Api
-from botocore.config import Config
-from server import BEARER, ROOT, Server, free_ports
+from harness.clients import client
+from harness.ports import free_port
+from harness.processes import Process
+from harness.waiting import until
+from server import BEARER, ROOT, Server
 
 PROVISIONER = "objects.holdfast.io/holdfast"
-SESSION = botocore.session.get_session()
-
-
-def until(what, probe):
-    deadline = time.monotonic() + 120
-    while not (found := probe()):
-        assert time.monotonic() < deadline, f"timed out: {what}"
-        time.sleep(0.03)
-    return found
 
 
 class Stage:
@@ -42,19 +33,17 @@ class Stage:
         self.api.token = token
 
     def start(self):
-        self.ops = f"127.0.0.1:{free_ports(1)[0]}"
+        self.ops = f"127.0.0.1:{free_port()}"
         command = [self.binary, "claims", "--provisioner", PROVISIONER, "--bucket-host=holdfast.objects.svc", "--bucket-port=80",
                    f"--peers=n1={self.server.address('peer')}", "--admin-listen=127.0.0.1:0", "--ops-listen", self.ops,
                    f"--kubernetes-url=http://127.0.0.1:{self.api.server_port}", "--service-account", self.server.path,
                    "--audit-log", self.server.path / "claims.audit", "--default-object-ownership=ObjectWriter"]
         env = {name: value for name, value in self.server.env.items() if "_ROOT_" not in name}
-        with open(self.log, "a") as log:
-            self.process = subprocess.Popen(command, env=env, stdout=log, stderr=log)
+        self.process = Process(command, env, self.log)
 
     def kill(self):
         if self.process:
-            self.process.kill()
-            self.process.wait()
+            self.process.stop()
 
     def page(self, path):
         """A page of the provisioner's ops listener, whatever its status."""
@@ -66,9 +55,7 @@ class Stage:
             return ""
 
     def client(self, key, service="s3"):
-        config = Config(retries={"total_max_attempts": 1}, proxies={}, s3={"addressing_style": "path"})
-        return SESSION.create_client(service, "us-east-1", endpoint_url=f"http://{self.server.address('s3')}",
-                                     aws_access_key_id=key[0], aws_secret_access_key=key[1], config=config)
+        return client(f"http://{self.server.address('s3')}", key, service)
 
     def admin(self, method, path, body=None):
         with self.server.request("admin", method, f"/v1/{path}", BEARER, body and json.dumps(body)) as response:

@@ -13,8 +13,10 @@ sys.path.append(str(Path(__file__).resolve().parents[1] / "front"))
 
 from api import CLAIMS, CLASSES, RECORDS, Refusal
 from botocore.exceptions import ClientError
-from server import free_ports, policy
-from stage import Stage, until
+from harness.ports import free_port
+from harness.waiting import until
+from server import policy
+from stage import Stage
 
 BINARY = sys.argv.pop(1)
 # The steps for a class with versioning and a quota, and for a bucket that has objects.
@@ -252,7 +254,7 @@ class Running(Case):
         stage.bound(stage.claim("finance/former", "former"))
         stage.root.delete_bucket(Bucket="former")
         api.delete((CLASSES, None, "former"))
-        stage.server.run("remote", "add", "hook", "--webhook", f"http://127.0.0.1:{free_ports(1)[0]}/", "--for", "opened*")
+        stage.server.run("remote", "add", "hook", "--webhook", f"http://127.0.0.1:{free_port()}/", "--for", "opened*")
         self.addCleanup(stage.server.run, "remote", "remove", "hook")
         for name in "future", "former", "opened":
             claim = stage.claim(f"squatter/{name}", "delete", bucketName=name)
@@ -304,7 +306,7 @@ class Running(Case):
         stage.client(stage.key(claim)).put_object(Bucket=bucket, Key="x")
 
     def test_a_standby_keeps_claims_waiting_until_it_takes_changes(self):
-        partner, secret = f"http://127.0.0.1:{free_ports(1)[0]}", stage.server.path / "site.secret"
+        partner, secret = f"http://127.0.0.1:{free_port()}", stage.server.path / "site.secret"
         stage.server.run("site", "accept", "east", "--endpoint", partner, "--secret-file", secret)
         claim = stage.claim("team/standby", "retain", bucketName="standby")
         stage.event(claim, "SiteIsStandby")

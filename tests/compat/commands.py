@@ -56,7 +56,7 @@ def s3cmd(bench):
     def run(*arguments):
         return bench.run(
             "s3cmd", f"--host={host}", f"--host-bucket={host}", "--no-ssl", f"--access_key={ACCESS}",
-            f"--secret_key={SECRET}", *arguments,
+            f"--secret_key={SECRET}", "--max-retries=0", *arguments,
         )  # fmt: skip
 
     run("mb", bucket)
@@ -113,7 +113,7 @@ def s3fs(bench):
     with open(secret, "w") as out:
         out.write(f"{ACCESS}:{SECRET}\n")
     os.chmod(secret, 0o600)
-    bench.run("s3fs", bench.bucket, mount, "-o", f"url={bench.url},use_path_request_style,passwd_file={secret}")
+    bench.run("s3fs", bench.bucket, mount, "-o", f"url={bench.url},use_path_request_style,passwd_file={secret},retries=1")
     try:
         deadline = time.monotonic() + 20
         while not os.path.ismount(mount):

@@ -63,6 +63,7 @@ def duckdb_(bench):
         db.execute("INSTALL httpfs; LOAD httpfs")
     except duckdb.Error as error:
         raise Absent from error
+    db.execute("SET http_retries = 0")
     db.execute(
         f"CREATE SECRET (TYPE s3, KEY_ID '{ACCESS}', SECRET '{SECRET}', REGION '{REGION}', USE_SSL false, "
         f"ENDPOINT '127.0.0.1:{bench.port}', URL_STYLE 'path')"
@@ -88,7 +89,7 @@ def pyarrow_(bench):
         raise Absent from error
     store = fs.S3FileSystem(
         access_key=ACCESS, secret_key=SECRET, endpoint_override=f"127.0.0.1:{bench.port}", scheme="http", region=REGION,
-        allow_bucket_creation=True,
+        allow_bucket_creation=True, retry_strategy=fs.AwsStandardS3RetryStrategy(max_attempts=1),
     )  # fmt: skip
     store.create_dir(bench.bucket)
     rows = 300_000
@@ -117,7 +118,7 @@ def deltalake_(bench):
     bench.s3().create_bucket(Bucket=bench.bucket)
     options = {
         "AWS_ENDPOINT_URL": bench.url, "AWS_ALLOW_HTTP": "true", "AWS_REGION": REGION, "AWS_ACCESS_KEY_ID": ACCESS,
-        "AWS_SECRET_ACCESS_KEY": SECRET, "aws_conditional_put": "etag",
+        "AWS_SECRET_ACCESS_KEY": SECRET, "aws_conditional_put": "etag", "max_retries": "0",
     }  # fmt: skip
     table, failures = f"s3://{bench.bucket}/table", []
 

@@ -1,25 +1,28 @@
 #!/usr/bin/env python3
-"""Real tools against a cluster of three nodes with default settings.
+"""Real tools against a cluster of three nodes with default settings. Retries are off where a tool allows that.
 
 Each tool does a full round trip: what it wrote must come back byte for byte, and what it removed must be gone. A tool
-that is not installed is reported as such and fails nothing, unless it is required; `make compat` installs them all.
+that is not installed is reported as such and fails nothing, unless it is required; `.ci/compat-test` installs them all.
 
   matrix.py --binary target/debug/holdfast [--only TOOL,…] [--write docs/s3-compatibility.md]
   COMPAT_ACCESS_KEY=… COMPAT_SECRET_KEY=… matrix.py --endpoint http://127.0.0.1:9000 [--require TOOL,…]
 """
 
 import argparse
+import contextlib
 import os
 import sys
 import tempfile
 import time
+from pathlib import Path
 
-from bench import Absent, Bench, Cluster, Running, first_line, package
+from bench import ACCESS, SECRET, Absent, Bench, first_line, package
 from commands import awscli, awscli2, rclone, restic, s3cmd, s3fs, terraform
+from harness.processes import NO_RETRIES, OFFLINE, Dev
 from libraries import boto3_, deltalake_, duckdb_, pyarrow_, pyiceberg_
 from sdks import go, go_version, javascript, javascript_version
 
-BEGIN = "<!-- begin: make compat -->\n"
+BEGIN = "<!-- begin: tools -->\n"
 END = "<!-- end -->"
 
 TOOLS = [
@@ -54,28 +57,33 @@ def main():
     if unknown:
         parser.error(f"no such tools: {', '.join(sorted(unknown))}")
     rows, failed = [], False
-    with tempfile.TemporaryDirectory(prefix="holdfast-compat-") as directory:
-        cluster = Cluster(os.path.abspath(asked.binary), directory) if asked.binary else Running(asked.endpoint)
-        try:
-            for title, trip, version in TOOLS:
-                name = trip.__name__.strip("_")
-                if only and name not in only:
-                    continue
-                scratch = os.path.join(directory, name)
-                os.makedirs(scratch)
-                started = time.monotonic()
-                try:
-                    trip(Bench(cluster, name, scratch))
-                    result = "works"
-                except Absent:
-                    result, failed = "not installed", failed or name in required
-                except Exception as error:
-                    result, failed = "fails", True
-                    print(f"{name}: {type(error).__name__}: {error}", file=sys.stderr)
-                print(f"{name}: {result} ({time.monotonic() - started:.1f} s)", flush=True)
-                rows.append(f"| {title} | {version() or '–'} | {trip.__doc__} | {result} |\n")
-        finally:
-            cluster.stop()
+    # The libraries in this process read the environment too.
+    os.environ.update(OFFLINE | NO_RETRIES)
+    with tempfile.TemporaryDirectory(prefix="holdfast-compat-") as directory, contextlib.ExitStack() as cleanup:
+        url = asked.endpoint
+        if asked.binary:
+            cluster = Dev(os.path.abspath(asked.binary), Path(directory), (ACCESS, SECRET), nodes=3)
+            cleanup.callback(cluster.stop)
+            url = cluster.s3
+        for title, trip, version in TOOLS:
+            name = trip.__name__.strip("_")
+            if only and name not in only:
+                continue
+            scratch = os.path.join(directory, name)
+            os.makedirs(scratch)
+            started = time.monotonic()
+            try:
+                trip(Bench(url, name, scratch))
+                result = "works"
+            except Absent:
+                result, failed = "not installed", failed or name in required
+                if asked.binary:
+                    print(f"SKIPPED {title} is not installed")
+            except Exception as error:
+                result, failed = "fails", True
+                print(f"{name}: {type(error).__name__}: {error}", file=sys.stderr)
+            print(f"{name}: {result} ({time.monotonic() - started:.1f} s)", flush=True)
+            rows.append(f"| {title} | {version() or '–'} | {trip.__doc__} | {result} |\n")
     if asked.write:
         with open(asked.write) as page:
             text = page.read()

@@ -7,10 +7,9 @@ The server must have a user `ann` with the key `ann-key` and `ann-secret`, whose
 import json
 import sys
 
-import boto3
 import urllib3
-from botocore.config import Config
 from botocore.exceptions import ClientError
+from harness import clients
 
 ENDPOINT, ACCESS, SECRET = sys.argv[1:]
 BUCKET = "defaults"
@@ -18,8 +17,7 @@ HTTP = urllib3.PoolManager(retries=False)
 
 
 def client(access=ACCESS, secret=SECRET, region="us-east-1", version=None):
-    keys = {"aws_access_key_id": access, "aws_secret_access_key": secret}
-    return boto3.client("s3", endpoint_url=ENDPOINT, region_name=region, config=Config(signature_version=version), **keys)
+    return clients.client(ENDPOINT, (access, secret), region=region, signature_version=version)
 
 
 def expect(status, method, url, **request):

@@ -7,7 +7,7 @@ import shutil
 from bench import Absent, first_line
 
 HERE = os.path.dirname(os.path.abspath(__file__))
-# Where `make compat` has npm put the packages, and Debian its Go sources.
+# Where `.ci/compat-test` has npm put the packages, and Debian its Go sources.
 NODE_MODULES = os.environ.get("COMPAT_NODE_MODULES", "")
 GOCODE = "/usr/share/gocode"
 GO_SDK = f"{GOCODE}/src/github.com/aws/aws-sdk-go-v2"

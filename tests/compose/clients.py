@@ -6,8 +6,7 @@ import random
 import threading
 import time
 
-import boto3
-from botocore.config import Config
+from harness.clients import client
 
 BUCKET = "default"
 # So many requests a second and client: what is measured is the cluster, not this machine.
@@ -16,10 +15,7 @@ PAUSE = 0.04
 
 def connect(endpoint, access, secret, verify=None):
     """A client that asks once."""
-    config = Config(retries={"total_max_attempts": 1}, connect_timeout=20, read_timeout=20, max_pool_connections=8,
-                    s3={"addressing_style": "path"})
-    return boto3.session.Session().client("s3", endpoint_url=endpoint, aws_access_key_id=access, aws_secret_access_key=secret,
-                                          region_name="us-east-1", config=config, verify=verify)
+    return client(endpoint, (access, secret), verify=verify, connect_timeout=20, read_timeout=20, max_pool_connections=8)
 
 
 def body(key):

@@ -4,7 +4,8 @@ import contextlib
 import os
 import pathlib
 import subprocess
-import time
+
+from harness import waiting
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
@@ -23,18 +24,8 @@ def docker(*arguments, **options):
 
 
 def until(what, probe, within=90):
-    """Waits for a condition."""
-    end = time.monotonic() + within
-    while True:
-        try:
-            if probe():
-                return
-            why = "not yet"
-        except (AssertionError, ValueError, subprocess.TimeoutExpired) as error:
-            why = str(error)
-        if time.monotonic() > end:
-            raise AssertionError(f"in vain, for {within} s: {what}: {why}")
-        time.sleep(0.2)
+    """Waits for a condition. Commands may fail meanwhile."""
+    waiting.until(what, probe, within, interval=0.2, tolerate=(AssertionError, ValueError, subprocess.TimeoutExpired))
 
 
 @contextlib.contextmanager

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tries docker-compose.yml and the images with a real engine, as people use them. `make compose-test` prepares what it
+"""Tries docker-compose.yml and the images with a real engine, as people use them. `make suite NAME=compose` prepares what it
 needs: the images holdfast:dev and holdfast:dev-minio, compose, and images for the other services.
 
     test.py              everything

@@ -18,9 +18,11 @@ import urllib.request
 import zipfile
 
 from accessibility import obstacles
+from harness.waiting import until
 from playwright.sync_api import expect
 from stand_ins import Proxy, serve
-from world import KEYS, arguments, call, named, opened, pick, policy, run, settle, until
+from watcher import shows_trouble
+from world import KEYS, arguments, call, named, opened, pick, policy, run, settle
 
 ODD = ["a/../b", "<img src=x onerror=document.title='run'>", "cod\u202efdp.exe", "100 % & more?.txt", "ünï cödé+plus", "x" * 200]
 FILES = 1000
@@ -160,7 +162,7 @@ def odd_names_do_no_harm(world):
             named(page, "button", "Download").first.click()
         assert pathlib.Path(download.value.path()).read_bytes() == key.encode(), key
         assert "\u202e" not in download.value.suggested_filename
-    assert "run" not in page.title() and not page.troubles, page.troubles
+    assert "run" not in page.title()
 
 
 def a_page_of_html_is_shown_as_text(world):
@@ -246,6 +248,7 @@ def a_link_needs_no_session(world):
         assert b"Heading" in answer.read()
 
 
+@shows_trouble("AccessDenied")
 def who_may_see_one_bucket_sees_that_one(world):
     statement = [{"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resource": ["arn:aws:s3:::plain", "arn:aws:s3:::plain/*"]}]
     keys = world.user(world.root(), "rita", {"Version": "2012-10-17", "Statement": statement})
@@ -273,6 +276,7 @@ def inline_policies_are_shown(world):
     named(page, "button", "Close").click()
 
 
+@shows_trouble("AccessDenied")
 def a_denial_shows_its_statement(world):
     statements = [{"Effect": "Allow", "Action": ["s3:ListBucket", "s3:PutObject"], "Resource": "*"},
                   {"Sid": "NoPrograms", "Effect": "Deny", "Action": "s3:PutObject", "Resource": "arn:aws:s3:::*.exe"}]
@@ -284,12 +288,14 @@ def a_denial_shows_its_statement(world):
     expect(page.get_by_label("Deciding statement")).to_contain_text('"Sid": "NoPrograms"')
 
 
+@shows_trouble("No listener serves websites", "The bucket is not publicly readable")
 def settings_show_what_they_will_do(world):
     bucket, page = world.bucket("settings"), world.page()
     for key in ["old/a", "old/b", "other"]:
         world.s3.put_object(Bucket=bucket, Key=key, Body=b"123")
     page.clock.set_fixed_time(time.time() + 31 * 86_400)
     world.open(page, "settings", bucket)
+    expect(page.get_by_text("This bucket is not replicated.")).to_be_visible()
     named(page, "textbox", "Prefix").fill("old/")
     named(page, "button", "Add rule").click()
     expect(page.get_by_role("dialog")).to_contain_text("2 objects (6 B) would be deleted")
@@ -305,6 +311,7 @@ def settings_show_what_they_will_do(world):
     expect(page.get_by_text("No listener serves websites")).to_be_visible()
 
 
+@shows_trouble("Last error: .*500")
 def settings_show_a_failing_target(world):
     bucket, root = world.bucket("events"), world.root()
     port = serve(lambda *_: (500, [("content-length", "0")], b""))
@@ -326,6 +333,7 @@ def settings_show_a_failing_target(world):
     world.s3.put_bucket_notification_configuration(Bucket=bucket, NotificationConfiguration={})
 
 
+@shows_trouble("This bucket is a read-only standby")
 def a_standby_is_shown_as_read_only(world):
     root = world.root()
     port = serve(lambda *_: (200, [("content-length", "0")], b""))
@@ -345,6 +353,7 @@ def a_standby_is_shown_as_read_only(world):
     expect(root.get_by_role("row").filter(has_text="east/photos")).to_contain_text("standby")
 
 
+@shows_trouble("Bucket logs is unpaired", "read-only standby")
 def a_second_site_shows_its_role_and_lag(world):
     root = world.root()
     world.open(root, "cluster")
@@ -367,7 +376,6 @@ def a_second_site_shows_its_role_and_lag(world):
     expect(named(page, "region", "Second site")).to_contain_text(re.compile("Settings lag3 sObjects lag10 min.*Bucket logs is unpaired: it is remote"))
     world.open(page, "people")
     expect(page.get_by_role("note")).to_contain_text("read-only standby")
-    assert not page.troubles, page.troubles
 
 
 def live_requests_end_with_their_page(world):
@@ -406,7 +414,7 @@ def pages_can_be_used_by_everybody(world):
         if place[0] == "object":
             expect(named(page, "heading", "Versions")).to_be_visible()
         wrong += obstacles(page, place)
-    assert not wrong + page.troubles, "\n".join(wrong + page.troubles)
+    assert not wrong, "\n".join(wrong)
     world.open(page, "buckets")
     named(page, "link", "plain").press("Enter")
     named(page, "button", "Share one.txt").press("Enter")
@@ -422,6 +430,14 @@ def a_page_that_cannot_be_fetched_offers_a_reload(world):
     named(page, "link", "People").click()
     named(page, "button", "Reload").click()
     expect(named(page, "heading", "People")).to_be_visible()
+
+
+@shows_trouble("response is incomplete")
+def a_truncated_response_is_an_error(world):
+    page = world.page()
+    page.route("**/lag", lambda route: route.fulfill(content_type="application/json", body='{"role": "prim'))
+    world.open(page, "settings", world.bucket("truncated"))
+    expect(page.get_by_role("alert")).to_contain_text("The server's response is incomplete")
 
 
 def a_silent_node_is_named(world):
@@ -459,6 +475,7 @@ CHECKS = [
     everything_works_below_a_path,
     pages_can_be_used_by_everybody,
     a_page_that_cannot_be_fetched_offers_a_reload,
+    a_truncated_response_is_an_error,
 ]
 
 

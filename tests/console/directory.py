@@ -4,7 +4,6 @@ import concurrent.futures
 import json
 import pathlib
 import re
-import subprocess
 import sys
 import urllib.error
 import urllib.parse
@@ -13,8 +12,11 @@ from xml.etree import ElementTree
 
 from accessibility import obstacles
 from botocore.exceptions import ClientError
+from harness import processes
+from harness.waiting import until
 from playwright.sync_api import expect
-from world import arguments, call, named, opened, policy, run, settle, until
+from watcher import shows_trouble
+from world import arguments, call, named, opened, policy, run, settle
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "ldap"))
 from slapd import Slapd, group_dn, password_of, user_dn
@@ -24,8 +26,7 @@ READ = {"Effect": "Allow", "Action": ["s3:ListBucket", "s3:GetObject"], "Resourc
 
 
 def holdfast(world, *words, status=0):
-    done = subprocess.run([world.given.binary, *words], env={"HOLDFAST_ADMIN": world.admin}, capture_output=True, text=True, timeout=120)
-    assert done.returncode == status, (words, done)
+    done = processes.run([world.given.binary, *words], {"HOLDFAST_ADMIN": world.admin}, status=status)
     return done.stdout + done.stderr
 
 
@@ -92,6 +93,7 @@ def an_operator_maps_a_group_and_checks_a_person(world):
     assert [found[name] for name in ("dn", "user", "groups", "policies")] == [user_dn("ann"), "ann", ["analysts"], ["read"]], found
 
 
+@shows_trouble("password", "AccessDenied")
 def a_person_signs_in_and_creates_and_revokes_a_key(world):
     page = world.blank(**NARROW)
     page.goto(world.given.console)
@@ -162,6 +164,7 @@ def own_keys_are_bounded_and_need_the_password(world):
     assert works(world, keys[0])
 
 
+@shows_trouble("lose their access by")
 def an_operator_sees_who_has_left_and_that_the_directory_is_down(world):
     cyd, root = Visitor(world).sign_in(login("cyd")), world.root()
     expect(named(root, "link", "Access keys")).to_have_count(0)

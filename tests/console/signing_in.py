@@ -4,6 +4,7 @@ import json
 
 from playwright.sync_api import expect
 from stand_ins import Provider, Proxy
+from watcher import shows_trouble
 from world import KEYS, arguments, call, named, opened, pick, policy, run, sign_in
 
 PROXY_SECRET = "the-secret:of-the-proxy"
@@ -31,6 +32,7 @@ def come_back(page):
     expect(page.get_by_text("1 file uploaded")).to_be_visible()
 
 
+@shows_trouble("secret key is incorrect")
 def a_wrong_secret_is_refused(world):
     page = world.blank()
     page.goto(world.given.console)
@@ -45,6 +47,7 @@ def a_wrong_secret_is_refused(world):
     assert not page.context.cookies() and not page.evaluate("localStorage.length")
 
 
+@shows_trouble("a different sign-in", "a different audience", "not started in this tab", "AccessDenied")
 def older_trust_policies_let_nobody_in_and_the_one_shown_does(world):
     root, page, name = world.root(), world.blank(), world.provider.name
     loose = [None, {"StringNotEquals": {f"{name}:aud": "other"}}, {"StringLike": {f"{name}:aud": "*"}}]
@@ -95,6 +98,8 @@ def who_has_more_groups_than_fit_into_a_sign_in_chooses_too(world):
     call(page, "POST", "session", {"choice": choice, "role": "one"}, status=403)
 
 
+# The second tab reloads after the sign-out, and the proxy may end its own session halfway through that.
+@shows_trouble("^not signed in$")
 def a_proxy_names_its_user(world):
     proxy, page = Proxy(world.given.console, secret=PROXY_SECRET), world.blank()
     role(world.root(), "admins", policy(trusts({"Federated": "oauth-proxy"}, {"StringEquals": {"oauth-proxy:sub": "kube:admin"}})))

@@ -3,12 +3,12 @@
 The checks run in order, on one bucket.
 """
 
-import os
-import socket
-import subprocess
 import urllib.parse
 
+from harness import processes
+from harness.ports import free_port
 from playwright.sync_api import expect
+from watcher import shows_trouble
 from world import KEYS, arguments, call, named, opened, policy, run
 
 BUCKET = "site"
@@ -27,11 +27,10 @@ HOSTILE = "<img src=x onerror=document.title='run'>"
 def upload(world):
     for name, text in FILES.items():
         world.file(f"site/{name}", text.encode())
-    variables = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
-    variables |= {name.upper(): value for name, value in KEYS.items()}
-    variables |= {"AWS_DEFAULT_REGION": "us-east-1", "AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.devnull}
+    keys = {name.upper(): value for name, value in KEYS.items()}
+    variables = processes.environment(**keys, HOME=str(world.files), AWS_DEFAULT_REGION="us-east-1")
     command = "aws", "--endpoint-url", world.given.s3, "s3", "sync", "--quiet", world.files / "site", f"s3://{BUCKET}"
-    subprocess.run(command, env=variables, check=True, timeout=120)
+    processes.run(command, variables)
 
 
 def visitor(world):
@@ -39,6 +38,7 @@ def visitor(world):
     return world.root().context.new_page()
 
 
+@shows_trouble("The bucket is not publicly readable")
 def the_switch_does_not_make_a_bucket_public(world):
     page, site = world.root(), visitor(world)
     assert site.goto(world.site).status == 404
@@ -53,7 +53,6 @@ def the_switch_does_not_make_a_bucket_public(world):
     with page.expect_response(lambda response: response.url.endswith("/explain")):
         named(page, "button", "Save policy").click()
     expect(warning).to_have_count(0)
-    assert not page.troubles, page.troubles
 
 
 def pages_load_their_styles_and_scripts(world):
@@ -133,8 +132,7 @@ def the_switch_turns_the_site_off(world):
 
 
 with opened(arguments(__doc__).parse_args()) as fresh:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     fresh.dev(WEBSITE_LISTEN=f"127.0.0.1:{port}", WEBSITE_DOMAINS="localhost")
     fresh.site = f"http://{fresh.bucket(BUCKET)}.localhost:{port}/"
     upload(fresh)

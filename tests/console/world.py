@@ -6,16 +6,16 @@ import json
 import os
 import pathlib
 import re
-import subprocess
 import sys
 import tempfile
 import time
 import traceback
 import urllib.parse
 
-import boto3
-from botocore.config import Config
+from harness.clients import client
+from harness.processes import Dev
 from playwright.sync_api import expect, sync_playwright
+from watcher import Watcher
 
 KEYS = {"aws_access_key_id": os.getenv("CONSOLE_ACCESS_KEY", "holdfastroot"), "aws_secret_access_key": os.getenv("CONSOLE_SECRET_KEY", os.urandom(16).hex())}
 PATIENCE = 30_000
@@ -26,27 +26,18 @@ class World:
 
     def __init__(self, given, browser, ending):
         self.given, self.browser, self.ending, self.kept = given, browser, ending, None
+        self.watcher = Watcher()
         self.files = pathlib.Path(ending.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-console-")))
 
     def dev(self, nodes=1, **settings):
         """Starts `holdfast dev` on free ports, and goes where it says."""
-        settings |= {"ROOT_ACCESS_KEY": KEYS["aws_access_key_id"], "ROOT_SECRET_KEY": KEYS["aws_secret_access_key"]}
-        settings |= {f"{port}_LISTEN": "127.0.0.1:0" for port in ("S3", "ADMIN", "OPS", "CONSOLE")}
-        said = self.files / "dev.log"
-        with said.open("w") as log:
-            process = subprocess.Popen([self.given.binary, "dev", "--data", self.files / "data", "--nodes", str(nodes)], stdout=log, stderr=log,
-                                       env={f"HOLDFAST_{name}": value for name, value in settings.items()})
-        self.ending.callback(process.wait)
-        self.ending.callback(process.kill)
-        address = lambda name: re.search(rf"(?m)^ +{name} +(http\S+)\s", said.read_text())
-        until("dev is ready", lambda: address("console") or process.poll() is not None, limit=60)
-        assert process.poll() is None, said.read_text()
-        self.given.console, self.given.s3 = address("console")[1], address("S3")[1]
-        self.admin, self.s3 = address("admin")[1], self.client(**KEYS)
+        dev = Dev(self.given.binary, self.files, tuple(KEYS.values()), nodes, **settings)
+        self.ending.callback(dev.stop)
+        self.given.console, self.given.s3 = dev.console, dev.s3
+        self.admin, self.s3 = dev.admin, self.client(**KEYS)
 
-    def client(self, service="s3", **keys):
-        config = Config(signature_version="s3v4" if service == "s3" else "v4", retries={"max_attempts": 5})
-        return boto3.client(service, endpoint_url=self.given.s3, region_name="us-east-1", config=config, **keys)
+    def client(self, service="s3", *, aws_access_key_id, aws_secret_access_key):
+        return client(self.given.s3, (aws_access_key_id, aws_secret_access_key), service)
 
     def root(self):
         """The root key's browser, which checks share: a new one takes seconds."""
@@ -56,6 +47,7 @@ class World:
     def blank(self, **how):
         """A browser of its own."""
         context = self.browser.new_context(**how)
+        self.watcher.watch(context)
         if self.given.source:
             context.route(re.compile(r"/[0-9a-f]{16}/"), self.own)
         page = context.new_page()
@@ -70,8 +62,6 @@ class World:
     def page(self, keys=None, console=None, **how):
         """A browser of its own, signed in."""
         page = self.blank(**how)
-        page.troubles = []
-        page.on("pageerror", lambda error: page.troubles.append(str(error)))
         page.goto(console or self.given.console)
         sign_in(page, keys or KEYS)
         expect(named(page, "heading", "Buckets")).to_be_visible()
@@ -132,13 +122,6 @@ def pick(page, button, files, meanwhile=lambda: None):
     chooser.value.set_files(files)
 
 
-def until(what, holds, limit=30):
-    end = time.monotonic() + limit
-    while not holds():
-        assert time.monotonic() < end, f"never: {what}"
-        time.sleep(0.05)
-
-
 def settle(page):
     """Waits until the page has all that it has asked for."""
     page.locator("main h1").wait_for()
@@ -184,7 +167,8 @@ def run(world, checks):
             continue
         began, result = time.monotonic(), "ok"
         try:
-            check(world)
+            with world.watcher.during(check):
+                check(world)
         except Exception:  # Every check is to be heard.
             failed, result, world.kept = True, f"FAILED: {traceback.format_exc(limit=3)}", None
         for context in world.browser.contexts:

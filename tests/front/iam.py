@@ -7,10 +7,9 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
-import boto3
-from botocore.config import Config
 from botocore.exceptions import ClientError
 
+from harness.clients import client
 from server import BEARER, ROOT, Server, policy
 
 BINARY = sys.argv.pop(1)
@@ -39,10 +38,7 @@ class Iam(unittest.TestCase):
 
     @classmethod
     def client(cls, service, access, secret, token=None, region="us-east-1"):
-        config = Config(retries={"total_max_attempts": 1}, proxies={})
-        endpoint = f"http://{cls.server.address('s3')}"
-        keys = {"aws_access_key_id": access, "aws_secret_access_key": secret, "aws_session_token": token}
-        return boto3.client(service, region, endpoint_url=endpoint, config=config, **keys)
+        return client(f"http://{cls.server.address('s3')}", (access, secret, token), service, region=region)
 
     def user(self, name, action):
         """Creates a user with an inline policy that allows `action`, and returns the user's key."""

@@ -4,13 +4,15 @@ import hashlib
 import hmac
 import http.client
 import json
-import os
 import re
 import socket
 import subprocess
 import tempfile
 import time
 from pathlib import Path
+
+from harness.ports import free_ports
+from harness.processes import Process, environment
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 ROOT = ("front-root", "front-root-secret-key")
@@ -25,14 +27,6 @@ def policy(*statements):
     return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [listener.getsockname()[1] for listener in sockets]
-    for listener in sockets:
-        listener.close()
-    return ports
-
-
 class Server:
     """A node with a memory budget of 256 MiB, and the public website bucket `site` with the object `page`."""
 
@@ -40,36 +34,22 @@ class Server:
         self.binary, self.folder = binary, tempfile.TemporaryDirectory(prefix="holdfast-front-")
         self.path = Path(self.folder.name)
         self.ports = dict(zip([*LISTENERS, "peer"], free_ports(len(LISTENERS) + 1)))
-        self.env = {
-            "PATH": os.environ["PATH"],
-            "HOLDFAST_ROOT_ACCESS_KEY": ROOT[0],
-            "HOLDFAST_ROOT_SECRET_KEY": ROOT[1],
-            "HOLDFAST_CLUSTER_SECRET": "front-cluster-secret-0123456789abcdef",
-            "HOLDFAST_ADMIN_TOKEN": TOKEN,
-        }
+        self.env = environment(
+            HOLDFAST_ROOT_ACCESS_KEY=ROOT[0],
+            HOLDFAST_ROOT_SECRET_KEY=ROOT[1],
+            HOLDFAST_CLUSTER_SECRET="front-cluster-secret-0123456789abcdef",
+            HOLDFAST_ADMIN_TOKEN=TOKEN,
+        )
         peer = self.address("peer")
         command = [*wrap, binary, "server", "--name", "n1", "--data", self.path / "data", "--shards", "1"]
         command += ["--peers", f"n1={peer}", "--peer-address", peer, "--memory", "256MiB", *flags]
         command += ["--audit-log", self.path / "audit", *(f"--{name}-listen={self.address(name)}" for name in self.ports)]
-        with open(self.path / "log", "w") as log:
-            self.process = subprocess.Popen(command, env=self.env, stdout=log, stderr=log)
-        try:
-            self.prepare()
-        except BaseException:
-            print((self.path / "log").read_text()[-3000:])
-            self.stop()
-            raise
+        self.process = Process(command, self.env, self.path / "log")
+        self.process.until_ready(lambda: self.status("ops", "GET", "/health/ready") == 200)
+        self.prepare()
 
     def prepare(self):
-        deadline = time.monotonic() + 60
-        while True:
-            assert self.process.poll() is None and time.monotonic() < deadline, "the server did not start"
-            try:
-                if self.status("ops", "GET", "/health/ready") == 200 and self.s3("PUT", "/site") in (200, 409):
-                    break
-            except OSError:
-                pass
-            time.sleep(0.1)
+        assert self.s3("PUT", "/site") == 200, self.process.output()[-3000:]
         public = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::site/*"}
         denied = {**public, "Effect": "Deny", "Condition": {"IpAddress": {"aws:SourceIp": "203.0.113.0/24"}}}
         website = "<WebsiteConfiguration><IndexDocument><Suffix>page</Suffix></IndexDocument></WebsiteConfiguration>"
@@ -78,8 +58,7 @@ class Server:
             assert self.s3("PUT", "/site" + target, body.encode()) in (200, 204), target
 
     def stop(self):
-        self.process.kill()
-        self.process.wait()
+        self.process.stop()
         self.folder.cleanup()
 
     def address(self, listener):

@@ -17,7 +17,9 @@ from collections import Counter
 from contextlib import suppress
 from threading import Thread
 
-from stores import HOME, TIMEOUT, Store, file_with, free_ports, run, until
+from harness.ports import free_ports
+from harness.waiting import TIMEOUT
+from stores import HOME, Store, file_with, run
 
 
 def create_certificate():
@@ -41,9 +43,7 @@ class Server:
         self.directory.mkdir()
 
     def until_logged(self, text):
-        log = HOME / f"{self.name}.log"
-        until(lambda: text in log.read_text() or self.process.poll() is not None)
-        assert self.process.poll() is None, log.read_text()
+        self.process.until_ready(lambda: text in self.process.output())
 
 
 class Redis(Server):

@@ -11,6 +11,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from fixtures import Test
+from harness.clients import send
 
 sys.path.append(str(Path(__file__).parent.parent / "ldap"))
 from slapd import Slapd, password_of  # noqa: E402
@@ -27,7 +28,7 @@ class SignIn:
     def __init__(self, store, name, password=None, **fields):
         password = password_of(name) if password is None else password
         fields |= {"Action": "AssumeRoleWithLDAPIdentity", "Version": "2011-06-15", "LDAPUsername": name, "LDAPPassword": password}
-        response = stores.send(store.port, "POST", "/", {"content-type": "application/x-www-form-urlencoded"}, urlencode(fields))
+        response = send(store.port, "POST", "/", {"content-type": "application/x-www-form-urlencoded"}, urlencode(fields))
         self.document = ElementTree.fromstring(response.body)
         self.outcome, self.message = (response.status, self.text("Code")), self.text("Message")
 
@@ -43,7 +44,7 @@ class SignIn:
 def status(store, credentials, method, key):
     request = AWSRequest(method, f"{store.url}/{BUCKET}/{key}")
     S3SigV4Auth(Credentials(*credentials), "s3", "us-east-1").add_auth(request)
-    return stores.send(store.port, method, f"/{BUCKET}/{key}", dict(request.headers)).status
+    return send(store.port, method, f"/{BUCKET}/{key}", dict(request.headers)).status
 
 
 def access(store, credentials):

@@ -1,6 +1,6 @@
 """Switches an application with one key to the other site and back, with Holdfast and with MinIO's site replication.
 
-`make interop ARGS=failover` prints the table. Further arguments select `Holdfast` or `MinIO`. The products run one after
+`make suite NAME=interop ARGS=failover` prints the table. Further arguments select `Holdfast` or `MinIO`. The products run one after
 the other. Every time runs from the start of a command or request until every server of both sites shows its effect.
 """
 
@@ -10,15 +10,14 @@ import statistics
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from threading import Event, Lock
+from threading import Event
 
-import boto3
-from botocore import UNSIGNED
-from botocore.config import Config
 from botocore.exceptions import ClientError
 from conformance import error_code, keys, read
+from harness.clients import client as plain_client
+from harness.waiting import TIMEOUT
 from sites import HoldfastSites, MinIOSites, kill, start
-from stores import TIMEOUT, keep_logs, until
+from stores import keep_logs, until
 
 WRITERS = 4
 # The delay between the requests of a writer, and of a probe, in seconds.
@@ -31,18 +30,11 @@ READS = 20
 SETTING_TIMEOUT = 10
 # How long a revocation is awaited after an outage, in seconds.
 OUTAGE_TIMEOUT = 70
-SESSION, SESSION_LOCK = boto3.Session(region_name="us-east-1"), Lock()
 
 
 def client(server, key=None):
     """A client that never retries. It is anonymous without a key."""
-    signature = "s3v4" if key else UNSIGNED
-    config = Config(s3={"addressing_style": "path"}, retries={"max_attempts": 0}, proxies={}, signature_version=signature)
-    access, secret = key or (None, None)
-    with SESSION_LOCK:
-        s3 = SESSION.client(
-            "s3", endpoint_url=server.url, config=config, aws_access_key_id=access, aws_secret_access_key=secret
-        )
+    s3 = plain_client(server.url, key)
     # After some denials, MinIO closes the connection without saying so.
     s3.meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))
     return s3

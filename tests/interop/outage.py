@@ -2,7 +2,7 @@
 
 Both run as one process with the same command line and variables. MinIO also runs with its optional queue on disk. Just
 after a start, it acknowledges some writes without queueing their events, so its best case also gets a pause after each
-restart. `make interop ARGS=outage` prints the table.
+restart. `make suite NAME=interop ARGS=outage` prints the table.
 """
 
 import itertools

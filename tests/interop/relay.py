@@ -9,7 +9,8 @@ from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, quote, unquote, urlencode
 
-from stores import DOMAIN, HOME, Response, run, send
+from harness.clients import Response, send
+from stores import DOMAIN, HOME, run
 
 CERTIFICATE, PRIVATE_KEY = HOME / "certificate.pem", HOME / "key.pem"
 

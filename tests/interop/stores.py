@@ -1,26 +1,15 @@
 """Starts Holdfast, MinIO, SeaweedFS and Garage on loopback, without update checks or telemetry."""
 
 import atexit
-import http.client
-import itertools
 import json
-import os
-import random
 import shutil
-import socket
-import subprocess
 import tempfile
-import time
-from contextlib import closing, suppress
-from dataclasses import dataclass, field
 from pathlib import Path
 
-import boto3
-from botocore.auth import S3SigV4Auth
-from botocore.awsrequest import AWSRequest
-from botocore.config import Config
-from botocore.credentials import Credentials
 from botocore.exceptions import BotoCoreError, ClientError
+from harness import clients, processes, waiting
+from harness.clients import send
+from harness.ports import free_ports
 
 # Garage accepts only keys of this form.
 ACCESS_KEY, SECRET_KEY = "GK" + "0" * 24, "1" * 64
@@ -29,24 +18,11 @@ TOKEN = "interop-admin-token-0123456789"
 ENCRYPTION_KEY = "k:" + "A" * 43 + "="
 # MinIO's name for clients that connect through the proxy.
 DOMAIN = "s3.localhost"
-# The limit for any one wait, in seconds.
-TIMEOUT = 120
 HOME = Path(tempfile.mkdtemp(prefix="holdfast-interop-"))
-ENVIRONMENT = {"PATH": os.environ["PATH"], "HOME": str(HOME)}
-ENVIRONMENT |= {"MINIO_UPDATE": "off", "MC_UPDATE": "off", "AWS_EC2_METADATA_DISABLED": "true"}
+ENVIRONMENT = processes.environment(HOME=str(HOME))
 AWS_KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 ROOT_KEYS = {"HOLDFAST_ROOT_ACCESS_KEY": ACCESS_KEY, "HOLDFAST_ROOT_SECRET_KEY": SECRET_KEY}
-# Below the ephemeral range, so that no outgoing connection takes a port before its server listens.
-PORTS = itertools.count(random.randrange(10_000, 15_000))
 atexit.register(shutil.rmtree, HOME, ignore_errors=True)
-
-
-def free_ports(count):
-    ports = []
-    while len(ports) < count:
-        with suppress(OSError), socket.create_server(("127.0.0.1", next(PORTS))) as listener:
-            ports.append(listener.getsockname()[1])
-    return ports
 
 
 def file_with(text):
@@ -65,41 +41,14 @@ def keep_logs():
 
 def run(*command, status=0, **variables):
     """Checks the exit status of a command. Returns its output, which includes stderr if it has failed."""
-    done = subprocess.run(command, env=ENVIRONMENT | variables, capture_output=True, text=True, timeout=TIMEOUT)
-    assert done.returncode == status, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
+    done = processes.run(command, ENVIRONMENT | variables, status=status)
     return done.stdout + (done.stderr if status else "")
 
 
 def until(probe):
     """Calls `probe` until it neither fails nor returns False."""
-    deadline = time.monotonic() + TIMEOUT
-    while True:
-        try:
-            assert probe() is not False, "timed out"
-            return
-        except (AssertionError, BotoCoreError, ClientError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)
-
-
-@dataclass
-class Response:
-    status: int = 200
-    # Names are in lower case.
-    headers: dict = field(default_factory=dict)
-    # The relay also accepts an iterator, which it sends in chunks.
-    body: bytes = b""
-
-
-def send(port, method, target, headers={}, body=None):
-    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT)) as connection:
-        # A server may respond and close the connection before the body has been sent. As in urllib3, the response counts.
-        with suppress(BrokenPipeError):
-            connection.request(method, target, body, headers)
-        response = connection.getresponse()
-        headers = {name.lower(): value for name, value in response.getheaders()}
-        return Response(response.status, headers, response.read())
+    failures = AssertionError, BotoCoreError, ClientError
+    waiting.until("the probe succeeds", lambda: probe() is not False, interval=0.2, tolerate=failures)
 
 
 class Store:
@@ -110,28 +59,14 @@ class Store:
         self.s3 = self.client("s3")
 
     def client(self, service):
-        config = Config(
-            s3={"addressing_style": "path"},
-            retries={"max_attempts": 0},
-            read_timeout=TIMEOUT,
-            request_checksum_calculation="when_required",
-            proxies={},
-        )
-        session = boto3.Session(ACCESS_KEY, SECRET_KEY, region_name="us-east-1")
-        return session.client(service, endpoint_url=self.url, config=config)
+        return clients.client(self.url, (ACCESS_KEY, SECRET_KEY), service, request_checksum_calculation="when_required")
 
     def request(self, method, target, headers={}, body=b""):
-        """Sends a signed request that boto3 would not send. Header values are encoded as UTF-8."""
-        request = AWSRequest(method, self.url + target, headers, body)
-        S3SigV4Auth(Credentials(ACCESS_KEY, SECRET_KEY), "s3", "us-east-1").add_auth(request)
-        return send(self.port, method, target, {name: value.encode() for name, value in request.headers.items()}, body)
+        return clients.send_signed(self.port, (ACCESS_KEY, SECRET_KEY), method, target, headers, body)
 
     def serve(self, *command, **variables):
-        with open(HOME / f"{self.name}.log", "a") as log:
-            process = subprocess.Popen(command, env=ENVIRONMENT | variables, cwd=self.directory, stdout=log, stderr=log)
-        self.process = process
-        self.kill = lambda: (process.kill(), process.wait())
-        atexit.register(self.kill)
+        self.process = processes.Process(command, ENVIRONMENT | variables, HOME / f"{self.name}.log", cwd=self.directory)
+        self.kill = self.process.stop
 
 
 class Holdfast(Store):

@@ -11,8 +11,9 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 from fixtures import Test, minio
+from harness.clients import send
 from minio.commonconfig import SnowballObject
-from stores import ACCESS_KEY, ENCRYPTION_KEY, SECRET_KEY, MinIOMode, file_with, run, send, until
+from stores import ACCESS_KEY, ENCRYPTION_KEY, SECRET_KEY, MinIOMode, file_with, run, until
 
 FORCE = {"x-minio-force-delete": "true"}
 EXTRACT = {"x-amz-meta-snowball-auto-extract": "true"}

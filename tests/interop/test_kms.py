@@ -12,7 +12,8 @@ from pathlib import Path
 from botocore.exceptions import ClientError
 from conformance import error_code, keys, upload_parts
 from fixtures import Test, mc, minio, openbao, vault
-from stores import CLUSTER_SECRET, HOME, ROOT_KEYS, TIMEOUT, Holdfast, file_with, run, until
+from harness.waiting import TIMEOUT
+from stores import CLUSTER_SECRET, HOME, ROOT_KEYS, Holdfast, file_with, run, until
 from vault import Kubernetes, Vault
 
 # The value of `kms-cache-ttl`, in seconds.

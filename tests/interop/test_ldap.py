@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import minio.credentials
 import stores
 from directory import BUCKET, DENIED, UNAVAILABLE, DirectoryTest, SignIn, access
+from harness.ports import free_port
 from slapd import CONTRACTORS, create_certificate, group_dn, password_of, user_dn
 
 
@@ -100,7 +101,7 @@ class Ldap(DirectoryTest):
         trusted = {"HOLDFAST_LDAP_CA": str(slapd.ca)}
         holdfast = self.with_directory(slapd, **trusted)
         wrong = {"HOLDFAST_LDAP_CA": str(create_certificate(slapd.folder, "wrong")[0])}
-        (closed,) = stores.free_ports(1)
+        closed = free_port()
 
         def sign_in_at_gateway(name, url, ca):
             variables = slapd.holdfast_variables() | ca | {"HOLDFAST_LDAP_URL": url}

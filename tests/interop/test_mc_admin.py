@@ -2,18 +2,13 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
-from threading import Lock
 
-import boto3
-from botocore.config import Config
 from botocore.exceptions import ClientError
 from fixtures import Test, holdfast, mc, minio, other, other_gateway
+from harness import clients
 from stores import ACCESS_KEY, SECRET_KEY, file_with
 
 SECRET = "p@ss/w0rd+ =,;"
-SESSION = boto3.Session(region_name="us-east-1")
-# A session is not thread-safe, and one for each client would take long to load.
-SESSION_LOCK = Lock()
 
 
 def policy(*statements):
@@ -38,10 +33,7 @@ READ = policy(statement("Allow", "GetObject ListBucket", "mca-app", "mca-app/*")
 
 
 def client(store, key, secret=SECRET):
-    config = Config(s3={"addressing_style": "path"}, retries={"max_attempts": 0}, proxies={})
-    credentials = {"aws_access_key_id": key, "aws_secret_access_key": secret}
-    with SESSION_LOCK:
-        s3 = SESSION.client("s3", endpoint_url=store.url, config=config, **credentials)
+    s3 = clients.client(store.url, (key, secret))
     if store is minio:
         # After some denied GETs, MinIO closes the connection without saying so, and the next request on it would fail.
         s3.meta.events.register("before-send", lambda request, **_: request.headers.update(Connection="close"))

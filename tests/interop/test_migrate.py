@@ -11,8 +11,10 @@ from urllib.parse import unquote_to_bytes
 import conformance
 from conformance import error_code, keys, read, upload_parts
 from fixtures import Test, holdfast, mc, minio, other, seaweedfs, with_each_source
+from harness.clients import send
+from harness.waiting import TIMEOUT
 from relay import anonymous, error, with_storage_class, xml
-from stores import AWS_KEYS, HOME, TIMEOUT, run, send, until
+from stores import AWS_KEYS, HOME, run, until
 
 
 def is_full_listing(request):

@@ -8,7 +8,9 @@ from datetime import datetime
 
 from aws_lambda_powertools.utilities.data_classes import S3Event
 from aws_lambda_powertools.utilities.parser.models import S3Model
-from stores import ACCESS_KEY, TIMEOUT, Holdfast, send, until
+from harness.clients import send
+from harness.waiting import TIMEOUT
+from stores import ACCESS_KEY, Holdfast, until
 from test_brokers import OwnCluster
 from webhook import Webhook
 

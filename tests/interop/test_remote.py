@@ -8,8 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 import conformance
 from conformance import error_code, upload_parts
 from fixtures import Test, holdfast, minio, other, other_gateway, proxy, with_each_source
+from harness.clients import Response, send
 from relay import CERTIFICATE, error, in_region
-from stores import DOMAIN, TOKEN, Response, file_with, send
+from stores import DOMAIN, TOKEN, file_with
 
 
 class Remote(Test):

@@ -1,4 +1,4 @@
-"""Active Directory, with the settings that docs/ldap.md gives for it. `make interop ARGS=samba` runs this file."""
+"""Active Directory, with the settings that docs/ldap.md gives for it. `make suite NAME=samba` runs this file."""
 
 import re
 import tomllib

@@ -1,6 +1,6 @@
 """Manages buckets and identities with Terraform's AWS provider, and uses the keys that it creates.
 
-`make terraform-test` runs this file. It is not part of `make interop`, because the provider is large and slow to start.
+`make suite NAME=terraform` runs this file. It is not part of `make suite NAME=interop`, because the provider is large and slow to start.
 """
 
 import json
@@ -10,10 +10,10 @@ import time
 import unittest
 from pathlib import Path
 
-import boto3
-from botocore.config import Config
 from botocore.exceptions import ClientError
-from stores import AWS_KEYS, Holdfast, keep_logs, run, send, until
+from harness import clients
+from harness.clients import send
+from stores import AWS_KEYS, Holdfast, keep_logs, run, until
 from tofu import Tofu
 from webhook import Webhook
 
@@ -77,8 +77,7 @@ class Terraform(unittest.TestCase):
         print(f"tofu {command}: {summary[0]} ({time.monotonic() - began:.0f} s)", flush=True)
 
     def client(self, service, *key):
-        session, config = boto3.Session(*key, region_name="us-east-1"), Config(retries={"max_attempts": 0}, proxies={})
-        return session.client(service, endpoint_url=self.holdfast.url, config=config)
+        return clients.client(self.holdfast.url, key, service)
 
     def expect(self, code, operation, **arguments):
         """Waits for the outcome, because a gateway takes up to five seconds to apply a policy."""

@@ -1,4 +1,4 @@
-"""Runs OpenTofu with the AWS provider from a filesystem mirror. `make terraform-test` installs both."""
+"""Runs OpenTofu with the AWS provider from a filesystem mirror. `make suite NAME=terraform` installs both."""
 
 import json
 import shutil
@@ -36,7 +36,7 @@ class Tofu:
         proxy = f"http://127.0.0.1:{self.proxy.server_port}"
         self.environment = ENVIRONMENT | {"AWS_ENDPOINT_URL": endpoint, "AWS_REGION": "us-east-1"}
         self.environment |= {"AWS_ACCESS_KEY_ID": key[0], "AWS_SECRET_ACCESS_KEY": key[1]}
-        self.environment |= {"HTTP_PROXY": proxy, "HTTPS_PROXY": proxy, "CHECKPOINT_DISABLE": "1", "TF_INPUT": "0"}
+        self.environment |= {"HTTP_PROXY": proxy, "HTTPS_PROXY": proxy, "TF_INPUT": "0"}
 
     def run(self, command, *arguments):
         """Returns the output of a command, which must succeed without contacting another host."""

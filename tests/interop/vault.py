@@ -10,7 +10,9 @@ import time
 from contextlib import closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from stores import HOME, TIMEOUT, Store, file_with, free_ports, run, until
+from harness.ports import free_ports
+from harness.waiting import TIMEOUT
+from stores import HOME, Store, file_with, run
 
 ROOT_TOKEN = "interop-root-token"
 # What Holdfast's documentation asks for.
@@ -43,12 +45,9 @@ class Vault:
             *(self.program, "server", "-config=config.hcl", "-dev-tls", f"-dev-tls-cert-dir={self.directory}", "-dev-no-store-token"),
             *(f"-dev-listen-address=127.0.0.1:{self.port}", f"-dev-root-token-id={ROOT_TOKEN}"),
             HOME=str(self.directory),
-            CHECKPOINT_DISABLE="1",
         )
-        log = HOME / f"{self.name}.log"
-        until(lambda: "Root Token:" in log.read_text() or self.process.poll() is not None)
-        assert self.process.poll() is None, log.read_text()
-        self.unseal_key = re.search(r"Unseal Key: ([A-Za-z0-9+/=]+)", log.read_text())[1]
+        self.process.until_ready(lambda: "Root Token:" in self.process.output())
+        self.unseal_key = re.search(r"Unseal Key: ([A-Za-z0-9+/=]+)", self.process.output())[1]
         self.post("sys/mounts/transit", type="transit")
         if not config:
             self.post("sys/audit/file", type="file", options={"file_path": str(self.audit)})

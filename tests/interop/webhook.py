@@ -5,7 +5,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from urllib.parse import unquote_plus
 
-from stores import free_ports
+from harness.ports import free_ports
 
 # The target that `Webhook.variables` defines.
 ARN = "arn:minio:sqs::PRIMARY:webhook"

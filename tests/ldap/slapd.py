@@ -8,13 +8,13 @@
 
 import base64
 import os
-import random
 import signal
-import socket
 import subprocess
-import time
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
+
+from harness.ports import free_port
+from harness.processes import Process
 
 ROOT = Path(os.getenv("TOOLS", Path.home() / ".cache/holdfast-tools")) / "slapd"
 SUFFIX = "dc=example,dc=org"
@@ -67,14 +67,6 @@ def create_certificate(folder, name):
     return ca, certificate, key
 
 
-def free_port():
-    """A port below the ephemeral range, so that no outgoing connection takes it while the server is stopped."""
-    for port in random.sample(range(20_000, 30_000), 100):
-        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
-            return port
-    raise OSError("no free port")
-
-
 class Slapd:
     """A directory with the units PEOPLE, CONTRACTORS and GROUPS, and the account SERVICE.
 
@@ -119,12 +111,8 @@ class Slapd:
         urls = f"{self.url} {self.ldaps_url}" if self.tls else self.url
         # With -d, it stays in the foreground. The level `stats` logs every bind and search.
         command = ROOT / "usr/sbin/slapd", "-f", self.folder / "slapd.conf", "-h", urls, "-d", "stats", "-s", "0"
-        with self.log.open("a") as log:
-            self.process = subprocess.Popen(command, env=self.environment, stdout=log, stderr=log)
-        deadline = time.monotonic() + TIMEOUT
-        while self.client("ldapwhoami").returncode != 0:
-            assert self.process.poll() is None and time.monotonic() < deadline, self.log.read_text()
-            time.sleep(0.05)
+        self.process = Process(command, self.environment, self.log)
+        self.process.until_ready(lambda: self.client("ldapwhoami").returncode == 0)
 
     def stop(self):
         if self.process:

@@ -1,21 +1,20 @@
 """Holdfast on the machines of the lab, with one service and one configuration file for each."""
 
 import json
-import os
-import subprocess
 import urllib.request
 
-from lab import until
+from harness.processes import environment, run
+from harness.waiting import NotYet
+from lab import seconds_until
 
 ROOT = ("machines-root", "machines-root-secret-key")
 TOKEN = "machines-admin-token-0123456789"
-ENV = {
-    "PATH": os.environ["PATH"],
-    "HOLDFAST_ROOT_ACCESS_KEY": ROOT[0],
-    "HOLDFAST_ROOT_SECRET_KEY": ROOT[1],
-    "HOLDFAST_CLUSTER_SECRET": "machines-cluster-secret-0123456789abcdef",
-    "HOLDFAST_ADMIN_TOKEN": TOKEN,
-}
+ENV = environment(
+    HOLDFAST_ROOT_ACCESS_KEY=ROOT[0],
+    HOLDFAST_ROOT_SECRET_KEY=ROOT[1],
+    HOLDFAST_CLUSTER_SECRET="machines-cluster-secret-0123456789abcdef",
+    HOLDFAST_ADMIN_TOKEN=TOKEN,
+)
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -53,9 +52,7 @@ class Cluster:
 
     def command(self, *words):
         env = {"HOLDFAST_ADMIN": f"http://{self.running()[0].address}:9001", "HOLDFAST_ADMIN_TOKEN": TOKEN}
-        done = subprocess.run([self.binary, *map(str, words)], env=env, capture_output=True, text=True, timeout=600)
-        assert done.returncode == 0, f"holdfast {words}: {done.stdout}{done.stderr}"
-        return done.stdout
+        return run([self.binary, *words], env, within=600).stdout
 
     def status(self):
         url = f"http://{self.running()[0].address}:9001/v1/cluster"
@@ -66,13 +63,12 @@ class Cluster:
         """Waits until the status satisfies `condition`, and returns the seconds that this took."""
 
         def probe():
-            try:
-                status = self.status()
-            except OSError as error:
-                return str(error)
-            return None if condition(status) else f"problems: {status['problems'][:6]}, doing: {status['doing'][:6]}"
+            status = self.status()
+            if not condition(status):
+                raise NotYet(f"problems: {status['problems'][:6]}, doing: {status['doing'][:6]}")
+            return True
 
-        return until(what, seconds, probe)
+        return seconds_until(what, probe, seconds)
 
 
 def is_whole(status):

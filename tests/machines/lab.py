@@ -4,12 +4,14 @@ import contextlib
 import fcntl
 import os
 import shutil
-import signal
 import struct
 import subprocess
 import sys
 import time
 from pathlib import Path
+
+from harness.processes import Process
+from harness.waiting import until
 
 MIB = 1 << 20
 # `FS_IOC_SHUTDOWN` of ext4.h, and its flag that drops everything which was not synced.
@@ -50,13 +52,10 @@ def workspace(keep: Path | None):
                 shutil.copy(log, keep)
 
 
-def until(what, seconds, probe):
-    """Calls `probe` until it returns no reason to wait, and returns the seconds that this took."""
+def seconds_until(what, probe, within):
+    """Waits until `probe` returns a true value, and returns the seconds that this took. Servers may be down meanwhile."""
     began = time.monotonic()
-    while reason := probe():
-        if time.monotonic() - began > seconds:
-            raise TimeoutError(f"waited {seconds} s for {what}: {reason}")
-        time.sleep(0.5)
+    until(what, probe, within, interval=0.5, tolerate=(OSError,))
     return time.monotonic() - began
 
 
@@ -116,14 +115,11 @@ class Machine:
 
     def start(self, command, env):
         run("ip", "link", "set", self.name, "up")
-        with open(self.log, "a") as log:
-            words = [*self.inside(), *map(str, command)]
-            self.process = subprocess.Popen(words, env=env, stdout=log, stderr=log, start_new_session=True)
+        self.process = Process([*self.inside(), *command], env, self.log, own_group=True)
 
     def cut_power(self):
         """Silences the machine at once: its peers get no reset of their connections."""
         run("ip", "link", "set", self.name, "down")
         if self.process is not None:
-            os.killpg(self.process.pid, signal.SIGKILL)
-            self.process.wait()
+            self.process.stop()
             self.process = None

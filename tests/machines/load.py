@@ -6,9 +6,8 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import boto3
-from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
+from harness.clients import client
 
 BUCKET = "machines"
 # Inline bodies, the smallest blob, and blobs with and without a partial stripe.
@@ -27,11 +26,8 @@ def is_unavailable(error):
 
 class Objects:
     def __init__(self, machines, keys):
-        config = Config(retries={"total_max_attempts": 1}, connect_timeout=2, read_timeout=40, proxies={})
-        options = {"aws_access_key_id": keys[0], "aws_secret_access_key": keys[1], "region_name": "us-east-1"}
         self.clients = {
-            machine: boto3.client("s3", endpoint_url=f"http://{machine.address}:9000", config=config, **options)
-            for machine in machines
+            machine: client(f"http://{machine.address}:9000", keys, connect_timeout=2, read_timeout=40) for machine in machines
         }
         # For each key, its last acknowledged version and those of later writes that failed. None is a deletion.
         self.possible = {}

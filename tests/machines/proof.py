@@ -98,7 +98,7 @@ def restore(binary, machines, objects, backup):
     def blob_files():
         return sum(len(files) for _, _, files in os.walk(machines[0].disks[0].path / "blobs"))
 
-    lab.until("the restore to begin", WITHIN, lambda: None if blob_files() > 20 else "no blobs yet")
+    lab.seconds_until("the restore to begin", lambda: blob_files() > 20, WITHIN)
     machines[0].cut_power()
     cluster.start(machines[0])
     cluster.until("the restored cluster", WITHIN, lambda status: is_ok(status) and is_coded(status))

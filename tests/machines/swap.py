@@ -5,26 +5,19 @@ Usage: swap.py BINARY MINIO [--objects N] [--keep FOLDER]
 """
 
 import argparse
-import os
 import time
 from pathlib import Path
 
 import lab
 from cluster import DIRECT, ROOT, Cluster, is_coded, is_ok
+from harness.processes import environment
 from lab import MIB, Machine
 from load import BUCKET, Objects
 
 DISK = 2048 * MIB
 LENGTH = 512 << 10
 WITHIN = 300
-MINIO_ENV = {
-    "PATH": os.environ["PATH"],
-    "MINIO_ROOT_USER": ROOT[0],
-    "MINIO_ROOT_PASSWORD": ROOT[1],
-    "MINIO_BROWSER": "off",
-    "MINIO_UPDATE": "off",
-    "MINIO_CALLHOME_ENABLE": "off",
-}
+MINIO_ENV = environment(MINIO_ROOT_USER=ROOT[0], MINIO_ROOT_PASSWORD=ROOT[1], MINIO_BROWSER="off")
 
 
 def swap(disk):
@@ -59,14 +52,12 @@ def minio(binary, machines, count):
         shell = ["unshare", "--mount", "--propagation", "slave", "sh", "-c", mount, "-"]
         machine.start([*shell, binary, "server", "--certs-dir", machine.folder / "certs", drives], MINIO_ENV)
 
-    def is_down():
-        try:
-            for machine in machines:
-                DIRECT.open(f"http://{machine.address}:9000/minio/health/cluster", timeout=5).close()
-        except OSError as error:
-            return str(error)
+    def is_healthy():
+        for machine in machines:
+            DIRECT.open(f"http://{machine.address}:9000/minio/health/cluster", timeout=5).close()
+        return True
 
-    lab.until("MinIO", WITHIN, is_down)
+    lab.seconds_until("MinIO", is_healthy, WITHIN)
     objects = Objects(machines, ROOT)
     objects.fill(count, LENGTH)
     disk = machines[1].disks[2]
@@ -76,7 +67,7 @@ def minio(binary, machines, count):
 
     held, lost = len(files()), sum(file.stat().st_size for file in (disk.path / BUCKET).glob("**/*") if file.is_file())
     swap(disk)
-    seconds = lab.until("the healing", WITHIN, lambda: None if len(files()) >= held else f"{len(files())} of {held} objects")
+    seconds = lab.seconds_until(f"the healing of {held} objects", lambda: len(files()) >= held, WITHIN)
     objects.verify()
     return lost, seconds
 

@@ -5,11 +5,13 @@ The script starts both servers on loopback, creates identities in MinIO, and mov
 key then sends the same requests to both servers. The exit code is 1 if there is a difference that the tables below do not
 explain. The script needs boto3, and keeps its data in a temporary directory, which TMPDIR can place.
 """
-import argparse, base64, collections, concurrent.futures, contextlib, functools, hashlib, http.client, json, os, re
-import shutil, socket, subprocess, sys, tempfile, time, urllib.parse
+import argparse, base64, collections, concurrent.futures, contextlib, functools, hashlib, json, os, re
+import shutil, sys, tempfile, urllib.parse
 from pathlib import Path
 
-import botocore.auth, botocore.awsrequest, botocore.credentials
+from harness import processes
+from harness.clients import send_signed
+from harness.ports import free_port
 
 # Each row has regular expressions for keys and for requests, and the reason.
 KNOWN_LOSSES = [
@@ -96,12 +98,9 @@ def send(port, key, line, body="", headers=None):
     query = urllib.parse.urlencode([pair.partition("=")[::2] for pair in query.split("&") if pair])
     target, body = urllib.parse.quote(path) + ("?" + query if query else ""), body.encode()
     headers = {"content-md5": base64.b64encode(hashlib.md5(body).digest()).decode(), **(headers or {})}
-    request = botocore.awsrequest.AWSRequest(method, f"http://127.0.0.1:{port}{target}", headers, body)
-    botocore.auth.S3SigV4Auth(botocore.credentials.Credentials(*key), "s3", "us-east-1").add_auth(request)
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
-        connection.request(method, target, body, {name: value.encode() for name, value in request.headers.items()})
-        response = connection.getresponse()
-        return response.status, str(response.headers).lower() + response.read().decode(errors="replace")
+    response = send_signed(port, key, method, target, headers, body)
+    head = "".join(f"{name}: {value}\n" for name, value in response.headers.items())
+    return response.status, head.lower() + response.body.decode(errors="replace")
 
 
 def prepare(port, line, body="", headers=None):
@@ -223,39 +222,26 @@ def create_identities(run, mc, folder):
     return keys
 
 
-def start(stack, port, command, **options):
-    """Start a server that is stopped when the stack closes, and wait until it answers the root user."""
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **options)
-    stack.callback(lambda: (process.kill(), process.wait()))
-    deadline = time.monotonic() + 90
-    while time.monotonic() < deadline and process.poll() is None:
-        with contextlib.suppress(OSError):
-            if send(port, ROOT, "GET /")[0] == 200:
-                return
-        time.sleep(0.2)
-    raise RuntimeError(f"The server did not start: {' '.join(command)}")
-
-
 def measure(programs, stack):
     """Start both servers, move the identities, and return the outcomes in MinIO and in Holdfast for every key."""
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="access-matrix-")))
-    with contextlib.ExitStack() as sockets:
-        ports = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(5)]
-    minio, s3, admin_api, ops, console = (f"127.0.0.1:{port}" for port in ports)
-    options = dict(cwd=folder, stdin=subprocess.DEVNULL, env=dict(
-        PATH=os.environ["PATH"], HOME=str(folder), AWS_EC2_METADATA_DISABLED="true", MINIO_UPDATE="off",
-        MINIO_BROWSER="off", MINIO_ROOT_USER=ROOT[0], MINIO_ROOT_PASSWORD=ROOT[1], MC_UPDATE="off",
-        MINIO_KMS_SECRET_KEY="key:" + "A" * 43 + "=", MC_HOST_old=f"http://{ROOT[0]}:{ROOT[1]}@{minio}",
-        HOLDFAST_ROOT_ACCESS_KEY=ROOT[0], HOLDFAST_ROOT_SECRET_KEY=ROOT[1], HOLDFAST_ADMIN=f"http://{admin_api}"))
+    holdfast = processes.Dev(programs.holdfast, folder, ROOT)
+    stack.callback(holdfast.stop)
+    ports = free_port(), urllib.parse.urlsplit(holdfast.s3).port
+    address = f"127.0.0.1:{ports[0]}"
+    env = processes.environment(
+        HOME=str(folder), MINIO_BROWSER="off", MINIO_ROOT_USER=ROOT[0], MINIO_ROOT_PASSWORD=ROOT[1],
+        MINIO_KMS_SECRET_KEY="key:" + "A" * 43 + "=", MC_HOST_old=f"http://{ROOT[0]}:{ROOT[1]}@{address}",
+        HOLDFAST_ROOT_ACCESS_KEY=ROOT[0], HOLDFAST_ROOT_SECRET_KEY=ROOT[1], HOLDFAST_ADMIN=holdfast.admin)
+
+    minio = processes.Process([programs.minio, "server", "--address", address, "minio"], env, folder / "minio.log", cwd=folder)
+    stack.callback(minio.stop)
+    minio.until_ready(lambda: send(ports[0], ROOT, "GET /")[0] == 200)
 
     def run(*command, expect=0):
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, **options)
-        assert done.returncode == expect, f"{command} exited with {done.returncode}: {done.stdout}{done.stderr}"
+        done = processes.run(command, env, status=expect, cwd=folder)
         return done.stdout + done.stderr
 
-    start(stack, ports[0], [programs.minio, "server", "--address", minio, "minio"], **options)
-    start(stack, ports[1], [programs.holdfast, "dev", "--nodes", "1", "--s3-listen", s3, "--admin-listen", admin_api,
-                            "--ops-listen", ops, "--console-listen", console], **options)
     keys = {ROOT[0]: (ROOT[1], ROOT[0]), **create_identities(run, programs.mc, folder)}
     print(said := run(programs.holdfast, "provision", "--from-minio", "iam", "provision.toml", expect=1), flush=True)
     disabled = set(re.findall(r'"([^"]+)"(?: of "[^"]+")? is disabled: .*cannot be translated', said))
@@ -271,7 +257,7 @@ def measure(programs, stack):
         return outcomes
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        return list(pool.map(try_keys, ports[:2], [{}, {}]))
+        return list(pool.map(try_keys, ports, [{}, {}]))
 
 
 def main():

@@ -4,6 +4,7 @@ import json
 import subprocess
 
 import stores
+from harness.waiting import TIMEOUT
 from webhook import ARN
 
 from .case import ABSENT, EMPTY, LOCKED, PLAIN, VERSIONED, Case, Outcome, Request
@@ -24,7 +25,7 @@ def mc(name, line, fields="", given=PLAIN, probes=()):
         command = "mc", f"--config-dir={stores.file_with('')}.mc", "--json", *words
         variables = stores.ENVIRONMENT | {"MC_HOST_store": host}
         done = subprocess.run(
-            command, env=variables, cwd=FILES, input="piped", capture_output=True, text=True, timeout=stores.TIMEOUT
+            command, env=variables, cwd=FILES, input="piped", capture_output=True, text=True, timeout=TIMEOUT
         )
         # Some commands report an error and exit with 0.
         if done.returncode or '"status":"error"' in done.stdout:

@@ -10,6 +10,7 @@ from threading import Lock
 from urllib.parse import quote
 
 import stores
+from harness import clients
 from webhook import Webhook
 
 from . import facts
@@ -41,7 +42,7 @@ class Context:
         headers = ({"content-md5": digest("md5", body)} if body else {}) | headers
         if request.signed:
             return self.store.request(method, target, headers, body)
-        return stores.send(self.store.port, method, target, headers, body)
+        return clients.send(self.store.port, method, target, headers, body)
 
     def observe(self, request):
         is_object = re.fullmatch(r"(GET|HEAD) /[^/?][^?]*(\?(versionId|partNumber|response-|x-).*)?", request.line)

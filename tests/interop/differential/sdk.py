@@ -5,6 +5,7 @@ import json
 from datetime import datetime, timedelta, timezone
 
 import stores
+from harness import clients
 import urllib3
 from minio.commonconfig import ENABLED, ComposeSource, CopySource, Filter, SnowballObject, Tags
 from minio.datatypes import PostPolicy
@@ -52,7 +53,7 @@ def stat(client, bucket):
 
 
 def presigned(client, method, url, body=None):
-    response = stores.send(client.store.port, method, url.removeprefix(client.store.url), {"content-type": "a/b"}, body)
+    response = clients.send(client.store.port, method, url.removeprefix(client.store.url), {"content-type": "a/b"}, body)
     return response.status, response.body
 
 
@@ -70,7 +71,7 @@ def form(client, bucket, **more):
     )
     body, kind = urllib3.encode_multipart_formdata(fields)
     outcome = facts.of_response(
-        stores.send(client.store.port, "POST", f"/{bucket}", {"content-type": kind}, body), False
+        clients.send(client.store.port, "POST", f"/{bucket}", {"content-type": kind}, body), False
     )
     if not outcome.succeeded:
         raise S3Error(
