@@ -35,7 +35,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
-      - run: make dockerfile-test PULL=yes
+      - run: make suite NAME=dockerfile PULL=yes
 
   # The runner's image includes Docker, kind, kubectl and helm.
   kubernetes:
@@ -45,4 +45,4 @@ jobs:
       # The upgrade test installs the chart of an earlier commit.
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
-      - run: make kube-test PULL=yes ARGS='--restarts 2'
+      - run: make suite NAME=kubernetes PULL=yes PROFILE=dev ARGS='--restarts 2'

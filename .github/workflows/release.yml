@@ -16,6 +16,19 @@ defaults:
     shell: bash
 
 jobs:
+  suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: mamba-org/setup-micromamba@v2
+      # Real faults need loop devices and network namespaces.
+      - name: Run every suite as root
+        run: |
+          git config --global --add safe.directory "$PWD"
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make suite NAME=all PULL=yes
+
   build:
     strategy:
       matrix:
@@ -28,7 +41,9 @@ jobs:
       contents: read
       packages: write
     steps:
+      # The upgrade tests build an earlier commit.
       - uses: actions/checkout@v4
+        with: {fetch-depth: 0}
       - uses: azure/setup-helm@v4
         if: matrix.architecture == 'amd64'
       - name: The tag is the version that the sources say
@@ -36,7 +51,7 @@ jobs:
       - name: Package the Helm chart
         if: matrix.architecture == 'amd64'
         run: PACKAGES="$RUNNER_TEMP/chart" packaging/chart "${GITHUB_REF_NAME#v}" "$IMAGE"
-      - name: Every test, with the others' images as their makers publish them
+      - name: The tests of CI, with the others' images as their makers publish them
         env:
           PULL: "yes"
         run: .ci/run
@@ -70,7 +85,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: build
+    needs: [suites, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

@@ -62,7 +62,7 @@ async fn upload(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make measure` runs it: a measurement"]
+#[ignore = "`make bench ARGS=measure` runs it: a measurement"]
 async fn the_cost_of_uploads_and_reads() {
     let data = bytes(SIZE, 1);
     let mib = SIZE >> 20;
@@ -151,7 +151,7 @@ fn per_mib<T>(what: &str, k: u8, data: &Bytes, mut work: impl FnMut(&[Bytes]) ->
 }
 
 #[test]
-#[ignore = "`make measure` runs it: a measurement"]
+#[ignore = "`make bench ARGS=measure` runs it: a measurement"]
 fn the_cost_of_parity() {
     let data = bytes(12 << 20, 1);
     println!("the library uses {}", galois_8::active_backend_name());

@@ -313,7 +313,7 @@ async fn served(cluster: &Cluster) -> Result<Duration, Failure> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn disconnected_and_slow_clients_block_nobody_and_leak_nothing() {
     const EACH: usize = 333;
     let env = ["UPLOAD", "DOWNLOAD"].map(|kind| (format!("HOLDFAST_{kind}_TIMEOUT_SECONDS"), "15".to_owned())).into();

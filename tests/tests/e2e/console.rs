@@ -393,7 +393,7 @@ async fn people_publish_and_visit_a_website() {
 }
 
 #[tokio::test]
-#[ignore = "`make test-long` runs it: writing the keys takes minutes"]
+#[ignore = "`make suite NAME=long-console` runs it: writing the keys takes minutes"]
 async fn first_rows_of_100_000_keys_come_at_once() {
     let checked = on_dev("check.py", &["--keys", "100000", "first_rows_come_at_once"]).await;
     checked.unwrap_or_else(|failure| panic!("{failure}"));

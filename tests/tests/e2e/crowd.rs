@@ -54,7 +54,7 @@ async fn served(cluster: &Cluster, at: usize) -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn five_thousand_idle_connections_and_slow_heads_do_no_harm() {
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
         let address = cluster.gateways()[0].clone();

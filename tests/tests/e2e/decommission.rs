@@ -92,7 +92,7 @@ async fn all_old_nodes_are_drained_across_a_split_and_their_disks_destroyed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn nodes_are_replaced_and_shards_split_under_load_while_another_node_dies() {
     on_cluster(options(), async |cluster| -> Test {
         fill(cluster).await?;

@@ -166,7 +166,7 @@ impl Drop for Small {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn full_disks_refuse_writes_and_recover() {
     let disks: Vec<Small> = (0..3).filter_map(|_| Small::mount(320).ok().flatten()).collect();
     if disks.len() < 3 {
@@ -320,7 +320,7 @@ pub fn fill(path: &Path) -> std::io::Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn a_corrupt_index_is_detected_and_never_served() {
     const OBJECTS: u64 = 200;
     on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {

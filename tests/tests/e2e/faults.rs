@@ -199,7 +199,7 @@ async fn a_paused_leader_serves_nothing_stale_when_it_wakes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn a_minority_down_stops_nothing_and_a_majority_down_stops_what_it_must() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let mut s3 = raw(cluster, 0);

@@ -102,7 +102,7 @@ async fn a_wiped_node_comes_back_as_another() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: `make prove` runs it, and `make search` in turn"]
+#[ignore = "long: `make prove` runs it, and CI in turn"]
 async fn a_follower_that_missed_ten_thousand_writes_catches_up() {
     on_cluster(Options::default(), async |cluster| -> Test {
         let mut raw = Raw::new(&cluster.gateways()[0], cluster.keys().clone(), Duration::from_secs(15));

@@ -1,5 +1,5 @@
-//! Runs the S3 tools that install quickly against three real nodes with default settings. `make compat` runs all of
-//! them (`tests/compat`).
+//! Runs the S3 tools that install quickly against three real nodes with default settings. `make suite NAME=compat`
+//! runs all of them (`tests/compat`).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -17,3 +17,4 @@ mod printing;
 mod s3_rules;
 mod sim;
 mod skips;
+mod suites;

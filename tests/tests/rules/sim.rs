@@ -22,7 +22,7 @@ fn no_seed_of_the_quick_gate_breaks_a_promise() {
     let budget = std::env::var("SIM_CPU_SECONDS").ok().and_then(|text| text.parse().ok()).unwrap_or(16);
     // Side by side: a simulation has one thread.
     let half = u64::max(budget / 2, 1).to_string();
-    // `.ci/tests` sets it to the number of commits.
+    // The Makefile reads it from `.ci/turn`.
     let turn = format!("--turn={}", std::env::var("SIM_TURN").as_deref().unwrap_or("0"));
     let run = |(scenarios, first, erasure)| {
         sim(&[scenarios, &turn, "--seed", first, "--seeds", "100000", "--safety", "5", "--budget", &half, erasure])

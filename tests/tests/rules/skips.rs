@@ -28,6 +28,25 @@ pub fn sources() -> Vec<(PathBuf, String)> {
     found
 }
 
+/// The names and commands of the suites in `.ci/suites`.
+fn suites() -> Vec<(String, String)> {
+    let table = fs::read_to_string(root().join(".ci/suites")).unwrap();
+    let rows = table.lines().filter(|line| !line.starts_with('#'));
+    let ends = rows.filter_map(|row| Some((row.split_once('|')?.0, row.rsplit_once('|')?.1)));
+    ends.map(|(name, command)| (name.trim().to_owned(), command.trim().to_owned())).collect()
+}
+
+/// The commands of `make TARGET`.
+fn commands(makefile: &str, target: &str) -> String {
+    if let Some(suite) = target.strip_prefix("suite NAME=") {
+        return suites().into_iter().filter(|(name, _)| name == suite).map(|(_, command)| command).collect();
+    }
+
+    let target = target.strip_prefix("bench ARGS=").unwrap_or(target);
+    let rule = makefile.lines().skip_while(|line| !line.starts_with(&format!("{target}:"))).skip(1);
+    rule.take_while(|line| line.starts_with('\t')).collect()
+}
+
 /// Whether the target that `attribute` names runs the test `name` in the file `path`.
 fn is_run(makefile: &str, attribute: &str, path: &Path, name: &str) -> bool {
     let Some(target) = attribute.split("`make ").nth(1).and_then(|rest| rest.split('`').next()) else { return false };
@@ -37,8 +56,8 @@ fn is_run(makefile: &str, attribute: &str, path: &Path, name: &str) -> bool {
             .iter()
             .any(|suite| module.and_then(|module| Path::new(module).file_stem()) == Some(suite.module.as_ref()));
     }
-    let rule = makefile.lines().skip_while(|line| !line.starts_with(&format!("{target}:"))).skip(1);
-    let words: Vec<_> = rule.take_while(|line| line.starts_with('\t')).flat_map(str::split_whitespace).collect();
+    let commands = commands(makefile, target);
+    let words: Vec<_> = commands.split_whitespace().collect();
     words.contains(&"--ignored") && words.iter().any(|word| word.ends_with(&format!("::{name}")))
 }
 
@@ -77,6 +96,18 @@ fn every_test_program_is_run() {
     for program in programs {
         assert!(script.contains(&format!("--test {program} ")), ".ci/tests does not run {program}");
     }
+}
+
+#[test]
+fn every_suite_of_real_faults_is_in_the_table_of_suites() {
+    let suites = suites();
+    for suite in SUITES {
+        let expected = format!("$real_faults {}", suite.module);
+        assert!(suites.iter().any(|(_, command)| *command == expected), ".ci/suites lacks {expected}");
+    }
+    // `prove` would run nothing for a module that it does not know, and succeed.
+    let rows = suites.iter().filter(|(_, command)| command.starts_with("$real_faults "));
+    assert_eq!(rows.count(), SUITES.len());
 }
 
 #[test]

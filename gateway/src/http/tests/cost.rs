@@ -45,7 +45,7 @@ async fn measure(address: &str) -> f64 {
 }
 
 #[tokio::test]
-#[ignore = "`make measure` runs it: a measurement"]
+#[ignore = "`make bench ARGS=measure` runs it: a measurement"]
 async fn cost_of_the_outer_layer() {
     let harness = Harness::plain().await;
     harness.fake.put("key", "value");

@@ -33,7 +33,7 @@ fn measure<T>(what: &str, count: usize, run: impl FnOnce() -> T) -> T {
 }
 
 #[test]
-#[ignore = "`make measure` runs it: a measurement"]
+#[ignore = "`make bench ARGS=measure` runs it: a measurement"]
 fn cost() {
     let directory = tempfile::tempdir().unwrap();
     let name = |i: usize| format!("logs/2026/{:03}/object-{:08}", i * 7919 % 1000, i);

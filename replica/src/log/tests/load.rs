@@ -120,7 +120,7 @@ async fn entries_are_read_while_others_are_written() {
 
 /// Prints what an entry costs; compare in a release build: `cargo test --release -- --ignored --nocapture cost`.
 #[tokio::test]
-#[ignore = "`make measure` runs it: a measurement"]
+#[ignore = "`make bench ARGS=measure` runs it: a measurement"]
 async fn cost_of_an_entry() {
     let dir = tempfile::tempdir_in(".").unwrap();
     let log = Log::open(Arc::new(RealFiles), dir.path().to_owned(), LogOptions::default()).await.unwrap();

@@ -153,7 +153,7 @@ async fn rebuild_time(nodes: usize) -> Duration {
 }
 
 #[test]
-#[ignore = "long: `make test-long` runs it"]
+#[ignore = "long: `make suite NAME=long-rebuild` runs it"]
 fn a_larger_cluster_rebuilds_a_disk_faster() {
     let times = [6, 12, 24].map(|nodes| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();

@@ -95,7 +95,7 @@ async fn a_write_that_misses_the_cutover_is_not_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make test-long` runs it: it waits 16 s for a timeout"]
+#[ignore = "`make suite NAME=long-migrate` runs it: it waits 16 s for a timeout"]
 async fn an_incomplete_write_changes_nothing() {
     on_cluster(one(), async |here: &mut Cluster| -> Test {
         let (there, front) = other_store(here).await?;

@@ -124,7 +124,7 @@ async fn some_objects_move_under_load() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "`make test-long` runs it: it takes minutes"]
+#[ignore = "`make suite NAME=long-migrate` runs it: it takes minutes"]
 async fn ten_thousand_objects_move_under_load() {
     on_cluster(Options::default(), async |here: &mut Cluster| -> Test { moved_under_load(here, 10_000).await }).await;
 }

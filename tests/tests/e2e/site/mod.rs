@@ -27,7 +27,8 @@ use crate::replication::put;
 
 const BUCKET: &str = "photos";
 const SECRET_FILE: &str = "site.secret";
-/// How long a change may take to reach every gateway on a loaded machine. `make interop ARGS=failover` measures it.
+/// How long a change may take to reach every gateway on a loaded machine.
+/// `make suite NAME=interop ARGS=failover` measures it.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Starts two empty sites, runs a test on them, and panics if it fails, while the clusters can still show their logs.
