@@ -17,6 +17,7 @@ use std::time::Duration;
 use holdfast_gateway_store::remote::TlsClient;
 use holdfast_wire::seam::{Net, Random};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::nkey::NatsCredentials;
@@ -71,8 +72,15 @@ enum Incoming {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Acknowledgement {
-    Failed { error: StreamError },
-    Stored { stream: String, seq: u64 },
+    Failed {
+        error: StreamError,
+    },
+    /// It has an `error` if that cannot be read as a [`StreamError`], and is then no confirmation.
+    Stored {
+        stream: String,
+        seq: u64,
+        error: Option<IgnoredAny>,
+    },
 }
 
 #[derive(Deserialize)]
@@ -157,7 +165,7 @@ impl NatsProtocol {
             return Err(unavailable(format!("no JetStream stream listens on the subject {subject:?} (no responders)")));
         }
         match serde_json::from_slice(payload) {
-            Ok(Acknowledgement::Stored { stream, seq }) if !stream.is_empty() && seq > 0 => Ok(()),
+            Ok(Acknowledgement::Stored { stream, seq, error: None }) if !stream.is_empty() && seq > 0 => Ok(()),
             Ok(Acknowledgement::Failed { error: StreamError { code, description } }) => {
                 let reason = format!("JetStream responded with {code}: {description}");
                 Err(if code == 400 { TargetError::Rejected(reason) } else { unavailable(reason) })
@@ -253,7 +261,9 @@ async fn receive(stream: &mut LineStream) -> Result<Incoming, TargetError> {
         let (header_size, size) = sizes.filter(|(header_size, size)| header_size <= size).ok_or_else(unexpected)?;
         let mut headers = stream.bytes(size).await?;
         let payload = headers.split_off(header_size);
-        stream.line().await?;
+        if !matches!(&stream.line().await?[..], b"\r\n" | b"\n") {
+            return Err(unexpected());
+        }
         return Ok(Incoming::Message { subject: subject.to_owned(), headers, payload });
     }
 }

@@ -79,9 +79,9 @@ impl Broker {
     }
 
     /// A throttle time delays the next request, and changes nothing about this one.
-    pub async fn produce(&mut self, request: &[u8]) -> Result<Produced, TargetError> {
+    pub async fn produce(&mut self, topic: &str, request: &[u8]) -> Result<Produced, TargetError> {
         let version = self.session.as_ref().map_or(PRODUCE_VERSIONS.0, |session| session.produce_version);
-        let produced = Produced::decode(&self.call(Api::Produce, version, request).await?, version)?;
+        let produced = Produced::decode(&self.call(Api::Produce, version, request).await?, version, topic)?;
         self.throttled_until = Some(Instant::now() + produced.throttle.min(THROTTLE_MAX));
         Ok(produced)
     }

@@ -1,6 +1,7 @@
 //! The bodies of ApiVersions, Metadata and Produce, in versions that every broker from Kafka 1.0 to 4 has. Pure.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes};
@@ -113,8 +114,8 @@ impl Versions {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Metadata {
     pub error: ErrorCode,
-    /// The `HOST:PORT` of each partition's leader, if it has one.
-    pub leaders: Vec<Option<String>>,
+    /// The `HOST:PORT` of each partition's leader, if it has one. Partitions share it, because it can be long.
+    pub leaders: Vec<Option<Arc<str>>>,
     /// The `HOST:PORT` of every broker.
     pub brokers: Vec<String>,
 }
@@ -137,7 +138,7 @@ impl Metadata {
             let is_ipv6 = host.contains(':') && !host.starts_with('[');
             Ok((id, if is_ipv6 { format!("[{host}]:{port}") } else { format!("{host}:{port}") }))
         })?;
-        let brokers: BTreeMap<i32, String> = brokers.into_iter().collect();
+        let brokers: BTreeMap<i32, Arc<str>> = brokers.into_iter().map(|(id, address)| (id, address.into())).collect();
         let (_cluster, _controller) = (reader.string()?, reader.int32()?);
         let topics = reader.array(|entry| {
             let (error, name, _is_internal) = (ErrorCode(entry.int16()?), entry.string()?, entry.take(1)?);
@@ -156,7 +157,7 @@ impl Metadata {
             return Err(Malformed);
         }
         let leaders = partitions.iter().map(|(_, leader)| brokers.get(leader).cloned()).collect();
-        Ok(Self { error, leaders, brokers: brokers.into_values().collect() })
+        Ok(Self { error, leaders, brokers: brokers.values().map(ToString::to_string).collect() })
     }
 }
 
@@ -228,11 +229,14 @@ pub struct Produced {
 }
 
 impl Produced {
-    pub fn decode(body: &[u8], version: i16) -> Result<Self, Malformed> {
+    /// A result counts only if it is the one result for a partition of `topic`.
+    pub fn decode(body: &[u8], version: i16, topic: &str) -> Result<Self, Malformed> {
         let mut reader = Reader(body);
-        let topics = reader.array(|topic| {
-            topic.string()?;
-            topic.array(|partition| {
+        let topics = reader.array(|entry| {
+            if entry.string()? != topic {
+                return Err(Malformed);
+            }
+            entry.array(|partition| {
                 let (index, error) = (partition.int32()? as usize, ErrorCode(partition.int16()?));
                 // The base offset and the time, and later the start of the log.
                 partition.take(if version >= 5 { 24 } else { 16 })?;
@@ -240,6 +244,13 @@ impl Produced {
             })
         })?;
         let throttle = Duration::from_millis(reader.int32()?.max(0) as u64);
-        Ok(Self { partitions: topics.into_iter().flatten().collect(), throttle })
+
+        let mut partitions = BTreeMap::new();
+        for (index, error) in topics.into_iter().flatten() {
+            if partitions.insert(index, error).is_some() {
+                return Err(Malformed);
+            }
+        }
+        Ok(Self { partitions, throttle })
     }
 }

@@ -95,7 +95,7 @@ impl KafkaTarget {
             topology.leaders(&self.dialer, &self.topic).await
         });
         let leaders = asked.await.map_err(|_| TargetError::connect_timeout())??;
-        self.brokers.lock().retain(|address, _| leaders.iter().flatten().any(|leader| leader == address));
+        self.brokers.lock().retain(|address, _| leaders.iter().flatten().any(|leader| **leader == **address));
         Ok(leaders)
     }
 
@@ -118,7 +118,7 @@ impl KafkaTarget {
             };
             let value = message(slice::from_ref(event), self.format);
             let record = Record { partition, key: &event.key, id: &event.id, value };
-            by_leader.entry(leader.as_str()).or_default().push((position, record));
+            by_leader.entry(leader).or_default().push((position, record));
         }
         let mut sends = Vec::new();
         for (leader, records) in &by_leader {
@@ -164,7 +164,8 @@ impl KafkaTarget {
         }
         let timeout = deadline.saturating_duration_since(Instant::now()).saturating_sub(RESPONSE_MARGIN);
         let request = produce_request(&self.topic, records, self.clock.unix_millis(), timeout);
-        let produced = timeout_at(deadline, broker.produce(&request)).await.map_err(|_| TargetError::TimedOut)?;
+        let produced =
+            timeout_at(deadline, broker.produce(&self.topic, &request)).await.map_err(|_| TargetError::TimedOut)?;
         produced.map_err(|error| Failure { error, is_stale: is_reused })
     }
 

@@ -15,7 +15,7 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(300);
 const LEADERLESS_LIFETIME: Duration = Duration::from_millis(500);
 
 /// The `HOST:PORT` of each partition's leader, if it has one. There is at least one partition.
-pub type Leaders = Arc<[Option<String>]>;
+pub type Leaders = Arc<[Option<Arc<str>>]>;
 
 pub struct Topology {
     bootstrap: Vec<String>,
