@@ -2,6 +2,9 @@
 
 use ldap3::ldap_escape;
 
+/// Stands for a name while a template is checked. Its escape is valid only within a value, and completes no other escape.
+const PROBE: &str = "*";
+
 /// Finds a person by the name that they sign in with, which replaces `%s`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserFilter {
@@ -21,7 +24,7 @@ impl UserFilter {
         // Approximate and ordering matches would find other people.
         let is_equality = attribute.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         let filter = Self { text, attribute };
-        let is_usable = !filter.text.contains("%d") && is_valid(&filter.named("x")) && is_valid(&filter.anybody());
+        let is_usable = !filter.text.contains("%d") && is_valid(&filter.named(PROBE)) && is_valid(&filter.anybody());
         (is_equality && is_usable).then_some(filter)
     }
 
@@ -44,7 +47,7 @@ impl GroupFilter {
     /// A filter without a placeholder is refused, because it would put everybody into the same groups.
     pub fn parse(text: &str) -> Option<Self> {
         let filter = Self(parenthesized(text));
-        ((text.contains("%d") || text.contains("%s")) && is_valid(&filter.of("x", "cn=x"))).then_some(filter)
+        ((text.contains("%d") || text.contains("%s")) && is_valid(&filter.of(PROBE, PROBE))).then_some(filter)
     }
 
     /// Whether groups list their members by name.

@@ -6,6 +6,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 const BYTES_MAX: usize = 2048;
+/// The limit for a name in its normal form, where an escape takes three bytes for one.
+const NORMAL_BYTES_MAX: usize = 3 * BYTES_MAX;
 
 /// A distinguished name in lowercase, without insignificant spaces. Special characters in values are escaped in hex, so
 /// every comma separates two components.
@@ -37,9 +39,10 @@ impl FromStr for Dn {
             pairs.sort();
             Some(pairs.join("+"))
         };
-        let bounded = Some(text).filter(|text| text.len() <= BYTES_MAX);
+        let bounded = Some(text).filter(|text| text.len() <= NORMAL_BYTES_MAX);
         let components = bounded.and_then(|text| split(text, b',').map(component).collect::<Option<Vec<_>>>());
-        components.map(|all| Self(all.join(","))).ok_or_else(|| DnError(text.chars().take(256).collect()))
+        let normal = components.map(|all| all.join(",")).filter(|normal| text.len() <= BYTES_MAX || normal == text);
+        normal.map(Self).ok_or_else(|| DnError(text.chars().take(256).collect()))
     }
 }
 
@@ -135,9 +138,10 @@ mod tests {
 
     #[test]
     fn other_text_is_refused() {
-        let long = format!("cn={}", "x".repeat(BYTES_MAX));
+        let long = format!("cn={}", "X".repeat(BYTES_MAX));
         for text in ["", "ann", "cn=", "=a", "cn=a,", "cn=a;dc=b", r"cn=a\", r"cn=\4", r"cn=\ff", "cn=\"a\"", &long] {
             assert!(text.parse::<Dn>().is_err(), "{text}");
         }
+        assert!(format!("cn={}", "x".repeat(NORMAL_BYTES_MAX)).parse::<Dn>().is_err());
     }
 }
