@@ -40,6 +40,8 @@ use crate::command::{CommandError, Program, Run, USAGE_ERROR, print_error};
 pub use crate::admin::{Admin, RemoteAccess};
 pub use crate::backup::source as backup_source;
 #[cfg(feature = "fuzzing")]
+pub use crate::claims::fuzzing as claims_fuzzing;
+#[cfg(feature = "fuzzing")]
 pub use crate::iam::simulation as iam_simulation;
 #[cfg(feature = "fuzzing")]
 pub use crate::mc::fuzzing;

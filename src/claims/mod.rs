@@ -16,6 +16,8 @@ mod backlog;
 mod claim;
 mod class;
 mod execute;
+#[cfg(feature = "fuzzing")]
+pub mod fuzzing;
 mod goal;
 mod json;
 mod kubernetes;

@@ -108,9 +108,16 @@ impl Watched for Class {
 /// A page of a list.
 #[derive(Deserialize)]
 #[serde(bound = "T: Watched")]
-struct Page<T> {
+pub struct Page<T> {
     items: Vec<Item<T>>,
     metadata: Value,
+}
+
+impl<T> Page<T> {
+    /// Removes the objects that have to do with claims, and returns them with their keys.
+    pub fn take_objects(&mut self) -> impl Iterator<Item = (String, T)> {
+        self.items.drain(..).filter_map(|item| item.0)
+    }
 }
 
 /// An item, which is reduced before the next one is read. As a `Value`, a claim can take a hundred times its size.
@@ -119,6 +126,39 @@ struct Item<T>(Option<(String, T)>);
 impl<'de, T: Watched> Deserialize<'de> for Item<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Value::deserialize(deserializer).map(|object| Self(T::keyed(&object)))
+    }
+}
+
+/// A line of a watch.
+pub struct WatchEvent<T> {
+    /// `None` for a bookmark, and for an object that has nothing to do with claims.
+    pub change: Option<WatchChange<T>>,
+    /// The `resourceVersion` from which the next watch continues.
+    pub version: String,
+}
+
+pub enum WatchChange<T> {
+    Put(T),
+    /// The object with this key is deleted.
+    Remove(String),
+}
+
+impl<T: Watched> WatchEvent<T> {
+    /// Fails with the server's error if the line reports one.
+    pub fn parse(line: &[u8]) -> Result<Self, KubernetesError> {
+        let event: Value = json::parse(line)?;
+        let object = &event["object"];
+
+        let change = match (event["type"].as_str(), T::keyed(object)) {
+            (Some("ERROR"), _) => {
+                let code = object["code"].as_u64().and_then(|code| StatusCode::from_u16(code.try_into().ok()?).ok());
+                return Err(code.map_or(KubernetesError::Malformed, |code| KubernetesError::refused(code, object)));
+            }
+            (Some("ADDED" | "MODIFIED"), Some((_, found))) => Some(WatchChange::Put(found)),
+            (Some("DELETED"), Some((key, _))) => Some(WatchChange::Remove(key)),
+            _ => None,
+        };
+        Ok(Self { change, version: version_of(&object["metadata"])? })
     }
 }
 
@@ -153,8 +193,8 @@ impl<T: Watched> Watcher<T> {
         let (mut found, mut next) = (BTreeMap::new(), String::new());
         let version = loop {
             let path = format!("{}limit={PAGE_SIZE}&continue={}", self.path(), encode(&next));
-            let page: Page<T> = self.claims.kubernetes.call_as(Method::GET, &path, None).await?;
-            found.extend(page.items.into_iter().filter_map(|item| item.0));
+            let mut page: Page<T> = self.claims.kubernetes.call_as(Method::GET, &path, None).await?;
+            found.extend(page.take_objects());
             match page.metadata["continue"].as_str() {
                 None | Some("") => break version_of(&page.metadata)?,
                 Some(token) => next = token.to_owned(),
@@ -196,18 +236,13 @@ impl<T: Watched> Watcher<T> {
     }
 
     fn apply(&mut self, line: &[u8]) -> Result<(), KubernetesError> {
-        let event: Value = json::parse(line)?;
-        let object = &event["object"];
-        match (event["type"].as_str(), T::keyed(object)) {
-            (Some("ERROR"), _) => {
-                let code = object["code"].as_u64().and_then(|code| StatusCode::from_u16(code.try_into().ok()?).ok());
-                return Err(code.map_or(KubernetesError::Malformed, |code| KubernetesError::refused(code, object)));
-            }
-            (Some("ADDED" | "MODIFIED"), Some((_, found))) => self.update(|backlog, now| found.put(backlog, now)),
-            (Some("DELETED"), Some((key, _))) => self.update(|backlog, now| T::remove(&key, backlog, now)),
-            _ => {}
+        let WatchEvent { change, version } = WatchEvent::<T>::parse(line)?;
+        match change {
+            Some(WatchChange::Put(found)) => self.update(|backlog, now| found.put(backlog, now)),
+            Some(WatchChange::Remove(key)) => self.update(|backlog, now| T::remove(&key, backlog, now)),
+            None => {}
         }
-        self.version = Some(version_of(&object["metadata"])?);
+        self.version = Some(version);
         Ok(())
     }
 }

@@ -5,9 +5,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, ValueEnum};
+use holdfast_fuzz::{TARGETS, search};
 use holdfast_tests::prove::ledger::Ledger;
 use holdfast_tests::prove::seeds::SeedPlan;
-use holdfast_tests::prove::{HarnessError, fuzz, page, planted_bugs, real, seeds, soak};
+use holdfast_tests::prove::{HarnessError, page, planted_bugs, real, seeds, soak};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
@@ -44,7 +45,7 @@ struct Arguments {
     /// The fuzz binary that `.ci/fuzz build` builds
     #[arg(long)]
     fuzz_program: Option<PathBuf>,
-    /// Seconds for each fuzz target
+    /// Minimum seconds for each fuzz target
     #[arg(long, default_value_t = 120)]
     fuzz_seconds: u64,
     /// Plant these bugs only
@@ -115,9 +116,10 @@ fn prove(arguments: &Arguments) -> Result<bool, HarnessError> {
     }
     if wanted(Part::Fuzz) {
         let program = arguments.fuzz_program.as_deref().ok_or(HarnessError::NoFuzzProgram)?;
-        let outcomes = fuzz::run(program, arguments.fuzz_seconds)?;
-        sound &= outcomes.iter().all(|outcome| outcome.broken.is_none());
-        show("fuzz", page::fuzz(&outcomes, arguments.fuzz_seconds))?;
+        let results =
+            search::run(program, &TARGETS, arguments.fuzz_seconds).map_err(|error| HarnessError::Fuzz(error.into()))?;
+        sound &= results.iter().all(|result| result.failure.is_none());
+        show("fuzz", search::table(&results))?;
     }
     if wanted(Part::Soak) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");

@@ -23,8 +23,11 @@ const ID: BlobId = BlobId(0x1234_5678_9abc_def0);
 const OTHER: BlobId = BlobId(7);
 
 pub fn run(data: &[u8]) {
-    let mut u = Unstructured::new(data);
-    let _ = if u.ratio(1, 3).unwrap_or(true) { footers(&mut u) } else { files(&mut u) };
+    let _ = files(&mut Unstructured::new(data));
+}
+
+pub fn run_footers(data: &[u8]) {
+    let _ = footers(&mut Unstructured::new(data));
 }
 
 /// Tests footers made of arbitrary bytes, and modified valid ones.

@@ -112,7 +112,7 @@ fn form(u: &mut Unstructured<'_>) -> arbitrary::Result<Form> {
     Ok((fields, u.bytes(len.min(u.len()))?.to_vec()))
 }
 
-fn body(fields: &[(String, String)], file: &[u8]) -> Vec<u8> {
+pub fn body(fields: &[(String, String)], file: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     for (name, value) in fields {
         body.extend_from_slice(

@@ -1,6 +1,8 @@
 //! Sequences of IAM requests. Every result is well-formed XML, reads and refusals change nothing, the root group accepts
 //! every change, and no record outlives its owner.
 
+use std::sync::LazyLock;
+
 use arbitrary::Unstructured;
 use holdfast::iam_simulation::{actions, run as request};
 use holdfast_gateway::iam::only_reads;
@@ -18,12 +20,8 @@ const TRUST: &str = r#"{"Statement":{"Effect":"Allow","Action":"sts:*","Principa
 const ARNS: [&str; 3] =
     ["arn:aws:iam:::policy/a", "arn:aws:iam::000000000000:policy/p/b", "arn:aws:iam::aws:policy/AmazonS3FullAccess"];
 
-pub fn run(data: &[u8]) {
-    let _ = judge(&mut Unstructured::new(data));
-}
-
-/// Returns whether the first generated request was accepted.
-pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
+/// The identities that every input starts from.
+static INITIAL: LazyLock<Identities> = LazyLock::new(|| {
     let mut now = Identities::default();
     for text in [
         "Action=CreateUser&UserName=a".to_owned(),
@@ -33,6 +31,16 @@ pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
     ] {
         assert!(send(&mut now, &text), "{text}");
     }
+    now
+});
+
+pub fn run(data: &[u8]) {
+    let _ = judge(&mut Unstructured::new(data));
+}
+
+/// Returns whether the first generated request was accepted.
+pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
+    let mut now = INITIAL.clone();
     let (all, mut accepted) = (Vec::from_iter(actions()), None);
     while !u.is_empty() {
         let &(action, parameters) = one(u, &all)?;
@@ -75,7 +83,8 @@ fn send(now: &mut Identities, text: &str) -> bool {
     if result.is_err() || form.value("Action").is_some_and(only_reads) {
         assert_eq!(*now, before, "{text}");
     }
-    for (name, document) in now.policies.iter() {
+    let has_changed = *now != before;
+    for (name, document) in now.policies.iter().filter(|_| has_changed) {
         assert!(Policy::identity(document).is_ok(), "{text}: {name}");
         let record = RecordName::parse(name);
         assert!(!matches!(record, Some(RecordName::Unknown(_))), "{text}: {name}");

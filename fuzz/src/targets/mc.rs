@@ -45,9 +45,13 @@ pub fn run(data: &[u8]) {
 pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
     match u.int_in_range(0..=15)? {
         0..=10 => policy(u),
-        11..=14 => head(u),
-        _ => encrypted(u),
+        _ => head(u),
     }
+}
+
+/// A target of its own, because each input derives two keys.
+pub fn run_encrypted(data: &[u8]) {
+    let _ = encrypted(&mut Unstructured::new(data));
 }
 
 fn head(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {

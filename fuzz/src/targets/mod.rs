@@ -1,16 +1,25 @@
 //! The list of fuzz targets, and helpers for generating and damaging their inputs.
 
 mod blob;
+mod bucket_settings;
 mod chunked;
 pub mod configuration;
+mod document;
 mod form;
 mod iam;
 mod identity;
+mod kafka;
+mod kubernetes;
+mod ldap_dn;
+mod ldap_filter;
 mod log;
 pub mod mc;
+mod multipart;
+mod nats;
 pub mod notification;
 pub mod partner;
 mod policy;
+mod range_header;
 mod ranges;
 mod replication;
 mod router;
@@ -32,29 +41,68 @@ pub use self::xml::signed;
 pub struct Target {
     /// Its name, and that of its corpus.
     pub name: &'static str,
+    pub kind: TargetKind,
     pub run: fn(&[u8]),
 }
 
-pub const TARGETS: [Target; 19] = [
-    Target { name: "sigv4", run: sigv4::run },
-    Target { name: "chunked", run: chunked::run },
-    Target { name: "xml", run: xml::run },
-    Target { name: "router", run: router::run },
-    Target { name: "ranges", run: ranges::run },
-    Target { name: "log", run: log::run },
-    Target { name: "blob", run: blob::run },
-    Target { name: "snapshot", run: snapshot::run },
-    Target { name: "wire", run: wire::run },
-    Target { name: "token", run: token::run },
-    Target { name: "form", run: form::run },
-    Target { name: "policy", run: policy::run },
-    Target { name: "identity", run: identity::run },
-    Target { name: "website", run: website::run },
-    Target { name: "notification", run: notification::run },
-    Target { name: "replication", run: replication::run },
-    Target { name: "partner", run: partner::run },
-    Target { name: "mc", run: mc::run },
-    Target { name: "iam", run: iam::run },
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TargetKind {
+    /// It calls parsers and evaluators directly.
+    Parser,
+    /// It drives a gateway with its node, a log, an index or a store, or derives keys.
+    System,
+}
+
+impl TargetKind {
+    /// The number of new inputs below which a run fails.
+    pub fn inputs(self) -> u64 {
+        match self {
+            Self::Parser => 100_000,
+            Self::System => 5_000,
+        }
+    }
+}
+
+const fn parser(name: &'static str, run: fn(&[u8])) -> Target {
+    Target { name, kind: TargetKind::Parser, run }
+}
+
+const fn system(name: &'static str, run: fn(&[u8])) -> Target {
+    Target { name, kind: TargetKind::System, run }
+}
+
+/// In the order in which they are run. The slowest is first, so that it does not run alone at the end.
+pub const TARGETS: [Target; 30] = [
+    parser("mc", mc::run),
+    parser("document", document::run),
+    parser("footer", blob::run_footers),
+    parser("identity", identity::run),
+    parser("kafka", kafka::run),
+    parser("kubernetes", kubernetes::run),
+    parser("ldap_dn", ldap_dn::run),
+    parser("ldap_filter", ldap_filter::run),
+    parser("multipart", multipart::run),
+    parser("nats", nats::run),
+    parser("notification", notification::run),
+    parser("partner", partner::run),
+    parser("policy", policy::run),
+    parser("range_header", range_header::run),
+    parser("replication", replication::run),
+    parser("router", router::run),
+    parser("token", token::run),
+    parser("website", website::run),
+    parser("wire", wire::run),
+    system("blob", blob::run),
+    system("bucket_settings", bucket_settings::run),
+    system("chunked", chunked::run),
+    system("form", form::run),
+    system("iam", iam::run),
+    system("log", log::run),
+    system("mc_body", mc::run_encrypted),
+    system("ranges", ranges::run),
+    system("sigv4", sigv4::run),
+    system("snapshot", snapshot::run),
+    system("xml", xml::run),
 ];
 
 /// The target of that name.
@@ -136,7 +184,8 @@ mod tests {
     fn generated_documents_are_both_accepted_and_refused() {
         type Judge = fn(&mut Unstructured<'_>) -> arbitrary::Result<bool>;
         let count: usize = std::env::var("HOLDFAST_FUZZ_INPUTS").map_or(100, |count| count.parse().expect("a number"));
-        let judges: [(&str, Judge); 6] = [
+        let judges: [(&str, Judge); 7] = [
+            ("bucket_settings", bucket_settings::judge),
             ("website", website::judge),
             ("notification", notification::judge),
             ("replication", replication::judge),

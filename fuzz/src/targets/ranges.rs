@@ -46,13 +46,21 @@ fn tags(u: &mut Unstructured<'_>) -> arbitrary::Result<(String, Vec<(bool, Strin
     Ok((written.collect::<Vec<_>>().join(", "), list))
 }
 
-pub fn run(data: &[u8]) {
-    let _ = FuzzGateway::with(|stand| judge(stand, &mut Unstructured::new(data)));
+thread_local! {
+    /// When each of the [`TEXTS`] was stored, in Unix seconds. No input changes an object, so they are stored once.
+    static MODIFIED: [i64; TEXTS.len()] =
+        FuzzGateway::with(|stand| TEXTS.map(|text| (stand.put(&format!("a{text}"), text) / 1000) as i64));
 }
 
-fn judge(stand: &FuzzGateway, u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
-    let text = *one(u, &TEXTS)?;
-    let modified = (stand.put("a", text) / 1000) as i64;
+pub fn run(data: &[u8]) {
+    let times = MODIFIED.with(|times| *times);
+    let _ = FuzzGateway::resume(|stand| judge(stand, &times, &mut Unstructured::new(data)));
+}
+
+fn judge(stand: &FuzzGateway, times: &[i64], u: &mut Unstructured<'_>) -> arbitrary::Result<()> {
+    let object = u.choose_index(TEXTS.len())?;
+    let text = TEXTS[object];
+    let modified = times[object];
     let head = u.ratio(1, 4)?;
     let mut headers = Vec::new();
     let (mut matches, mut none_match, mut since, mut unless) = (None, None, None, None);
@@ -94,7 +102,7 @@ fn judge(stand: &FuzzGateway, u: &mut Unstructured<'_>) -> arbitrary::Result<()>
         },
     };
     let method = if head { "HEAD" } else { "GET" };
-    let mut request = Request { method: method.to_owned(), target: "/bucket/a".to_owned(), ..Request::default() };
+    let mut request = Request { method: method.to_owned(), target: format!("/bucket/a{text}"), ..Request::default() };
     request.add("host", "stand");
     headers.iter().for_each(|(name, value)| request.add(name, value));
     sign(&mut request, &scope(0), &sha256(b""));

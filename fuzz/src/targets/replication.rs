@@ -8,7 +8,8 @@ use holdfast_gateway_protocol::xml::stored;
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use s3s::dto::ReplicationConfiguration;
 
-use super::configuration::{AFFIXES, KEYS, leaf, optional, sent, text, within, written};
+use super::configuration::{AFFIXES, KEYS, leaf, optional, sent, text, within};
+use crate::samples::written;
 
 const STATES: [&str; 3] = ["Enabled", "Enabled", "Disabled"];
 

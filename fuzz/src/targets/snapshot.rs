@@ -9,30 +9,15 @@ use holdfast_replica::index::command::{Command, Envelope};
 use holdfast_replica::index::engine::MemoryEngine;
 use holdfast_replica::index::{CommittedEntry, Index};
 use holdfast_replica::position::Position;
-use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, GroupId, NodeId, RequestId};
 use holdfast_wire::object::{Attributes, NewBody};
-use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{PutObject, Write};
 
 use super::{Edit, one};
 use crate::bounds::measured;
+use crate::samples::bucket;
 
 const GROUP: GroupId = GroupId(3);
-
-fn bucket() -> Bucket {
-    Bucket {
-        id: BucketId(1),
-        name: "bucket".parse().expect("a bucket's name"),
-        owner: "me".to_owned(),
-        created_ms: 1,
-        revision: 1,
-        state: BucketState::Active,
-        placement: Placement::RootDirectory,
-        tags: Vec::new(),
-        configuration: Default::default(),
-    }
-}
 
 fn index() -> Index {
     Index::open(Arc::new(MemoryEngine::new()), GROUP).expect("an empty engine")

@@ -1,18 +1,18 @@
-//! Website configurations: an accepted one is returned as it was sent, and can be put again. Every redirect is a valid
+//! Website configurations: an accepted one is stored as it was sent, and can be put again. Every redirect is a valid
 //! header, and leaves the visitor's host only if the configuration names another.
 
 use arbitrary::Unstructured;
 use holdfast_gateway::website::{RequestedUrl, Route, route};
-use holdfast_gateway_protocol::xml::stored;
-use holdfast_wire::configuration::Document;
+use holdfast_gateway_protocol::document::website::validate;
+use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::xml::{self, stored};
 use http::HeaderValue;
+use s3s::dto::WebsiteConfiguration;
 
-use super::configuration::{AFFIXES, KEYS, leaf, optional, put, sent, within};
-use super::{signed, word};
+use super::configuration::{AFFIXES, KEYS, leaf, optional, sent, within};
+use super::word;
 use crate::second::reading::texts;
-use crate::stand::FuzzGateway;
 
-const TARGET: &str = "/bucket?website";
 const HOSTS: [&str; 4] = ["example.org", "example.org:8443", "example.org/a b", "a@example.org"];
 const REPLACEMENTS: [&str; 6] = ["", "new/", "#!/", "/example.org", "a&#13;&#10;b", "\\é"];
 /// The elements with text, below the root.
@@ -49,7 +49,7 @@ fn rule(u: &mut Unstructured<'_>) -> arbitrary::Result<String> {
     Ok(within("RoutingRule", &[condition, within("Redirect", &redirect.concat())].concat()))
 }
 
-fn document(u: &mut Unstructured<'_>) -> arbitrary::Result<String> {
+pub fn document(u: &mut Unstructured<'_>) -> arbitrary::Result<String> {
     let mut parts = Vec::new();
     if u.int_in_range(0..=5)? == 5 {
         let all = [leaf(u, "HostName", &HOSTS)?, optional(u, "Protocol", &["http", "https"])?];
@@ -65,28 +65,36 @@ fn document(u: &mut Unstructured<'_>) -> arbitrary::Result<String> {
     Ok(within("WebsiteConfiguration", &parts.concat()))
 }
 
+/// What PutBucketWebsite stores for this body; `None` if it is refused.
+pub fn stored_form(body: &[u8]) -> Option<String> {
+    let plain = xml::plain(Operation::PutBucketWebsite, body).ok()?;
+    let website: WebsiteConfiguration = stored::read(&plain).ok()?;
+    validate::configuration(&website).ok()?;
+    stored::write(&website).ok()
+}
+
 /// Returns whether the document was accepted.
 pub fn judge(u: &mut Unstructured<'_>) -> arbitrary::Result<bool> {
     let document = document(u)?;
-    let ((body, is_intact), other_key) = (sent(u, &document)?, word(u, 12, "")?);
-    FuzzGateway::with(|stand| {
-        let Some(kept) = put(stand, TARGET, Document::Website, &body) else { return Ok(false) };
-        let returned = stand.ask([signed("GET", TARGET, Vec::new())]).body;
-        for leaf in LEAVES.iter().filter(|_| is_intact) {
-            let path: Vec<_> = ["WebsiteConfiguration"].into_iter().chain(leaf.split('/')).collect();
-            assert_eq!(texts(&returned, &path), texts(&body, &path), "{leaf} of {document}");
-        }
-        stand.reset();
-        assert_eq!(put(stand, TARGET, Document::Website, &returned).as_ref(), Some(&kept));
+    let (body, is_intact) = sent(u, &document)?;
+    let other_key = word(u, 12, "")?;
+    let Some(kept) = stored_form(&body) else { return Ok(false) };
 
-        let website = stored::read(&kept).expect("a stored configuration is readable");
-        for key in KEYS.into_iter().chain([other_key.as_str()]) {
-            let url = RequestedUrl { secure: false, host: "site.test", key, query: None };
-            let Route::Redirect(to) = route(&website, url) else { continue };
-            let stays = ["http://site.test/", "https://site.test/"].iter().any(|site| to.location.starts_with(site));
-            assert!(to.status.is_redirection() && HeaderValue::from_str(&to.location).is_ok(), "{to:?}: {kept}");
-            assert!(stays || kept.contains("<HostName>"), "{to:?}: {kept}");
+    for leaf in LEAVES.iter().filter(|_| is_intact) {
+        let path: Vec<_> = ["WebsiteConfiguration"].into_iter().chain(leaf.split('/')).collect();
+        if path.last().is_some_and(|name| document.contains(name) || kept.contains(name)) {
+            assert_eq!(texts(kept.as_bytes(), &path), texts(&body, &path), "{leaf} of {document}");
         }
-        Ok(true)
-    })
+    }
+    assert_eq!(stored_form(kept.as_bytes()).as_ref(), Some(&kept));
+
+    let website = stored::read(&kept).expect("a stored configuration is readable");
+    for key in KEYS.into_iter().chain([other_key.as_str()]) {
+        let url = RequestedUrl { secure: false, host: "site.test", key, query: None };
+        let Route::Redirect(to) = route(&website, url) else { continue };
+        let stays = ["http://site.test/", "https://site.test/"].iter().any(|site| to.location.starts_with(site));
+        assert!(to.status.is_redirection() && HeaderValue::from_str(&to.location).is_ok(), "{to:?}: {kept}");
+        assert!(stays || kept.contains("<HostName>"), "{to:?}: {kept}");
+    }
+    Ok(true)
 }

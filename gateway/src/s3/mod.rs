@@ -60,9 +60,12 @@ use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::seam::{Clock, Random, Seams};
 use http::StatusCode;
-#[cfg(feature = "fuzzing")]
-pub use list::{token, untoken};
 use tokio_util::task::TaskTracker;
+#[cfg(feature = "fuzzing")]
+pub use {
+    get::range_spec,
+    list::{token, untoken},
+};
 
 pub(crate) use self::dispatch::Dispatched;
 use self::replication::{CheckedPrimaries, ReplicationRulesCache};

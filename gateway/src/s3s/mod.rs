@@ -12,3 +12,6 @@ mod range;
 pub mod reads;
 pub mod route;
 pub mod rules;
+
+#[cfg(feature = "fuzzing")]
+pub use self::range::meant as meant_range;

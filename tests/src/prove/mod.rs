@@ -1,13 +1,12 @@
 //! The long test suite, which runs all reliability tests and records their results and confidence bounds.
 //!
 //! [`seeds`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes
-//! and file systems), [`fuzz`] (inputs guided by coverage), [`ledger`] (what was run already), [`page`] (the table in
-//! `docs/reliability.md`).
+//! and file systems), [`ledger`] (what was run already), [`page`] (the table in `docs/reliability.md`). The fuzz targets
+//! have their own runner in `fuzz/src/search.rs`.
 
 use std::fmt;
 use std::process::{Command, Output};
 
-pub mod fuzz;
 pub mod ledger;
 pub mod page;
 pub mod planted_bugs;
@@ -33,6 +32,9 @@ pub enum HarnessError {
     /// The fuzz binary is missing.
     #[error("no fuzz binary was given: `.ci/fuzz build` builds one and prints its path")]
     NoFuzzProgram,
+    /// The fuzz targets could not be run.
+    #[error("{0}")]
+    Fuzz(Box<dyn std::error::Error + Send + Sync>),
     /// Two runs with the same seed differed.
     #[error("the simulator is not deterministic: two runs with the same seed differ")]
     NotDeterministic,

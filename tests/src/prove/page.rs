@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
-use super::fuzz::Fuzzed;
 use super::planted_bugs::{Finder, PlantedBugResult};
 use super::real::{Outcome, Status};
 use super::seeds::Sum;
@@ -119,21 +118,6 @@ fn cell(lines: &[String]) -> String {
     lines.iter().map(|line| line.replace('|', "/")).collect::<Vec<_>>().join("<br>")
 }
 
-/// The fuzz targets: how often each was run.
-pub fn fuzz(outcomes: &[Fuzzed], seconds: u64) -> String {
-    let broken = outcomes.iter().filter(|outcome| outcome.broken.is_some()).count();
-    let each = outcomes.iter().map(|outcome| format!("`{}` {}", outcome.target, outcome.executions));
-    let each = each.collect::<Vec<_>>().join(", ");
-    let mut text =
-        format!("Targets that failed: {broken} of {}, after {seconds} s each. Executions: {each}.\n", outcomes.len());
-    for Fuzzed { target, broken, .. } in outcomes {
-        if let Some(why) = broken {
-            let _ = writeln!(text, "\n- `{target}`: {why}");
-        }
-    }
-    text
-}
-
 /// Prefixes a result with the commit that it was measured on. `commit` is empty outside a Git checkout.
 pub fn with_commit(commit: &str, text: &str) -> String {
     match commit {
@@ -214,14 +198,6 @@ mod tests {
         let text =
             seeds(&[("calm".to_owned(), Sum { runs: 4, ..Sum::default() }), ("kill".to_owned(), broken)].into(), 8);
         assert!(text.contains("**1** of 7") && text.contains("`kill` 3/0") && text.contains("\n- kill seed 2: a key"));
-        let target = |broken: Option<&str>| Fuzzed {
-            target: "xml".to_owned(),
-            executions: 9,
-            edges: 1,
-            broken: broken.map(str::to_owned),
-        };
-        let text = fuzz(&[target(None), target(Some("too slow"))], 20);
-        assert!(text.contains("1 of 2") && text.contains("`xml` 9") && text.contains("\n- `xml`: too slow"), "{text}");
     }
 
     #[test]
