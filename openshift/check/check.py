@@ -358,7 +358,7 @@ def check(form, text):
 
 def named():
     """What people read names what is made; the notes do whatever the release is called."""
-    forms = [RENDERED / f"{form}.yaml" for form in [*sorted(MAY_SET_FSGROUP), "helm-provisioned", "openshift-passthrough"]]
+    forms = [RENDERED / f"{form}.yaml" for form in [*sorted(MAY_SET_FSGROUP), "helm-finalized", "helm-provisioned", "openshift-passthrough"]]
     told.reference(overlays() + [form.stem for form in helm_forms()])
     told.page([document for form in forms if form.exists() for document in objects(form.read_text())])
     for form in helm_forms() if shutil.which("helm") else []:

@@ -1,4 +1,4 @@
-"""What `helm upgrade` makes of a running release: the migration to peer mTLS, changed volumes, and a scale-down."""
+"""What `helm upgrade` makes of a running release: the migration to peer mTLS, changed volumes, a scale-down, and finalizing."""
 
 import shutil
 
@@ -10,6 +10,7 @@ EVERYTHING = {
     "replicas": {"fit": "always"},
     "backup": {"enabled": True, "place": "s3://backups"},
     "provision": {"buckets": [{"name": "logs"}]},
+    "cluster": {"format": 5},
 }
 
 
@@ -129,9 +130,31 @@ def scale_down():
     must(drain(allowSharedZones=True) == [*drain(), "--allow-shared-zones"], "accept shared zones on request")
 
 
+def finalize() -> None:
+    for unset in ({}, {"cluster": {"format": None}}):
+        must(("Job", "shop-finalize") not in render(unset), "leave a rollback possible unless cluster.format is set")
+    for wrong in (4, "latest", True):
+        must(isinstance(render({"cluster": {"format": wrong}}), str), f"refuse cluster.format {wrong!r}")
+
+    made = render(EVERYTHING)
+    job = made["Job", "shop-finalize"]
+    template = job["spec"]["template"]
+    must(template["spec"]["containers"][0]["args"][:5] == ["cluster", "finalize", "--yes", "--format", "5"], "finalize to the given format")
+    must(pod(made) == pod(render(EVERYTHING | {"cluster": {}})), "restart no pod for finalizing")
+
+    annotations = [made["Job", f"shop-{name}"]["metadata"]["annotations"] for name in ("post-upgrade", "finalize", "provision")]
+    weights = [int(one.get("helm.sh/hook-weight", 0)) for one in annotations]
+    must(weights[0] < weights[1] < weights[2], "finalize after a scale-down and before provisioning")
+    must(annotations[1]["helm.sh/hook"] == "post-install,post-upgrade", "never finalize during a rollback")
+
+    peers = made["NetworkPolicy", "shop"]["spec"]["ingress"][0]["from"][0]["podSelector"]["matchLabels"]
+    must(peers.items() <= template["metadata"]["labels"].items(), "let the finalizing Job reach the replicas")
+
+
 def check():
     if shutil.which("helm"):
         peer_tls()
         volumes()
         disks()
         scale_down()
+        finalize()

@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -55,7 +55,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
 automountServiceAccountToken: false
 ---
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 data: {}
@@ -101,7 +101,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     grafana_dashboard: "1"
 data:
@@ -1669,7 +1669,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/inject-cabundle: "true"}
 ---
@@ -1682,7 +1682,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
   annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
 spec:
@@ -1705,7 +1705,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
@@ -1726,7 +1726,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: replica
 spec:
@@ -1749,7 +1749,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/name: holdfast
         app.kubernetes.io/part-of: holdfast
-        app.kubernetes.io/version: 0.2.0
+        app.kubernetes.io/version: 0.3.0
     spec:
       serviceAccountName: holdfast
       automountServiceAccountToken: false
@@ -1779,7 +1779,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: holdfast
-          image: "ghcr.io/holdfast-s3/holdfast:0.2.0"
+          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
           imagePullPolicy: IfNotPresent
           args: [server]
           envFrom:
@@ -1908,7 +1908,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:
@@ -2250,7 +2250,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
   annotations:
     haproxy.router.openshift.io/timeout: 10m
@@ -2271,7 +2271,7 @@ metadata:
     app.kubernetes.io/name: holdfast
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/instance: holdfast
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: Helm
     team: storage
 spec:

@@ -1,12 +1,13 @@
 """Steps that operate a running release. A step may return a remark for the table."""
 
+import argparse
 import ssl
 
 import pages
 from botocore.exceptions import ClientError
 from engine import until
 from namespace import TIMEOUT, Skipped
-from release import IMAGE_UNDER_TEST
+from release import IMAGE_UNDER_TEST, Release
 
 CHART = "openshift/helm/holdfast"
 
@@ -58,6 +59,22 @@ def require_mtls(release, _options):
     with release.load():
         release.sh(f"helm upgrade holdfast {CHART} --reuse-values")
         release.healthy()
+
+
+def finalize(release: Release, _options: argparse.Namespace) -> str:
+    """The Job reaches the cluster and succeeds. It raises the format only if `--old-image` was an older release."""
+    before = identities(release)
+    old_format = release.status()["format"]["current"]
+
+    with release.load():
+        release.sh(pages.code("--set cluster.format="))
+        formats = release.healthy()["format"]
+
+    hooks = release.sh("helm get hooks holdfast")
+    assert "name: holdfast-finalize" in hooks, "the chart has no Job that finalizes"
+    assert formats["current"] == formats["newest"] and formats["rollback_to"] is None, formats
+    assert identities(release) == before, "pods were restarted"
+    return f"from format {old_format} to {formats['current']}"
 
 
 def resize(release, count):

@@ -26,7 +26,7 @@ PARTS = {
     "cold-start": [installs.servers, recovery.cold_start, recovery.reinstall],
     "provision": [installs.servers, operations.provision, checks.env_from, operations.enable_tls],
     "apart": [installs.apart, checks.helm_test, operations.rolling_restart_once],
-    "upgrade": [installs.old_chart, operations.upgrade, operations.require_mtls, checks.peer_mtls],
+    "upgrade": [installs.old_chart, operations.upgrade, operations.require_mtls, checks.peer_mtls, operations.finalize],
     "scale": [installs.crowded, operations.scale_up, checks.zones_are_distinct, operations.scale_down],
     "zones": [installs.five_pods, operations.read_zones, checks.zones_are_distinct],
     "volumes": [installs.servers, recovery.lost_volume, operations.grow_volumes],

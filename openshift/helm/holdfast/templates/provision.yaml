@@ -26,8 +26,8 @@ metadata:
     app.kubernetes.io/component: provision
   annotations:
     helm.sh/hook: post-install,post-upgrade,post-rollback
-    # After the Job that finishes a scale-down, which an invalid policy must not prevent.
-    helm.sh/hook-weight: "1"
+    # After the Job that finishes a scale-down, which an invalid policy must not prevent, and after finalizing.
+    helm.sh/hook-weight: "2"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec:
