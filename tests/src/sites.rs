@@ -98,7 +98,8 @@ impl Site {
         Self::of(name, Cluster::start_with(options).await?).await
     }
 
-    async fn of(name: &'static str, cluster: Cluster) -> Result<Self, Failure> {
+    /// Puts a relay in front of an existing cluster.
+    pub async fn of(name: &'static str, cluster: Cluster) -> Result<Self, Failure> {
         let relay = Relay::start(cluster.gateways()).await?;
         Ok(Self { name, relay, partner_keys: cluster.keys().clone(), cluster })
     }

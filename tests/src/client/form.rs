@@ -37,7 +37,7 @@ pub async fn post(
             all.iter().map(|(name, value)| json!({ name: value.replace("${filename}", "f") })).collect();
         let policy = json!({ "expiration": "2999-01-01T00:00:00Z", "conditions": conditions });
         let policy = STANDARD.encode(policy.to_string());
-        let signature = hex::encode(mac(&derive(&keys.secret, &day, REGION), policy.as_bytes()));
+        let signature = hex::encode(mac(&derive(&keys.secret, &day, REGION, "s3"), policy.as_bytes()));
         all.push(("policy".to_owned(), policy));
         all.push(("x-amz-signature".to_owned(), signature));
     }

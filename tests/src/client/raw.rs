@@ -193,6 +193,12 @@ impl Raw {
         self
     }
 
+    /// Makes a new client sign for another service, such as `iam` or `sts`.
+    pub fn for_service(mut self, service: &'static str) -> Self {
+        self.signer.service = service;
+        self
+    }
+
     /// Signs the next requests with another key, on the same connection.
     pub fn sign_as(&mut self, keys: Keys) {
         let region = self.signer.region;

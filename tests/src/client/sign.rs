@@ -29,13 +29,14 @@ pub struct Keys {
 pub struct Signer {
     keys: Keys,
     pub(super) region: &'static str,
+    pub(super) service: &'static str,
     day: String,
     pub(super) key: [u8; 32],
 }
 
 impl Signer {
     pub fn new(keys: Keys) -> Self {
-        Self { keys, region: REGION, day: String::new(), key: [0; 32] }
+        Self { keys, region: REGION, service: "s3", day: String::new(), key: [0; 32] }
     }
 
     /// Adds `x-amz-date`, `x-amz-content-sha256` and `authorization`. `path` is percent-encoded already, `query` is
@@ -85,14 +86,14 @@ impl Signer {
     fn begin(&mut self, now: SystemTime) -> String {
         let (day, instant) = stamp(now);
         if self.day != day {
-            self.key = derive(&self.keys.secret, &day, self.region);
+            self.key = derive(&self.keys.secret, &day, self.region, self.service);
             self.day = day;
         }
         instant
     }
 
     fn scope(&self) -> String {
-        format!("{}/{}/s3/aws4_request", self.day, self.region)
+        format!("{}/{}/{}/aws4_request", self.day, self.region, self.service)
     }
 
     fn credential(&self) -> String {
@@ -163,10 +164,10 @@ pub(super) fn mac(key: &[u8], data: &[u8]) -> [u8; 32] {
     mac.finalize().into_bytes().into()
 }
 
-pub(super) fn derive(secret: &str, day: &str, region: &str) -> [u8; 32] {
+pub(super) fn derive(secret: &str, day: &str, region: &str, service: &str) -> [u8; 32] {
     let day_key = mac(format!("AWS4{secret}").as_bytes(), day.as_bytes());
     let region_key = mac(&day_key, region.as_bytes());
-    let service_key = mac(&region_key, b"s3");
+    let service_key = mac(&region_key, service.as_bytes());
     mac(&service_key, b"aws4_request")
 }
 

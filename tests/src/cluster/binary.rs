@@ -19,10 +19,14 @@ pub fn find() -> Result<PathBuf, NoBinary> {
     if path.is_file() { Ok(path) } else { Err(NoBinary(path)) }
 }
 
-/// The program that behaves as the next release (`examples/later_release.rs`), built beside `binary`.
-pub fn later(binary: &Path) -> Result<PathBuf, NoBinary> {
-    let path = binary.with_file_name("examples").join("later_release");
-    if path.is_file() { Ok(path) } else { Err(NoBinary(path)) }
+/// The program of the previous release. The first call builds it, which takes minutes.
+pub fn previous() -> std::io::Result<PathBuf> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.ci/previous-release");
+    let output = std::process::Command::new(script).output()?;
+    if !output.status.success() {
+        return Err(std::io::Error::other(String::from_utf8_lossy(&output.stderr)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim_end().into())
 }
 
 /// Whether `binary` knows an environment variable. Older releases refuse to start with one that they do not know.

@@ -105,7 +105,8 @@ impl Cluster {
         Self::prepared(options, binary::find()?)
     }
 
-    fn prepared(options: Options, binary: PathBuf) -> Result<Self, ClusterError> {
+    /// Prepares a cluster of another binary, starting nothing.
+    pub fn prepared(options: Options, binary: PathBuf) -> Result<Self, ClusterError> {
         let dir = TempDir::with_prefix("holdfast-test-")?;
         let keys = Keys { access: "holdfastroot".into(), secret: "a-root-secret-for-tests".into() };
         let ports = Ports::take_for(options.nodes)?;

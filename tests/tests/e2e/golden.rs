@@ -2,8 +2,10 @@
 //! byte.
 //!
 //! `tests/golden/FORMAT/data.tar.gz` is the directory of a single node, `expected.json` all that its owner read from it
-//! when it was made. `make golden` writes those of the newest format, unless they exist.
+//! when it was made. `make golden` writes those of the newest format, unless they exist; run it for a release.
 
+pub mod access;
+pub mod machine;
 mod paired;
 mod second;
 mod third;
@@ -16,16 +18,19 @@ use std::time::Duration;
 use holdfast_replica::node::format::NEWEST;
 use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::xml;
-use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN, binary};
+use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN};
 use holdfast_tests::failure::Failure;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::remote::works;
+use crate::remote::{must, works};
+use crate::upgrade::has_format;
 
 type Test = Result<(), Failure>;
 
+/// The newest format that has been released, and so has a directory.
+const RELEASED: u32 = 4;
 /// The encryption keys of the directories.
 const KEYS: &str = "golden:AwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwMDAwM=";
 const BUCKETS: [&str; 3] = ["golden-plain", "golden-versions", "golden-locked"];
@@ -71,8 +76,16 @@ fn unpack(archive: &Path, into: &Cluster) -> Test {
     tar(&["-xzf", &archive.display().to_string()], into.dir())
 }
 
-fn pack(cluster: &Cluster, archive: &Path) -> Test {
-    tar(&["--sort=name", "--owner=0", "--group=0", "-czSf", &archive.display().to_string(), "n1"], cluster.dir())
+fn pack(cluster: &Cluster, directories: &[&str], archive: &Path) -> Test {
+    let archive = archive.display().to_string();
+    tar(&[&["--sort=name", "--owner=0", "--group=0", "-czSf", &archive], directories].concat(), cluster.dir())
+}
+
+/// Finalizes the upgrade, and waits until every directory has the newest format.
+async fn finalize(cluster: &Cluster) -> Test {
+    let (code, output) = cluster.holdfast(0, &["cluster", "finalize", "--yes", "--wait", "100"]).await?;
+    must(code == Some(0), output)?;
+    has_format(cluster, NEWEST).await
 }
 
 fn expected(dir: &Path) -> Result<Value, Failure> {
@@ -168,8 +181,8 @@ async fn fill(cluster: &Cluster) -> Test {
     Ok(())
 }
 
-/// Reads everything, except values that change when read.
-async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure> {
+/// Reads the settings and all versions of these buckets.
+pub async fn read_buckets(s3: &mut Raw, buckets: &[&str]) -> Result<Value, Failure> {
     const HEADERS: [&str; 12] = [
         "etag",
         "content-type",
@@ -184,10 +197,9 @@ async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure
         "x-amz-object-lock-retain-until-date",
         "x-amz-object-lock-legal-hold",
     ];
-    let mut s3 = client(cluster);
     let mut found = BTreeMap::new();
-    for &bucket in BUCKETS.iter().chain(more_buckets) {
-        let listing = done(&mut s3, Call::bucket(Method::GET, bucket).query("versions", "")).await?.text();
+    for &bucket in buckets {
+        let listing = done(s3, Call::bucket(Method::GET, bucket).query("versions", "")).await?.text();
         for element in ["Version", "DeleteMarker"] {
             let of = ["Key", "VersionId", "IsLatest", "LastModified", "ETag", "Size", "StorageClass"];
             found.insert(format!("{bucket} {element}"), facts(&listing, element, &of));
@@ -210,18 +222,25 @@ async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure
             found.insert(format!("{bucket}/{key}?{id}"), entry);
         }
     }
+    Ok(json!(found))
+}
+
+/// Reads everything, except values that change when read.
+async fn read(cluster: &Cluster, more_buckets: &[&str]) -> Result<Value, Failure> {
+    let mut s3 = client(cluster);
+    let mut found = read_buckets(&mut s3, &[&BUCKETS, more_buckets].concat()).await?;
     let uploads = done(&mut s3, Call::bucket(Method::GET, BUCKETS[0]).query("uploads", "")).await?.text();
-    found.insert("uploads".to_owned(), facts(&uploads, "Upload", &["Key", "UploadId", "Initiated"]));
+    found["uploads"] = facts(&uploads, "Upload", &["Key", "UploadId", "Initiated"]);
     let upload = xml::text(&uploads, "UploadId").unwrap_or_default();
     let parts = Call::object(Method::GET, BUCKETS[0], OPEN_UPLOAD).query("uploadId", upload);
     let parts = done(&mut s3, parts).await?.text();
-    found.insert("parts".to_owned(), facts(&parts, "Part", &["PartNumber", "LastModified", "ETag", "Size"]));
+    found["parts"] = facts(&parts, "Part", &["PartNumber", "LastModified", "ETag", "Size"]);
     for command in [&["user", "list"][..], &["key", "list"], &["policy", "list"]] {
         let (code, said) = cluster.holdfast(0, &[command, &["-o", "json"]].concat()).await?;
         assert_eq!(code, Some(0), "{said}");
-        found.insert(command.join(" "), serde_json::from_str(&said)?);
+        found[command.join(" ")] = serde_json::from_str(&said)?;
     }
-    Ok(json!(found))
+    Ok(found)
 }
 
 /// Selected children of each element with this name, in order. Other children, which later releases may add, are
@@ -250,14 +269,14 @@ fn without_break(document: &str) -> String {
     document.replacen("?>\n<", "?><", 1)
 }
 
-fn differences(expected: &Value, found: &Value) -> Vec<String> {
+pub fn differences(expected: &Value, found: &Value) -> Vec<String> {
     let empty = serde_json::Map::new();
     let expected = expected.as_object().unwrap_or(&empty);
     let differ = expected.iter().filter(|(name, was)| !holds(was, &found[*name]));
     differ.map(|(name, was)| format!("{name}:\n  was {was}\n  is  {}", found[name])).collect()
 }
 
-async fn opens(format: u32, program: &Path) -> Test {
+async fn opens(format: u32) -> Test {
     let mut cluster = node().await?;
     let dir = golden().join(format.to_string());
     let expected = expected(&dir)?;
@@ -265,7 +284,6 @@ async fn opens(format: u32, program: &Path) -> Test {
     let data = cluster.node(0).data.display().to_string();
     let (code, said) = cluster.holdfast(0, &["verify", "--data", &data]).await?;
     assert_eq!(code, Some(0), "format {format}: {said}");
-    cluster.node(0).becomes(program);
     if format >= 3 {
         third::hold_delivery(&mut cluster);
     }
@@ -279,6 +297,12 @@ async fn opens(format: u32, program: &Path) -> Test {
     };
     let differ = differences(&expected, &read(&cluster, more_buckets).await?);
     assert!(differ.is_empty(), "format {format} is not read as it was:\n{}", differ.join("\n"));
+    has_format(&cluster, NEWEST - 1).await?;
+
+    finalize(&cluster).await?;
+    let differ = differences(&expected, &read(&cluster, more_buckets).await?);
+    assert!(differ.is_empty(), "format {format} is not read as it was after finalizing:\n{}", differ.join("\n"));
+
     if let Some((webhook, remote)) = webhook.as_ref().zip(remote.as_ref()) {
         third::deliver(&mut cluster, webhook).await?;
         paired::replicate(&mut cluster, remote).await?;
@@ -298,13 +322,9 @@ async fn opens(format: u32, program: &Path) -> Test {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_released_directory_is_opened_and_read() {
-    let present = binary::find().expect("a program");
-    let later = binary::later(&present).expect("a program of the next release");
-    for format in 1..=NEWEST {
-        for program in [&present, &later] {
-            if let Err(failure) = opens(format, program).await {
-                panic!("format {format}, {}: {failure}", program.display());
-            }
+    for format in 1..=RELEASED {
+        if let Err(failure) = opens(format).await {
+            panic!("format {format}: {failure}");
         }
     }
 }
@@ -389,7 +409,6 @@ async fn write(dir: &Path) -> Test {
     let _front = second::begin_migration(&mut cluster, &remote).await?;
     let (_webhook, cursor) = third::begin_feeds(&mut cluster).await?;
     paired::begin(&mut cluster, &mut remote).await?;
-    // A change of owner begins format 4.
     works(&mut cluster, &["bucket", "owner", BUCKETS[1], "ann"], "").await?;
     second::split(&cluster).await?;
     // As it comes back from the disk.
@@ -404,8 +423,8 @@ async fn write(dir: &Path) -> Test {
     std::fs::create_dir(dir)?;
     std::fs::write(dir.join("expected.json"), serde_json::to_string_pretty(&expected)? + "\n")?;
     std::fs::write(dir.join(third::CURSOR), cursor)?;
-    pack(&cluster, &dir.join("data.tar.gz"))?;
-    pack(&remote, &dir.join("remote.tar.gz"))
+    pack(&cluster, &["n1"], &dir.join("data.tar.gz"))?;
+    pack(&remote, &["n1"], &dir.join("remote.tar.gz"))
 }
 
 #[tokio::test]

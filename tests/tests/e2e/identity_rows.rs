@@ -15,12 +15,12 @@ use crate::salvage::salvage;
 
 const USERS: usize = 1200;
 
-fn keys(number: usize) -> Keys {
+pub fn keys(number: usize) -> Keys {
     Keys { access: format!("AKIA{number:016}"), secret: format!("{number:040}") }
 }
 
 /// Creates users with one key each, in a group of their own that may do everything. A request has at most 64 KiB.
-async fn provision(cluster: &Cluster, numbers: Range<usize>) -> Test {
+pub async fn provision(cluster: &Cluster, numbers: Range<usize>) -> Test {
     let names = Vec::from_iter(numbers.clone().map(|number| format!("user-{number}")));
     let key = |(number, user): (usize, &String)| json!({ "user": user, "access_key": keys(number).access, "secret_key": keys(number).secret });
     let document = json!({ "Version": "2012-10-17", "Statement": [allow("s3:*", "*")] });

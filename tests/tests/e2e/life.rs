@@ -23,8 +23,11 @@ fn last_lines(log: &Path) -> String {
 
 #[tokio::test]
 async fn the_documented_life_of_a_cluster() {
-    let program = binary::find().expect("a program");
-    let later = binary::later(&program).expect("a program of the next release");
+    walk_through(&binary::find().expect("a program"), None).await;
+}
+
+/// Runs the page with `program`. Without the program of a `next` release, its upgrade is a rolling restart.
+pub async fn walk_through(program: &Path, next: Option<&Path>) {
     let (dir, ports) = (TempDir::with_prefix("holdfast-life-").expect("a directory"), Ports::take().expect("ports"));
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("operate/run");
     let log = dir.path().join("log");
@@ -32,8 +35,8 @@ async fn the_documented_life_of_a_cluster() {
     // A process group of its own, so that nothing of it outlives a test that took too long.
     let mut running = Command::new(script)
         .arg(dir.path())
-        .env("HOLDFAST", &program)
-        .env("NEXT", &later)
+        .env("HOLDFAST", program)
+        .env("NEXT", next.unwrap_or(Path::new("")))
         .env("BASE", ports.of(0).peer.to_string())
         .stdin(Stdio::null())
         .stdout(open())

@@ -18,7 +18,7 @@ use crate::remote::{add, must, works};
 pub const REMOTE: &str = "golden-remote";
 pub const MIGRATING: &str = "golden-migrating";
 /// The stored endpoint of the remote. Nothing can listen there, so a node that opens the directory reaches no stranger.
-const NOWHERE: &str = "http://127.0.0.1:0";
+pub const NOWHERE: &str = "http://127.0.0.1:0";
 /// Larger than what the index holds inline.
 const LARGE: usize = 70_000;
 

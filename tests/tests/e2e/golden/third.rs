@@ -10,7 +10,7 @@ use holdfast_tests::webhook::{self, Record, Webhook};
 use http::Method;
 use serde_json::Value;
 
-use super::{BUCKETS, Test, body, client, done, fill, node, second, start, stop};
+use super::{Test, body, client, done, second, start, stop};
 use crate::remote::{must, works};
 
 pub const NOTIFYING: &str = "golden-notifying";
@@ -104,50 +104,4 @@ pub async fn deliver(cluster: &mut Cluster, webhook: &Webhook) -> Test {
     }
     webhook.until(NOTIFYING, "the deletion", |record| record.name() == "ObjectRemoved:Delete").await?;
     check_changes(&webhook.records(NOTIFYING))
-}
-
-/// The format versions of the data directory and of a new backup in `place`.
-async fn formats(cluster: &mut Cluster, place: &str) -> Result<(String, Value), Failure> {
-    let place = cluster.dir().join(place);
-    let (code, said) = cluster.holdfast(0, &["backup", "create", &place.display().to_string()]).await?;
-    must(code == Some(0), said)?;
-    let (code, said) = cluster.holdfast(0, &["backup", "list", &place.display().to_string()]).await?;
-    must(code == Some(0), said)?;
-    let backup = std::fs::read_dir(place.join("backups"))?.next().ok_or_else(|| Failure::new("no backup"))??;
-    let manifest: Value = serde_json::from_slice(&std::fs::read(backup.path().join("manifest.json"))?)?;
-    Ok((std::fs::read_to_string(cluster.node(0).data.join("format"))?, manifest["format"].clone()))
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_format_stays_below_3_until_the_first_feed() -> Test {
-    first_feed(false, 3).await
-}
-
-/// The feed may belong to a bucket that was created again, whose sequencers must lie above those of its predecessor.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_feed_after_the_deletion_of_a_bucket_begins_format_4() -> Test {
-    first_feed(true, 4).await
-}
-
-async fn first_feed(deletes_bucket: bool, format: u8) -> Test {
-    let mut cluster = node().await?;
-    start(&mut cluster).await?;
-    fill(&cluster).await?;
-    second::split(&cluster).await?;
-    // Neither an empty nor a refused configuration starts a feed.
-    let mut s3 = client(&cluster);
-    done(&mut s3, webhook::configuration(BUCKETS[0], &[])).await?;
-    assert_eq!(s3.call(webhook::all_writes(BUCKETS[0], TARGET)).await?.status, 400);
-    works(&mut cluster, &["bucket", "changes", BUCKETS[0], "--off"], "").await?;
-    done(&mut s3, Call::bucket(Method::PUT, KEEPING)).await?;
-    done(&mut s3, Call::object(Method::POST, KEEPING, "open").query("uploads", "")).await?;
-    if deletes_bucket {
-        done(&mut s3, Call::bucket(Method::DELETE, KEEPING)).await?;
-    }
-    stop(&mut cluster).await?;
-    start(&mut cluster).await?;
-    assert_eq!(formats(&mut cluster, "before").await?, ("2\n".to_owned(), 2.into()));
-    works(&mut cluster, &["bucket", "changes", BUCKETS[0], "--keep", KEEP], "").await?;
-    assert_eq!(formats(&mut cluster, "after").await?, (format!("{format}\n"), format.into()));
-    stop(&mut cluster).await
 }

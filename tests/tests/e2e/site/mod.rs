@@ -25,8 +25,8 @@ use crate::identities::{allow, policy};
 use crate::remote::{Test, done, must};
 use crate::replication::put;
 
-const BUCKET: &str = "photos";
-const SECRET_FILE: &str = "site.secret";
+pub const BUCKET: &str = "photos";
+pub const SECRET_FILE: &str = "site.secret";
 /// How long a change may take to reach every gateway on a loaded machine.
 /// `make suite NAME=interop ARGS=failover` measures it.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(20);
@@ -43,7 +43,7 @@ async fn on_sites(east: Options, mut west: Options, test: impl AsyncFnOnce(&mut 
 }
 
 /// Stands for the operator who copies the file that `site accept` generates at west.
-fn share_secret(sites: &Sites) -> Test {
+pub fn share_secret(sites: &Sites) -> Test {
     let [east, west] = [&sites.east, &sites.west].map(|site| site.cluster.dir().join(SECRET_FILE));
     Ok(std::os::unix::fs::symlink(west, east)?)
 }
@@ -57,7 +57,7 @@ fn start_command(sites: &Sites, flags: &str) -> String {
 }
 
 /// Makes east the primary, and waits until west has everything.
-async fn pair(sites: &Sites, flags: &str) -> Test {
+pub async fn pair(sites: &Sites, flags: &str) -> Test {
     sites.west.run(&accept_command(sites)).await?;
     sites.east.run(&start_command(sites, flags)).await?;
     in_sync(&sites.east).await.map(drop)
@@ -72,7 +72,7 @@ async fn until(site: &Site, what: &str, holds: impl Fn(&Value) -> bool) -> Resul
 }
 
 /// Waits until a primary reports a lag of zero.
-async fn in_sync(primary: &Site) -> Result<Value, Failure> {
+pub async fn in_sync(primary: &Site) -> Result<Value, Failure> {
     let is_zero = |lag: &Value| lag.is_null() || lag.as_f64() == Some(0.0);
     let holds = |status: &Value| {
         status["role"] == "primary"
@@ -94,7 +94,7 @@ async fn says(site: &Site, command: &str, code: i32, parts: &[&str]) -> Result<S
     Ok(output)
 }
 
-async fn switch(primary: &Site, standby: &Site) -> Test {
+pub async fn switch(primary: &Site, standby: &Site) -> Test {
     in_sync(primary).await?;
     primary.run("site demote").await?;
     standby.run("site promote").await.map(drop)
@@ -107,7 +107,7 @@ async fn restart(site: &mut Site) -> Test {
 }
 
 /// Creates a user with a policy of the same name, and returns a key.
-async fn add_user(site: &Site, name: &str, statements: &[Value]) -> Result<Keys, Failure> {
+pub async fn add_user(site: &Site, name: &str, statements: &[Value]) -> Result<Keys, Failure> {
     set_policy(site, name, statements).await?;
     site.run(&format!("user set {name} --policies {name}")).await?;
     site.create_key(name).await
@@ -118,7 +118,7 @@ async fn set_policy(site: &Site, name: &str, statements: &[Value]) -> Test {
     site.run(&format!("policy set {name} policy.json")).await.map(drop)
 }
 
-fn everything() -> [Value; 1] {
+pub fn everything() -> [Value; 1] {
     [allow("s3:*", "*")]
 }
 
@@ -148,7 +148,7 @@ async fn create_filled(s3: &mut Raw, bucket: &str, body: &'static str) -> Test {
 }
 
 /// Repeats a request until it gets this status and its body contains `text`.
-async fn comes_to(s3: &mut Raw, call: Call, status: u16, text: &str) -> Test {
+pub async fn comes_to(s3: &mut Raw, call: Call, status: u16, text: &str) -> Test {
     let what = format!("{status} {text:?} for {} {} at {}", call.method, call.path, s3.authority());
     let probe = async || match s3.call(call.clone()).await {
         Ok(reply) if reply.status == status && reply.text().contains(text) => Ok(()),
@@ -159,6 +159,6 @@ async fn comes_to(s3: &mut Raw, call: Call, status: u16, text: &str) -> Test {
 }
 
 /// Waits until a site does not know a key.
-async fn is_revoked(site: &Site, keys: &Keys) -> Test {
+pub async fn is_revoked(site: &Site, keys: &Keys) -> Test {
     comes_to(&mut site.client_with(keys), list(BUCKET), 403, "InvalidAccessKeyId").await
 }

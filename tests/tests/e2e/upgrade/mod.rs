@@ -1,0 +1,161 @@
+//! Upgrades from the real previous release, which `.ci/previous-release` builds: rolling upgrades under load, rollbacks,
+//! and `holdfast cluster finalize`. `.ci/upgrade-test` runs the ignored tests.
+
+mod features;
+mod finalize;
+mod load;
+mod new_cluster;
+mod rollout;
+mod sites;
+
+use holdfast_tests::client::raw::Call;
+use holdfast_tests::cluster::{Options, binary};
+use holdfast_tests::fault;
+use holdfast_tests::sites::Sites;
+use http::Method;
+
+use self::features::Features;
+use self::load::Load;
+pub use self::rollout::has_format;
+use self::rollout::{NEW_FORMAT, OLD_FORMAT, Programs, replace_gateway, replace_node, replace_nodes};
+use crate::golden::access::AccessRules;
+use crate::golden::{differences, machine, read_buckets};
+use crate::identities::create_user;
+use crate::remote::{Test, done, must};
+use crate::replication::{get, put, reads};
+
+/// The number under which the separate gateway takes its ports, after those of three nodes.
+const GATEWAY: usize = 3;
+
+fn three_nodes() -> Options {
+    Options { shards: 2, ..Options::default() }
+}
+
+/// East has three nodes and a separate gateway. West has one node, and holds the standbys of some buckets.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+async fn a_cluster_is_upgraded_rolled_back_upgraded_again_and_finalized() -> Test {
+    let programs = Programs::find()?;
+    let east = programs.start_previous("east", features::configure(three_nodes())).await?;
+    let west = programs.start_previous("west", features::configure(Options { nodes: 1, ..three_nodes() })).await?;
+    let mut sites = Sites { east, west };
+
+    let outcome = whole_cycle(&programs, &mut sites).await;
+    // A panic makes the clusters print their logs.
+    outcome.unwrap_or_else(|failure| panic!("{failure}"));
+    Ok(())
+}
+
+async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
+    let mut gateway = sites.east.cluster.gateway(GATEWAY);
+    replace_gateway(&mut gateway, &programs.previous).await?;
+    let mut load = Load::prepare(&sites.east.cluster, Some(&gateway)).await?;
+    let old_rules = AccessRules::create(&mut sites.east.cluster, "old").await?;
+    has_format(&sites.east.cluster, 2).await?;
+
+    let upgrade = async {
+        replace_nodes(&mut sites.west, &programs.current).await?;
+        replace_nodes(&mut sites.east, &programs.current).await?;
+        old_rules.check(&sites.east.cluster, &gateway.at(gateway.ports.s3)).await?;
+        replace_gateway(&mut gateway, &programs.current).await
+    };
+    load.during("upgrade from format 2", upgrade).await?;
+    fault::counted("mixed-versions", "mixed versions", sites.east.cluster.len() as u64, "nodes upgraded")?;
+    programs.can_roll_back(&sites.east).await?;
+
+    let features = load.during("use every feature of formats 2 to 4", Features::create(sites)).await?;
+    let new_rules = AccessRules::create(&mut sites.east.cluster, "new").await?;
+    programs.can_roll_back(&sites.east).await?;
+    programs.can_roll_back(&sites.west).await?;
+
+    let buckets = [&features::UNCHANGING_BUCKETS[..], &[old_rules.bucket(), new_rules.bucket()]].concat();
+    let expected = read_buckets(&mut sites.east.client(), &buckets).await?;
+    let separate_gateway = gateway.at(gateway.ports.s3);
+    let check_everything = async |sites: &Sites, load: &Load| -> Test {
+        let changed = differences(&expected, &read_buckets(&mut sites.east.client(), &buckets).await?);
+        must(changed.is_empty(), changed.join("\n"))?;
+        for gateway in [&separate_gateway, &sites.east.cluster.gateways()[0]] {
+            old_rules.check(&sites.east.cluster, gateway).await?;
+            new_rules.check(&sites.east.cluster, gateway).await?;
+        }
+        features.check(sites).await?;
+        load.verify(&sites.east).await
+    };
+
+    let rollback = async {
+        replace_gateway(&mut gateway, &programs.previous).await?;
+        replace_nodes(&mut sites.east, &programs.previous).await?;
+        replace_nodes(&mut sites.west, &programs.previous).await
+    };
+    load.during("roll back", rollback).await?;
+    check_everything(sites, &load).await?;
+
+    let second_upgrade = async {
+        replace_nodes(&mut sites.west, &programs.current).await?;
+        replace_node(&mut sites.east, 0, &programs.current).await?;
+        finalize::is_refused(&sites.east, &["node n2 runs an older", "node n3 runs an older"]).await?;
+        replace_node(&mut sites.east, 1, &programs.current).await?;
+        replace_node(&mut sites.east, 2, &programs.current).await
+    };
+    load.during("upgrade the nodes again", second_upgrade).await?;
+    load.during("finalizing is refused beside an old gateway", finalize::refused_by_gateway(&sites.east, &gateway))
+        .await?;
+    load.during("upgrade the gateway again", replace_gateway(&mut gateway, &programs.current)).await?;
+    load.during("finalizing is refused while a node is down", finalize::refused_by_node(&mut sites.east)).await?;
+    programs.can_roll_back(&sites.east).await?;
+
+    finalize::succeeds(&sites.west).await?;
+    let under_faults = finalize::under_faults(programs, &mut sites.east);
+    load.during("finalize during a split, a leader's crash and an old gateway's return", under_faults).await?;
+    load.during("the previous release refuses every directory", programs.cannot_roll_back(&mut sites.east)).await?;
+    check_everything(sites, &load).await
+}
+
+/// A cluster of the previous release that has never had a bucket. Its first one is created halfway through the upgrade.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+async fn a_cluster_of_format_1_is_upgraded() -> Test {
+    let programs = Programs::find()?;
+    let mut site = programs.start_previous("east", three_nodes()).await?;
+    create_user(&mut site.cluster, "ann", &[]).await?;
+    has_format(&site.cluster, 1).await?;
+
+    // Only a group's leader raises its format, and the other two nodes must still follow it.
+    replace_node(&mut site, 0, &programs.current).await?;
+    for group in site.cluster.status(0).await?.groups {
+        site.cluster.transfer(group.id, "n1", 0).await?;
+    }
+    done(&mut site.client(), Call::bucket(Method::PUT, "first")).await?;
+    done(&mut site.client(), put("first", "key", "in a mixed cluster")).await?;
+    has_format(&site.cluster, OLD_FORMAT).await?;
+
+    let mut load = Load::prepare(&site.cluster, None).await?;
+    load.during("roll the first node back", replace_node(&mut site, 0, &programs.previous)).await?;
+    load.during("upgrade from format 1", replace_nodes(&mut site, &programs.current)).await?;
+    programs.can_roll_back(&site).await?;
+    load.during("finalize", finalize::succeeds(&site)).await?;
+
+    has_format(&site.cluster, NEW_FORMAT).await?;
+    site.run("user show ann").await?;
+    reads(&mut site.client(), get("first", "key"), "in a mixed cluster").await?;
+    load.verify(&site).await
+}
+
+/// `TEST_GOLDEN=tests/golden/VERSION`, as an absolute path, keeps the files.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+async fn directories_that_the_previous_release_has_just_written_are_opened_whole() -> Test {
+    let scratch = tempfile::tempdir()?;
+    let dir = std::env::var_os("TEST_GOLDEN").map_or_else(|| scratch.path().join("golden"), Into::into);
+
+    machine::write(&binary::previous()?, &dir).await?;
+    machine::opens(&dir).await
+}
+
+#[tokio::test]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
+async fn the_walkthrough_upgrades_the_previous_release() -> Test {
+    let programs = Programs::find()?;
+    crate::life::walk_through(&programs.previous, Some(&programs.current)).await;
+    Ok(())
+}
