@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use holdfast_cluster::router::RequestModes;
 use holdfast_gateway_protocol::body::Intake;
@@ -235,35 +236,38 @@ pub trait ObjectSink: Send + Sync {
 ///
 /// Clients of a migrated bucket may still hold tokens and version IDs of its source. The methods that translate them
 /// return `None` if the usual rules apply.
-#[async_trait]
 pub trait ObjectIndex: Send + Sync {
-    async fn list(&self, modes: RequestModes, list: ListObjects) -> Result<ListPage, StoreError>;
+    fn list(&self, modes: RequestModes, list: ListObjects) -> BoxFuture<'_, Result<ListPage, StoreError>>;
 
-    async fn list_versions(&self, modes: RequestModes, list: ListVersions) -> Result<VersionPage, StoreError>;
+    fn list_versions(&self, modes: RequestModes, list: ListVersions) -> BoxFuture<'_, Result<VersionPage, StoreError>>;
 
     /// Translates a continuation token that this cluster did not issue.
-    async fn foreign_token(
-        &self,
-        _prefix: &str,
-        _delimiter: Option<&str>,
-        _token: &str,
-    ) -> Result<Option<ListFrom>, StoreError> {
-        Ok(None)
+    fn foreign_token<'a>(
+        &'a self,
+        _prefix: &'a str,
+        _delimiter: Option<&'a str>,
+        _token: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ListFrom>, StoreError>> {
+        Box::pin(async move { Ok(None) })
     }
 
     /// Translates the version after which a listing continues.
-    async fn version_marker(&self, _key: &str, _id: &str) -> Result<Option<VersionId>, StoreError> {
-        Ok(None)
+    fn version_marker<'a>(
+        &'a self,
+        _key: &'a str,
+        _id: &'a str,
+    ) -> BoxFuture<'a, Result<Option<VersionId>, StoreError>> {
+        Box::pin(async move { Ok(None) })
     }
 
     /// Makes sure that the shard has everything that a delete depends on, and translates its version ID.
-    async fn prepare_delete(
-        &self,
-        _key: &ObjectKey,
-        _id: Option<&str>,
+    fn prepare_delete<'a>(
+        &'a self,
+        _key: &'a ObjectKey,
+        _id: Option<&'a str>,
         _conditional: bool,
-    ) -> Result<Option<VersionId>, StoreError> {
-        Ok(None)
+    ) -> BoxFuture<'a, Result<Option<VersionId>, StoreError>> {
+        Box::pin(async move { Ok(None) })
     }
 }
 

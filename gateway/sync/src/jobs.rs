@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use holdfast_cluster::router::RouteError;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::seam::Seams;
@@ -30,7 +30,6 @@ pub struct Lease<'a> {
 }
 
 /// A kind of job.
-#[async_trait]
 pub trait Job: Clone + Send + Sync + 'static {
     /// The name of the kind, for logs and for the list of workers.
     const KIND: &'static str;
@@ -53,13 +52,17 @@ pub trait Job: Clone + Send + Sync + 'static {
     fn lease(record: &mut Self::Record) -> Lease<'_>;
 
     /// Returns the jobs that have work left.
-    async fn pending(&self) -> Result<Vec<Self::Record>, RouteError>;
+    fn pending(&self) -> BoxFuture<'_, Result<Vec<Self::Record>, RouteError>>;
 
     /// Replaces the previous revision, or fails if another was saved in between. `saved` is what this worker saved last.
-    async fn save(&self, record: &Self::Record, saved: Option<&Self::Record>) -> Result<Self::Context, RouteError>;
+    fn save<'a>(
+        &'a self,
+        record: &'a Self::Record,
+        saved: Option<&'a Self::Record>,
+    ) -> BoxFuture<'a, Result<Self::Context, RouteError>>;
 
     /// Does one unit of work and returns the updated record. A step may be repeated or cancelled at any point.
-    async fn step(&self, record: Self::Record, context: Self::Context) -> Result<Self::Record, Self::Error>;
+    fn step(&self, record: Self::Record, context: Self::Context) -> BoxFuture<'_, Result<Self::Record, Self::Error>>;
 }
 
 /// The worker that runs the jobs of one kind that no other gateway holds.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::encryption::spans;
@@ -66,13 +67,12 @@ impl ObjectStore for LocalBucket<'_> {
     }
 }
 
-#[async_trait]
 impl ObjectIndex for LocalBucket<'_> {
-    async fn list(&self, modes: RequestModes, list: ListObjects) -> Result<ListPage, StoreError> {
-        Ok(self.store.router.list(&self.bucket, modes, list).await?)
+    fn list(&self, modes: RequestModes, list: ListObjects) -> BoxFuture<'_, Result<ListPage, StoreError>> {
+        Box::pin(async move { Ok(self.store.router.list(&self.bucket, modes, list).await?) })
     }
 
-    async fn list_versions(&self, modes: RequestModes, list: ListVersions) -> Result<VersionPage, StoreError> {
-        Ok(self.store.router.list_versions(&self.bucket, modes, list).await?)
+    fn list_versions(&self, modes: RequestModes, list: ListVersions) -> BoxFuture<'_, Result<VersionPage, StoreError>> {
+        Box::pin(async move { Ok(self.store.router.list_versions(&self.bucket, modes, list).await?) })
     }
 }

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_cluster::router::RequestModes;
 use holdfast_wire::id::{GroupId, ObjectKey, Seq, VersionId};
@@ -37,53 +37,60 @@ type ListingPosition = (String, Reverse<Seq>);
 /// The position after all versions of a key.
 const LAST: Reverse<Seq> = Reverse(Seq { group: GroupId::ROOT, index: 0 });
 
-#[async_trait]
 impl ObjectIndex for MigratingBucket {
-    async fn list(&self, modes: RequestModes, list: ListObjects) -> Result<ListPage, StoreError> {
-        let ListObjects { bucket, prefix, delimiter, after, limit } = list;
-        let list = ListVersions { bucket, prefix, delimiter, after, after_version: None, limit };
-        let page = self.merged(ListingKind::Objects, modes, list).await?;
-        let objects = page.versions.into_iter().map(|listed| (listed.key, listed.summary)).collect();
-        Ok(ListPage { objects, prefixes: page.prefixes, more: page.more })
-    }
-
-    async fn list_versions(&self, modes: RequestModes, list: ListVersions) -> Result<VersionPage, StoreError> {
-        Ok(self.merged(ListingKind::Versions, modes, list).await?)
-    }
-
-    async fn version_marker(&self, key: &str, id: &str) -> Result<Option<VersionId>, StoreError> {
-        let Ok(key) = key.parse() else { return Ok(None) };
-        Ok(match self.find(&key, Some(id)).await? {
-            VersionLocation::Local(version) => version,
-            VersionLocation::Pending(pending) => Some(VersionId::Of(pending.summary().seq)),
+    fn list(&self, modes: RequestModes, list: ListObjects) -> BoxFuture<'_, Result<ListPage, StoreError>> {
+        Box::pin(async move {
+            let ListObjects { bucket, prefix, delimiter, after, limit } = list;
+            let list = ListVersions { bucket, prefix, delimiter, after, after_version: None, limit };
+            let page = self.merged(ListingKind::Objects, modes, list).await?;
+            let objects = page.versions.into_iter().map(|listed| (listed.key, listed.summary)).collect();
+            Ok(ListPage { objects, prefixes: page.prefixes, more: page.more })
         })
     }
 
-    async fn foreign_token(
-        &self,
-        prefix: &str,
-        delimiter: Option<&str>,
-        token: &str,
-    ) -> Result<Option<ListFrom>, StoreError> {
-        if self.is_finished() {
-            return Ok(None);
-        }
-        match self.lister(false).await?.continued(prefix, delimiter, token).await {
-            Err(RemoteRequestError::Rejected(_)) => Ok(None),
-            next => Ok(Some(ListFrom::After(next?.map_or(format!("{prefix}{}", char::MAX), just_before)))),
-        }
+    fn list_versions(&self, modes: RequestModes, list: ListVersions) -> BoxFuture<'_, Result<VersionPage, StoreError>> {
+        Box::pin(async move { Ok(self.merged(ListingKind::Versions, modes, list).await?) })
     }
 
-    async fn prepare_delete(
-        &self,
-        key: &ObjectKey,
-        id: Option<&str>,
+    fn version_marker<'a>(&'a self, key: &'a str, id: &'a str) -> BoxFuture<'a, Result<Option<VersionId>, StoreError>> {
+        Box::pin(async move {
+            let Ok(key) = key.parse() else { return Ok(None) };
+            Ok(match self.find(&key, Some(id)).await? {
+                VersionLocation::Local(version) => version,
+                VersionLocation::Pending(pending) => Some(VersionId::Of(pending.summary().seq)),
+            })
+        })
+    }
+
+    fn foreign_token<'a>(
+        &'a self,
+        prefix: &'a str,
+        delimiter: Option<&'a str>,
+        token: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ListFrom>, StoreError>> {
+        Box::pin(async move {
+            if self.is_finished() {
+                return Ok(None);
+            }
+            match self.lister(false).await?.continued(prefix, delimiter, token).await {
+                Err(RemoteRequestError::Rejected(_)) => Ok(None),
+                next => Ok(Some(ListFrom::After(next?.map_or(format!("{prefix}{}", char::MAX), just_before)))),
+            }
+        })
+    }
+
+    fn prepare_delete<'a>(
+        &'a self,
+        key: &'a ObjectKey,
+        id: Option<&'a str>,
         conditional: bool,
-    ) -> Result<Option<VersionId>, StoreError> {
-        Ok(match id {
-            Some(id) => self.require_all(key, id).await?,
-            None if conditional => self.require(key, None).await?,
-            None => None,
+    ) -> BoxFuture<'a, Result<Option<VersionId>, StoreError>> {
+        Box::pin(async move {
+            Ok(match id {
+                Some(id) => self.require_all(key, id).await?,
+                None if conditional => self.require(key, None).await?,
+                None => None,
+            })
         })
     }
 }

@@ -11,7 +11,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use holdfast_cluster::router::RouteError;
 use holdfast_cluster::worker::Worker;
 use holdfast_gateway_store::migration::{MigratingBucket, MigrationError};
@@ -60,7 +60,6 @@ impl MigrationJob {
     }
 }
 
-#[async_trait]
 impl Job for MigrationJob {
     const KIND: &'static str = "migration";
 
@@ -76,35 +75,45 @@ impl Job for MigrationJob {
         Lease { revision: &mut record.revision, worker: &mut record.worker, waiting: &mut record.waiting }
     }
 
-    async fn pending(&self) -> Result<Vec<Migration>, RouteError> {
-        let all = self.stores.local.router.migrations(None).await?;
-        // A finished migration keeps its cursor, because a cached record of its bucket may still show it as running.
-        self.stores
-            .migrations
-            .cursors
-            .lock()
-            .extend(all.iter().map(|record| (record.origin.id, record.copied.clone())));
-        *self.latest.lock() = all.iter().filter(|record| !record.origin.stage.has_ended()).cloned().collect();
-        Ok(all.into_iter().filter(|record| !record.rests()).collect())
+    fn pending(&self) -> BoxFuture<'_, Result<Vec<Migration>, RouteError>> {
+        Box::pin(async move {
+            let all = self.stores.local.router.migrations(None).await?;
+            // A finished migration keeps its cursor, because a cached record of its bucket may still show it as running.
+            self.stores
+                .migrations
+                .cursors
+                .lock()
+                .extend(all.iter().map(|record| (record.origin.id, record.copied.clone())));
+            *self.latest.lock() = all.iter().filter(|record| !record.origin.stage.has_ended()).cloned().collect();
+            Ok(all.into_iter().filter(|record| !record.rests()).collect())
+        })
     }
 
-    async fn save(&self, record: &Migration, saved: Option<&Migration>) -> Result<Arc<Bucket>, RouteError> {
-        let (router, stage, next) = (&self.stores.local.router, record.origin.stage, Box::new(record.clone()));
-        if saved.is_some_and(|saved| saved.origin.stage == stage) {
-            return router.change_migration(MigrationChange::Progress(next)).await;
-        }
-        // No step of a stage begins before every shard knows the stage.
-        let bucket = router.change_migration(MigrationChange::Save(next)).await?;
-        tracing::info!(bucket = %record.name, stage = stage.as_str(), "a migration has entered or resumed a stage");
-        Ok(bucket)
+    fn save<'a>(
+        &'a self,
+        record: &'a Migration,
+        saved: Option<&'a Migration>,
+    ) -> BoxFuture<'a, Result<Arc<Bucket>, RouteError>> {
+        Box::pin(async move {
+            let (router, stage, next) = (&self.stores.local.router, record.origin.stage, Box::new(record.clone()));
+            if saved.is_some_and(|saved| saved.origin.stage == stage) {
+                return router.change_migration(MigrationChange::Progress(next)).await;
+            }
+            // No step of a stage begins before every shard knows the stage.
+            let bucket = router.change_migration(MigrationChange::Save(next)).await?;
+            tracing::info!(bucket = %record.name, stage = stage.as_str(), "a migration has entered or resumed a stage");
+            Ok(bucket)
+        })
     }
 
-    async fn step(&self, mut record: Migration, bucket: Arc<Bucket>) -> Result<Migration, MigrationError> {
-        let migrating = Migrator(self.stores.migrating(bucket, record.origin.clone()));
-        if migrating.is_finished() && settings::has_settings(&record) {
-            migrating.copy_last_settings(&mut record, self.day_ms).await?;
-        }
-        migrating.step(record, self.clock.unix_millis()).await
+    fn step(&self, mut record: Migration, bucket: Arc<Bucket>) -> BoxFuture<'_, Result<Migration, MigrationError>> {
+        Box::pin(async move {
+            let migrating = Migrator(self.stores.migrating(bucket, record.origin.clone()));
+            if migrating.is_finished() && settings::has_settings(&record) {
+                migrating.copy_last_settings(&mut record, self.day_ms).await?;
+            }
+            migrating.step(record, self.clock.unix_millis()).await
+        })
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use holdfast_cluster::router::RouteError;
 use holdfast_cluster::worker::Worker;
 use holdfast_wire::backoff::Backoff;
@@ -76,7 +76,6 @@ impl SiteJob {
     }
 }
 
-#[async_trait]
 impl Job for SiteJob {
     const KIND: &'static str = "site";
     // Revocations and objects wait meanwhile, and two workers do no harm.
@@ -95,44 +94,48 @@ impl Job for SiteJob {
         Lease { revision, worker, waiting }
     }
 
-    async fn pending(&self) -> Result<Vec<SiteWork>, RouteError> {
-        let (link, now) = (self.site.router().site().await?.filter(|link| link.role.sends()), Instant::now());
-        let work = |link: SiteLink| SiteWork { lease: link.job, next_probe: now, next_heartbeat: now, failures: 0 };
-        Ok(link.map(work).into_iter().collect())
+    fn pending(&self) -> BoxFuture<'_, Result<Vec<SiteWork>, RouteError>> {
+        Box::pin(async move {
+            let (link, now) = (self.site.router().site().await?.filter(|link| link.role.sends()), Instant::now());
+            let work = |link: SiteLink| SiteWork { lease: link.job, next_probe: now, next_heartbeat: now, failures: 0 };
+            Ok(link.map(work).into_iter().collect())
+        })
     }
 
-    async fn save(&self, work: &SiteWork, _: Option<&SiteWork>) -> Result<(), RouteError> {
-        self.site.router().change_site(SiteChange::Save(work.lease.clone())).await.map(drop)
+    fn save<'a>(&'a self, work: &'a SiteWork, _: Option<&'a SiteWork>) -> BoxFuture<'a, Result<(), RouteError>> {
+        Box::pin(async move { self.site.router().change_site(SiteChange::Save(work.lease.clone())).await.map(drop) })
     }
 
     /// Runs until there is something to save.
-    async fn step(&self, mut work: SiteWork, (): ()) -> Result<SiteWork, RouteError> {
-        loop {
-            let (read_ms, link) = (self.site.now_ms(), self.site.router().site().await?);
-            let Some(link) = link.filter(|link| link.role.sends() && link.job.worker == work.lease.worker) else {
-                work.lease.worker = None;
-                return Ok(work);
-            };
-            if link.role == SiteRole::Demoting && read_ms >= link.until_ms {
-                let after =
-                    self.site.router().change_site(SiteChange::CancelDemote { until_ms: link.until_ms }).await?;
-                if after.is_some_and(|link| link.role == SiteRole::Primary) {
-                    tracing::warn!("a demotion has timed out; the site takes writes again");
-                }
-            } else if Instant::now() >= work.next_probe || work.failures == 0 && !link.is_in_sync() {
-                let error = self.exchange(&mut work, link, read_ms).await;
-                if error != work.lease.error || work.lease.waiting.is_some() {
-                    match &error {
-                        Some(error) => {
-                            tracing::warn!(%error, "failed to send the settings to the other site; will retry")
-                        }
-                        None => tracing::info!("the other site takes the settings again"),
-                    }
-                    work.lease.error = error;
+    fn step(&self, mut work: SiteWork, (): ()) -> BoxFuture<'_, Result<SiteWork, RouteError>> {
+        Box::pin(async move {
+            loop {
+                let (read_ms, link) = (self.site.now_ms(), self.site.router().site().await?);
+                let Some(link) = link.filter(|link| link.role.sends() && link.job.worker == work.lease.worker) else {
+                    work.lease.worker = None;
                     return Ok(work);
+                };
+                if link.role == SiteRole::Demoting && read_ms >= link.until_ms {
+                    let after =
+                        self.site.router().change_site(SiteChange::CancelDemote { until_ms: link.until_ms }).await?;
+                    if after.is_some_and(|link| link.role == SiteRole::Primary) {
+                        tracing::warn!("a demotion has timed out; the site takes writes again");
+                    }
+                } else if Instant::now() >= work.next_probe || work.failures == 0 && !link.is_in_sync() {
+                    let error = self.exchange(&mut work, link, read_ms).await;
+                    if error != work.lease.error || work.lease.waiting.is_some() {
+                        match &error {
+                            Some(error) => {
+                                tracing::warn!(%error, "failed to send the settings to the other site; will retry")
+                            }
+                            None => tracing::info!("the other site takes the settings again"),
+                        }
+                        work.lease.error = error;
+                        return Ok(work);
+                    }
                 }
+                sleep(POLL_INTERVAL).await;
             }
-            sleep(POLL_INTERVAL).await;
-        }
+        })
     }
 }

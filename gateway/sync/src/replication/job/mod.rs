@@ -13,7 +13,6 @@ mod store;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture, Shared};
 use holdfast_cluster::router::RouteError;
@@ -140,7 +139,6 @@ impl ReplicationJob {
     }
 }
 
-#[async_trait]
 impl Job for ReplicationJob {
     const KIND: &'static str = "replication";
     const WORKER_MARK: u64 = history::WORKER_MARK;
@@ -158,52 +156,67 @@ impl Job for ReplicationJob {
         Lease { revision, worker, waiting }
     }
 
-    async fn pending(&self) -> Result<Vec<ReplicationWork>, RouteError> {
-        let (router, now_ms) = (self.replicator.router(), self.replicator.now_ms());
-        let mut due = router.replications(ProgressSelection::Due(now_ms)).await?;
-        // The demotion of a site makes the jobs of all its buckets due, and their reports would prolong the pause.
-        if !due.is_empty()
-            && let Some(site) = router.site().await?.filter(|it| it.role == SiteRole::Demoting && now_ms < it.until_ms)
-        {
-            due.retain(|progress| site.scope.excludes(progress.name.as_str()));
-        }
-        let due = spread(due);
-        let next_report = Instant::now();
-        let work = |mut progress: ReplicationProgress| {
-            if history::is_older_release_reporting(&progress) && progress.contact_ms.is_some() {
-                progress.heard_revision = 0;
+    fn pending(&self) -> BoxFuture<'_, Result<Vec<ReplicationWork>, RouteError>> {
+        Box::pin(async move {
+            let (router, now_ms) = (self.replicator.router(), self.replicator.now_ms());
+            let mut due = router.replications(ProgressSelection::Due(now_ms)).await?;
+            // The demotion of a site makes the jobs of all its buckets due, and their reports would prolong the pause.
+            if !due.is_empty()
+                && let Some(site) =
+                    router.site().await?.filter(|it| it.role == SiteRole::Demoting && now_ms < it.until_ms)
+            {
+                due.retain(|progress| site.scope.excludes(progress.name.as_str()));
             }
-            ReplicationWork { progress, next_report, has_vouched: false, report_error: None, pass_step: None }
-        };
-        Ok(due.into_iter().map(work).collect())
+            let due = spread(due);
+            let next_report = Instant::now();
+            let work = |mut progress: ReplicationProgress| {
+                if history::is_older_release_reporting(&progress) && progress.contact_ms.is_some() {
+                    progress.heard_revision = 0;
+                }
+                ReplicationWork { progress, next_report, has_vouched: false, report_error: None, pass_step: None }
+            };
+            Ok(due.into_iter().map(work).collect())
+        })
     }
 
-    async fn save(&self, work: &ReplicationWork, _: Option<&ReplicationWork>) -> Result<Arc<Bucket>, RouteError> {
-        let save = ReplicationChange::Save(Box::new(work.progress.clone()));
-        self.replicator.router().change_replication(work.progress.bucket, save).await
+    fn save<'a>(
+        &'a self,
+        work: &'a ReplicationWork,
+        _: Option<&'a ReplicationWork>,
+    ) -> BoxFuture<'a, Result<Arc<Bucket>, RouteError>> {
+        Box::pin(async move {
+            let save = ReplicationChange::Save(Box::new(work.progress.clone()));
+            self.replicator.router().change_replication(work.progress.bucket, save).await
+        })
     }
 
-    async fn step(&self, mut work: ReplicationWork, bucket: Arc<Bucket>) -> Result<ReplicationWork, RouteError> {
-        let Some(link) = ReplicationLink::of(&bucket).filter(|link| link.role.sends()) else {
-            work.progress.worker = None;
-            return Ok(work);
-        };
-        if link.role != SiteRole::Demoting {
-            return Ok(self.advance(work, &bucket, &link).await);
-        }
-        // Writes are paused, so a partner that does not respond must not delay the end of the demotion.
-        let left = Duration::from_millis(link.until_ms.saturating_sub(self.replicator.now_ms()));
-        if !left.is_zero()
-            && let Ok(work) = timeout(left, self.advance(work.clone(), &bucket, &link)).await
-        {
-            return Ok(work);
-        }
-        let cancel = ReplicationChange::CancelDemote { until_ms: link.until_ms };
-        let after = self.replicator.router().change_replication(bucket.id, cancel).await?;
-        if SiteRole::of(&after) == Some(SiteRole::Primary) {
-            tracing::warn!(bucket = %bucket.name, "a demotion has timed out; the bucket takes writes again");
-        }
-        Ok(work)
+    fn step(
+        &self,
+        mut work: ReplicationWork,
+        bucket: Arc<Bucket>,
+    ) -> BoxFuture<'_, Result<ReplicationWork, RouteError>> {
+        Box::pin(async move {
+            let Some(link) = ReplicationLink::of(&bucket).filter(|link| link.role.sends()) else {
+                work.progress.worker = None;
+                return Ok(work);
+            };
+            if link.role != SiteRole::Demoting {
+                return Ok(self.advance(work, &bucket, &link).await);
+            }
+            // Writes are paused, so a partner that does not respond must not delay the end of the demotion.
+            let left = Duration::from_millis(link.until_ms.saturating_sub(self.replicator.now_ms()));
+            if !left.is_zero()
+                && let Ok(work) = timeout(left, self.advance(work.clone(), &bucket, &link)).await
+            {
+                return Ok(work);
+            }
+            let cancel = ReplicationChange::CancelDemote { until_ms: link.until_ms };
+            let after = self.replicator.router().change_replication(bucket.id, cancel).await?;
+            if SiteRole::of(&after) == Some(SiteRole::Primary) {
+                tracing::warn!(bucket = %bucket.name, "a demotion has timed out; the bucket takes writes again");
+            }
+            Ok(work)
+        })
     }
 }
 

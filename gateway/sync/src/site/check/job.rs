@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures::future::BoxFuture;
 use holdfast_cluster::router::RouteError;
 use holdfast_cluster::worker::Worker;
 use holdfast_wire::replication::SiteRole;
@@ -74,7 +74,6 @@ impl SiteCheckJob {
     }
 }
 
-#[async_trait]
 impl Job for SiteCheckJob {
     const KIND: &'static str = "site-check";
     const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -92,29 +91,39 @@ impl Job for SiteCheckJob {
         Lease { revision, worker, waiting }
     }
 
-    async fn pending(&self) -> Result<Vec<SiteCheckState>, RouteError> {
-        let (link, now_ms) = (self.site.router().site().await?, self.site.now_ms());
-        // A clock that was far ahead must not suspend the checks.
-        let is_due = |state: &SiteCheckState| state.due_ms <= now_ms || state.due_ms > now_ms + 2 * HOLD_MS;
-        let state = link.filter(|link| link.role == SiteRole::Primary).map(|link| link.check);
-        Ok(state.filter(is_due).into_iter().collect())
+    fn pending(&self) -> BoxFuture<'_, Result<Vec<SiteCheckState>, RouteError>> {
+        Box::pin(async move {
+            let (link, now_ms) = (self.site.router().site().await?, self.site.now_ms());
+            // A clock that was far ahead must not suspend the checks.
+            let is_due = |state: &SiteCheckState| state.due_ms <= now_ms || state.due_ms > now_ms + 2 * HOLD_MS;
+            let state = link.filter(|link| link.role == SiteRole::Primary).map(|link| link.check);
+            Ok(state.filter(is_due).into_iter().collect())
+        })
     }
 
-    async fn save(&self, state: &SiteCheckState, _: Option<&SiteCheckState>) -> Result<SiteLink, RouteError> {
-        let link = self.site.router().change_site(SiteChange::SaveCheck(Box::new(state.clone()))).await?;
-        link.ok_or(RouteError::Root(RootRefusal::Changed))
+    fn save<'a>(
+        &'a self,
+        state: &'a SiteCheckState,
+        _: Option<&'a SiteCheckState>,
+    ) -> BoxFuture<'a, Result<SiteLink, RouteError>> {
+        Box::pin(async move {
+            let link = self.site.router().change_site(SiteChange::SaveCheck(Box::new(state.clone()))).await?;
+            link.ok_or(RouteError::Root(RootRefusal::Changed))
+        })
     }
 
-    async fn step(&self, state: SiteCheckState, link: SiteLink) -> Result<SiteCheckState, RouteError> {
-        let report = self.site.run_check(&link, SiteCheckDepth::ROUTINE).await;
-        if let Some(first) = report.problems.first() {
-            tracing::warn!(
-                problems = report.problems.len(),
-                first,
-                "a failover would not work; run `holdfast site check`"
-            );
-        }
-        Ok(after(&report, state.revision))
+    fn step(&self, state: SiteCheckState, link: SiteLink) -> BoxFuture<'_, Result<SiteCheckState, RouteError>> {
+        Box::pin(async move {
+            let report = self.site.run_check(&link, SiteCheckDepth::ROUTINE).await;
+            if let Some(first) = report.problems.first() {
+                tracing::warn!(
+                    problems = report.problems.len(),
+                    first,
+                    "a failover would not work; run `holdfast site check`"
+                );
+            }
+            Ok(after(&report, state.revision))
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! Sends changes to a notification target as events.
 
+use futures::future::BoxFuture;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::{Change, ReaderRef};
 use holdfast_wire::id::{ClusterId, ObjectKey};
@@ -18,7 +19,6 @@ pub struct EventOutlet<'a> {
     pub reader: &'a ReaderRef,
 }
 
-#[async_trait::async_trait]
 impl Outlet for EventOutlet<'_> {
     type Rules = NotificationRules;
 
@@ -32,33 +32,44 @@ impl Outlet for EventOutlet<'_> {
         rules.matching(&self.reader.name, change).is_some()
     }
 
-    async fn limits(&self, _: Option<&NotificationRules>) -> Option<OutletLimits> {
-        let limits = self.targets.get(&self.reader.name).await.ok()?.limits();
-        Some(OutletLimits { remote: self.reader.name.clone(), limits })
+    fn limits<'a>(&'a self, _: Option<&'a NotificationRules>) -> BoxFuture<'a, Option<OutletLimits>> {
+        Box::pin(async move {
+            let limits = self.targets.get(&self.reader.name).await.ok()?.limits();
+            Some(OutletLimits { remote: self.reader.name.clone(), limits })
+        })
     }
 
-    async fn send(&self, load: &Load, bucket: &Bucket, cluster: ClusterId, rules: &NotificationRules) -> SendResult {
-        let target = self.targets.get(&self.reader.name).await?;
-        let source = EventSource { bucket, region: self.region, cluster, target: &self.reader.name };
-        if let Load::Gap(gap) = load {
-            target.send(&[Event::of_gap(&source, self.reader.group, gap, target.format())]).await?;
-            return Ok(SendReceipt::Confirmed);
-        }
-        let event_of = |change: &Change| {
-            let event = Event::of_change(&source, change, rules.matching(&self.reader.name, change)?, target.format());
-            Some((change.key.clone(), event?))
-        };
-        let (keys, events): (Vec<ObjectKey>, Vec<Event>) = load.changes().iter().filter_map(event_of).unzip();
-        let mut sent = 0;
-        // An operator may have lowered the limit since the job was taken.
-        for batch in events.chunks(target.limits().batch.max(1)) {
-            if let Err(error) = target.send(batch).await {
-                let positions = (0..sent).chain(error.confirmed().iter().map(|position| sent + position));
-                let confirmed = positions.map(|position| keys[position].clone()).collect();
-                return Err(SendError { confirmed, ..SendError::from(error) });
+    fn send<'a>(
+        &'a self,
+        load: &'a Load,
+        bucket: &'a Bucket,
+        cluster: ClusterId,
+        rules: &'a NotificationRules,
+    ) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            let target = self.targets.get(&self.reader.name).await?;
+            let source = EventSource { bucket, region: self.region, cluster, target: &self.reader.name };
+            if let Load::Gap(gap) = load {
+                target.send(&[Event::of_gap(&source, self.reader.group, gap, target.format())]).await?;
+                return Ok(SendReceipt::Confirmed);
             }
-            sent += batch.len();
-        }
-        Ok(SendReceipt::Confirmed)
+            let event_of = |change: &Change| {
+                let event =
+                    Event::of_change(&source, change, rules.matching(&self.reader.name, change)?, target.format());
+                Some((change.key.clone(), event?))
+            };
+            let (keys, events): (Vec<ObjectKey>, Vec<Event>) = load.changes().iter().filter_map(event_of).unzip();
+            let mut sent = 0;
+            // An operator may have lowered the limit since the job was taken.
+            for batch in events.chunks(target.limits().batch.max(1)) {
+                if let Err(error) = target.send(batch).await {
+                    let positions = (0..sent).chain(error.confirmed().iter().map(|position| sent + position));
+                    let confirmed = positions.map(|position| keys[position].clone()).collect();
+                    return Err(SendError { confirmed, ..SendError::from(error) });
+                }
+                sent += batch.len();
+            }
+            Ok(SendReceipt::Confirmed)
+        })
     }
 }

@@ -5,6 +5,7 @@ mod replication;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::Change;
 use holdfast_wire::id::ClusterId;
@@ -32,7 +33,6 @@ pub struct OutletLimits {
 }
 
 /// The connection between a sender and its remote.
-#[async_trait::async_trait]
 pub trait Outlet: Sized + Send + Sync {
     /// When these change, the backlog is judged again.
     type Rules: PartialEq + Send + Sync;
@@ -45,7 +45,13 @@ pub trait Outlet: Sized + Send + Sync {
     fn wants(&self, rules: &Self::Rules, change: &Change) -> bool;
 
     /// Returns `None` if the remote is not known or cannot be opened.
-    async fn limits(&self, rules: Option<&Self::Rules>) -> Option<OutletLimits>;
+    fn limits<'a>(&'a self, rules: Option<&'a Self::Rules>) -> BoxFuture<'a, Option<OutletLimits>>;
 
-    async fn send(&self, load: &Load, bucket: &Bucket, cluster: ClusterId, rules: &Self::Rules) -> SendResult;
+    fn send<'a>(
+        &'a self,
+        load: &'a Load,
+        bucket: &'a Bucket,
+        cluster: ClusterId,
+        rules: &'a Self::Rules,
+    ) -> BoxFuture<'a, SendResult>;
 }

@@ -1,5 +1,6 @@
 //! Replicates changes to a standby or a store, and decides whom a failure concerns.
 
+use futures::future::BoxFuture;
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_protocol::body::IntakeError;
 use holdfast_gateway_store::{RemoteError, RemoteRequestError, SOURCE_MARK, StoreError};
@@ -70,7 +71,6 @@ impl ReplicationRoute {
     }
 }
 
-#[async_trait::async_trait]
 impl Outlet for ReplicationOutlet<'_> {
     type Rules = ReplicationRoute;
 
@@ -84,28 +84,41 @@ impl Outlet for ReplicationOutlet<'_> {
         route.rules.as_ref().is_none_or(|rules| rules.may_take(change))
     }
 
-    async fn limits(&self, route: Option<&ReplicationRoute>) -> Option<OutletLimits> {
-        // The other half is left to larger transfers, the pass and the clients of remote buckets.
-        let in_flight = (self.requests_max / 2).clamp(1, IN_FLIGHT_MAX) as usize;
-        Some(OutletLimits { remote: route?.link.other.remote.clone(), limits: TargetLimits { in_flight, batch: 1 } })
+    fn limits<'a>(&'a self, route: Option<&'a ReplicationRoute>) -> BoxFuture<'a, Option<OutletLimits>> {
+        Box::pin(async move {
+            // The other half is left to larger transfers, the pass and the clients of remote buckets.
+            let in_flight = (self.requests_max / 2).clamp(1, IN_FLIGHT_MAX) as usize;
+            Some(OutletLimits {
+                remote: route?.link.other.remote.clone(),
+                limits: TargetLimits { in_flight, batch: 1 },
+            })
+        })
     }
 
-    async fn send(&self, load: &Load, bucket: &Bucket, _: ClusterId, route: &ReplicationRoute) -> SendResult {
-        if matches!(load, Load::Gap(_)) {
-            let request = ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 };
-            self.router.change_replication(bucket.id, request).await.map_err(ReplicationError::from)?;
-        }
-        let mut receipt = SendReceipt::Unneeded;
-        for change in load.changes() {
-            let has_responded = match &route.rules {
-                None => self.replicator.send_to_standby(bucket, &route.link, change).await.map(|_| true)?,
-                Some(rules) => self.replicator.send_to_store(bucket, &route.link, rules, change).await?.is_some(),
-            };
-            if has_responded {
-                receipt = SendReceipt::Confirmed;
+    fn send<'a>(
+        &'a self,
+        load: &'a Load,
+        bucket: &'a Bucket,
+        _: ClusterId,
+        route: &'a ReplicationRoute,
+    ) -> BoxFuture<'a, SendResult> {
+        Box::pin(async move {
+            if matches!(load, Load::Gap(_)) {
+                let request = ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 };
+                self.router.change_replication(bucket.id, request).await.map_err(ReplicationError::from)?;
             }
-        }
-        Ok(receipt)
+            let mut receipt = SendReceipt::Unneeded;
+            for change in load.changes() {
+                let has_responded = match &route.rules {
+                    None => self.replicator.send_to_standby(bucket, &route.link, change).await.map(|_| true)?,
+                    Some(rules) => self.replicator.send_to_store(bucket, &route.link, rules, change).await?.is_some(),
+                };
+                if has_responded {
+                    receipt = SendReceipt::Confirmed;
+                }
+            }
+            Ok(receipt)
+        })
     }
 }
 
