@@ -53,7 +53,7 @@ use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::id::BucketName;
 use key::{CommandRole, ConfigKey};
 use layer::{Layer, Setting, Value};
-pub use log::{LogConfig, LogFilterError};
+pub use log::LogConfig;
 pub use memory::MemoryBudget;
 pub use minio::{DefaultBucket, MinioConfig, Webhook};
 pub use node::node_config;

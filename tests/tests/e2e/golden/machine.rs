@@ -62,7 +62,8 @@ async fn fill(site: &Site) -> Test {
     done(&mut s3, delete(BUCKET, "deleted")).await?;
     done(&mut s3, under_key(put(BUCKET, "encrypted", body(4, 500)), "golden")).await?;
     done(&mut s3, put(BUCKET, "coded", body(5, 2 << 20))).await?;
-    site.cluster.settled(Some("2+1"), SETTLES_WITHIN).await.map(drop)
+    site.cluster.settled(Some("2+1"), SETTLES_WITHIN).await?;
+    Ok(())
 }
 
 /// Changes the endpoint at which a paired site calls its partner. Provisioning does not test the endpoint.
