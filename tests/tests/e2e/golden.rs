@@ -20,6 +20,7 @@ use holdfast_tests::client::raw::{Call, Raw, Reply};
 use holdfast_tests::client::xml;
 use holdfast_tests::cluster::{Cluster, Options, READY_WITHIN};
 use holdfast_tests::failure::Failure;
+use holdfast_tests::wait;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -56,10 +57,11 @@ async fn start(cluster: &mut Cluster) -> Test {
     cluster.node(0).start()?;
     // Not `ready`: the status reports a remote that cannot be reached as a problem.
     cluster.node_ready(0).await?;
-    for group in cluster.status(0).await?.groups {
-        cluster.leader(group.id, READY_WITHIN).await?;
-    }
-    Ok(())
+    let has_leaders = async || match cluster.status(0).await {
+        Ok(status) if status.groups.iter().all(|group| group.leader.is_some()) => Ok(()),
+        other => Err(format!("{other:?}")),
+    };
+    Ok(wait::until("a leader of every group", READY_WITHIN, has_leaders).await?)
 }
 
 async fn stop(cluster: &mut Cluster) -> Test {

@@ -159,7 +159,7 @@ async fn notify_and_listen(site: &Site) -> Result<Webhook, Failure> {
     webhook.until_key(NOTIFYING, "first").await?;
 
     let heartbeat = Notify::new();
-    let listen = Call::bucket(Method::GET, ENCRYPTED).query("events", "s3:ObjectCreated:*").query("ping", 1);
+    let listen = Call::bucket(Method::GET, ENCRYPTED).query("events", "s3:ObjectCreated:*");
     let receive = |chunk: &[u8]| {
         if chunk.starts_with(b"{\"Records\"") {
             heartbeat.notify_one();

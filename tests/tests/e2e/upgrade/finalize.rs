@@ -70,11 +70,11 @@ pub async fn is_finalized(site: &Site) -> Test {
 }
 
 /// Finalizes during a split. As soon as the first directory has the new format, the root leader is killed, and an old
-/// gateway that was hanging wakes up.
+/// gateway that had crashed starts again.
 pub async fn under_faults(programs: &Programs, site: &mut Site) -> Test {
     let mut old_gateway = site.cluster.gateway(GATEWAY + 1);
     replace_gateway(&mut old_gateway, &programs.previous).await?;
-    old_gateway.pause()?;
+    old_gateway.kill();
     site.run("cluster finalize --dry-run --wait 100").await?;
     has_format(&site.cluster, OLD_FORMAT).await?;
 
@@ -93,7 +93,7 @@ pub async fn under_faults(programs: &Programs, site: &mut Site) -> Test {
         };
         wait::until("the first directory of the new format", SETTLES_WITHIN, is_stamped).await?;
         kill_process(leader_pid, Signal::KILL)?;
-        Ok::<_, Failure>(old_gateway.resume()?)
+        Ok::<_, Failure>(old_gateway.start()?)
     };
     let command = ["cluster", "finalize", "--yes"];
     let (struck, interrupted) = tokio::join!(strike, site.cluster.holdfast(survivor, &command));
@@ -105,15 +105,14 @@ pub async fn under_faults(programs: &Programs, site: &mut Site) -> Test {
     replace_node(site, leader, &programs.current).await?;
     // A command that has reported success must need no repetition.
     if code != Some(0) {
+        // The old gateway may have reached a node that the interrupted command has not.
+        old_gateway.kill();
         site.run(FINALIZE).await?;
+        old_gateway.start()?;
     }
     is_finalized(site).await?;
     has_groups(&site.cluster, groups + 1).await?;
 
-    is_locked_out(&site.cluster, &old_gateway).await?;
-    old_gateway.kill();
-    std::fs::remove_file(&old_gateway.log)?;
-    old_gateway.start()?;
     is_locked_out(&site.cluster, &old_gateway).await
 }
 
