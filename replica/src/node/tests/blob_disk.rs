@@ -152,7 +152,8 @@ async fn a_node_stops_when_its_blob_disk_is_unmounted_or_fails_while_idle() {
     let (cluster, _) = with_blob_disks(1).await;
     sleep(Duration::from_secs(5)).await;
     cluster.disks[0].fail_after(IoFault::Sync, 1);
-    assert!(failure(&cluster, 0, 11).await.starts_with("blobs directory /hdd"));
+    let reason = failure(&cluster, 0, 11).await;
+    assert!(reason.starts_with("blobs directory /hdd"), "{reason}");
 }
 
 /// There are no peers to notice it, and the write has no blob.

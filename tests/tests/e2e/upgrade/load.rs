@@ -1,15 +1,11 @@
 //! Clients that write and read through a load balancer during each step of an upgrade.
 
 use std::cell::{Cell, RefCell};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use aws_sdk_s3::Client;
-use aws_sdk_s3::config::interceptors::BeforeTransmitInterceptorContextRef;
-use aws_sdk_s3::config::{ConfigBag, Intercept, RuntimeComponents};
-use aws_sdk_s3::error::BoxError;
 use bytes::Bytes;
+use holdfast_tests::client::retries::RetryCounter;
 use holdfast_tests::client::sdk;
 use holdfast_tests::cluster::balancer::Balancer;
 use holdfast_tests::cluster::node::Node;
@@ -28,29 +24,6 @@ const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(300);
 /// The last size exceeds what the index holds inline.
 const SIZES: [usize; 3] = [100, 20_000, 100_000];
-
-/// Counts the attempts after the first of each request.
-#[derive(Clone, Debug, Default)]
-struct RetryCounter(Arc<AtomicU64>);
-
-impl Intercept for RetryCounter {
-    fn name(&self) -> &'static str {
-        "RetryCounter"
-    }
-
-    fn read_before_transmit(
-        &self,
-        context: &BeforeTransmitInterceptorContextRef<'_>,
-        _: &RuntimeComponents,
-        _: &mut ConfigBag,
-    ) -> Result<(), BoxError> {
-        // The SDK numbers its attempts in this header, from 1.
-        let attempt = context.request().headers().get("amz-sdk-request");
-        let attempt = attempt.ok_or_else(|| BoxError::from("the SDK does not number its attempts"))?;
-        self.0.fetch_add(u64::from(!attempt.contains("attempt=1;")), Ordering::Relaxed);
-        Ok(())
-    }
-}
 
 /// The requests of one step.
 #[derive(Default)]
@@ -81,7 +54,7 @@ impl Load {
         s3.create_bucket().bucket(BUCKET).send().await?;
 
         let retries = RetryCounter::default();
-        let s3 = Client::from_conf(s3.config().to_builder().interceptor(retries.clone()).build());
+        let s3 = retries.attach(&s3);
         Ok(Self { s3, retries, next_object: Cell::new(0), acknowledged: RefCell::default(), _balancer: balancer })
     }
 
@@ -93,6 +66,7 @@ impl Load {
     ) -> Result<T, Failure> {
         let tally = Tally::default();
         let start = Instant::now();
+        let retried_before = self.retries.retried_calls();
         let operator = async {
             let outcome = Box::pin(action).await;
             tally.is_over.set(true);
@@ -100,10 +74,10 @@ impl Load {
         };
         let (outcome, (), ()) = tokio::join!(operator, self.work(&tally), self.work(&tally));
 
-        let retries = self.retries.0.swap(0, Ordering::Relaxed);
+        let retried = self.retries.retried_calls() - retried_before;
         let failures = tally.failures.into_inner();
         println!(
-            "FIGURE {step}: {} s, {} requests, {retries} retries, {} failures",
+            "FIGURE {step}: {} s, {} requests, {retried} retried, {} failures",
             start.elapsed().as_secs(),
             tally.requests.get(),
             failures.len()
