@@ -44,6 +44,7 @@ async fn lay_out(program: &Path) -> Result<Sites, Failure> {
     disks.iter().try_for_each(std::fs::create_dir)?;
     east.node(0).env.push(("HOLDFAST_DISKS".to_owned(), disks.join(",")));
     east.node(0).env.push(("HOLDFAST_DISKS_CHECK".to_owned(), "off".to_owned()));
+    east.node(0).env.push(("HOLDFAST_ERASURE_DELAY".to_owned(), "0".to_owned()));
 
     let sites = Sites { east: Site::of("east", east).await?, west: Site::of("west", west).await? };
     share_secret(&sites)?;
@@ -53,7 +54,7 @@ async fn lay_out(program: &Path) -> Result<Sites, Failure> {
 /// Stores versions, an encrypted object and a coded one.
 async fn fill(site: &Site) -> Test {
     let mut s3 = site.client();
-    site.cluster.turn_erasure_on("2+1", SETTLES_WITHIN).await?;
+    site.run("cluster erasure on --yes").await?;
     create_versioned(&mut s3, BUCKET).await?;
 
     done(&mut s3, put(BUCKET, "replaced", body(1, 100)).header("x-amz-tagging", "a=b")).await?;

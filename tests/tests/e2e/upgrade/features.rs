@@ -14,6 +14,7 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::sync::Notify;
 
+use super::finalize::has_groups;
 use super::rollout::{replace_node, stop};
 use crate::identities::{allow, create_user};
 use crate::identity_rows;
@@ -43,6 +44,7 @@ const USERS: usize = 1200;
 pub fn configure(mut options: Options) -> Options {
     options.env.extend(with_keys('A', &["first", "second"]).env);
     options.env.push(("HOLDFAST_LIFECYCLE_DAY_SECONDS".to_owned(), "2".to_owned()));
+    options.env.push(("HOLDFAST_ERASURE_DELAY".to_owned(), "0".to_owned()));
     options
 }
 
@@ -110,7 +112,10 @@ async fn move_blobs(site: &mut Site) -> Result<TempDir, Failure> {
 }
 
 async fn split_and_add_remote_bucket(site: &Site) -> Test {
-    site.run("cluster split 1").await?;
+    let groups = site.cluster.status(0).await?.groups.len();
+    site.run("cluster split 1 --no-wait").await?;
+    has_groups(&site.cluster, groups + 1).await?;
+
     site.run(&format!("bucket create {REMOTE} --on west")).await?;
     done(&mut site.client(), put(REMOTE, "key", "at west")).await.map(drop)
 }

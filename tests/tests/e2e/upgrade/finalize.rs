@@ -116,7 +116,8 @@ pub async fn under_faults(programs: &Programs, site: &mut Site) -> Test {
     is_locked_out(&site.cluster, &old_gateway).await
 }
 
-async fn has_groups(cluster: &Cluster, count: usize) -> Test {
+/// Waits until a split has led to this number of groups.
+pub async fn has_groups(cluster: &Cluster, count: usize) -> Test {
     let probe = async || match cluster.status(0).await {
         Ok(status) if status.groups.len() == count => Ok(()),
         other => Err(format!("{other:?}")),
