@@ -123,8 +123,7 @@ prove: toolchain tools
 # Runs two targets at a time. Requires the tools that `make tools` installs. `prove` does not start without the simulator.
 SECONDS ?= 20
 fuzz: toolchain
-	cargo build --workspace --locked --example prove --example sim
-	program=$$(.ci/fuzz build) && "$$CARGO_TARGET_DIR/debug/examples/prove" fuzz --fuzz-program "$$program" --fuzz-seconds $(SECONDS)
+	FUZZ_SECONDS=$(SECONDS) .ci/fuzz run $(ARGS)
 
 fuzz-corpus: toolchain
 	.ci/fuzz corpus $(SECONDS)
@@ -138,12 +137,13 @@ BENCH_NETWORK = $(and $(filter peers,$(ARGS)),$(wildcard /.dockerenv /run/.conta
 # These have rules of their own below. All other ARGS go to tests/examples/bench.rs.
 MEASUREMENTS := measure parsers flood growth disk-swap
 .PHONY: $(MEASUREMENTS)
+BENCH_PROFILE ?= dist
 bench: toolchain
 ifneq ($(filter $(MEASUREMENTS),$(firstword $(ARGS))),)
 	$(MAKE) --no-print-directory $(firstword $(ARGS)) ARGS="$(wordlist 2,$(words $(ARGS)),$(ARGS))"
 else
-	cargo build --profile dist --locked -p holdfast -p holdfast-tests --features holdfast/jemalloc --bin holdfast --example bench
-	PATH="$$PATH$(if $(wildcard $(TOOLS)/interop/bin),:$(TOOLS)/interop/bin)" exec $(BENCH_NETWORK) "$$CARGO_TARGET_DIR/dist/examples/bench" $(ARGS)
+	cargo build --profile $(BENCH_PROFILE) --locked -p holdfast -p holdfast-tests --features holdfast/jemalloc --bin holdfast --example bench
+	PATH="$$PATH$(if $(wildcard $(TOOLS)/interop/bin),:$(TOOLS)/interop/bin)" exec $(BENCH_NETWORK) "$$CARGO_TARGET_DIR/$(BENCH_PROFILE)/examples/bench" $(ARGS)
 endif
 
 measure: toolchain

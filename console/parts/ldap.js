@@ -14,6 +14,7 @@ const BLOCKS = {
   "gone": "left the directory",
   "stale": "not confirmed",
   "no-policy": "no policy",
+  "unreadable": "unreadable record",
 };
 
 /** @param {{ldap?: string, blocked?: string}} entity a user or a group */

@@ -14,7 +14,7 @@ use holdfast_wire::format::BASELINE;
 use holdfast_wire::handshake::ClusterSecret;
 use parking_lot::Mutex;
 
-use crate::file::{self, Files};
+use crate::file::{self, Files, OpenMode};
 
 /// The format version of a new directory.
 pub const FORMAT: u32 = 1;
@@ -65,7 +65,21 @@ pub(crate) fn check_readable(files: &dyn Files, data: &Path, known: u32) -> Resu
 }
 
 fn stamp(files: &dyn Files, data: &Path, version: u32) -> io::Result<()> {
-    file::replace(files, &data.join("format"), format!("{version}\n").as_bytes())
+    let path = data.join("format");
+    let text = format!("{version}\n");
+
+    match file::replace(files, &path, text.as_bytes()) {
+        // A node with a full disk must survive an upgrade, and go on serving reads and deletes.
+        Err(error) if file::is_full(error.kind()) => overwrite(files, &path, text.as_bytes()).map_err(|_| error),
+        result => result,
+    }
+}
+
+/// Needs no space. The few bytes are within one sector, so a power cut leaves either the old or the new version.
+fn overwrite(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let file = files.open(path, OpenMode::Write)?;
+    file.write_all_at(bytes, 0)?;
+    file.sync_data()
 }
 
 fn read_stored_version(files: &dyn Files, data: &Path) -> Result<Option<u32>, FormatError> {
@@ -159,7 +173,7 @@ impl Format {
 #[expect(clippy::disallowed_methods, reason = "it damages real files")]
 mod tests {
     use super::*;
-    use crate::file::RealFiles;
+    use crate::file::{PowerCut, RealFiles, SimulatedFiles};
 
     #[test]
     fn a_directory_is_stamped_and_what_is_newer_is_left_alone() {
@@ -181,6 +195,20 @@ mod tests {
         std::fs::write(dir.path().join("format"), "1\n").unwrap();
         super::check(&RealFiles, dir.path(), 6).unwrap();
         assert!(matches!(check(), Err(FormatError::Newer { found: 6, known: 5, .. })), "there is no way back");
+    }
+
+    #[test]
+    fn a_full_disk_is_raised_durably() {
+        let disk = SimulatedFiles::new(1);
+        let data = Path::new("/data");
+        disk.process().create_dir_all(data).unwrap();
+        check(&disk.process(), data, FORMAT).unwrap();
+        disk.set_capacity(disk.used());
+
+        let open = || Format::open(Arc::new(disk.process()), data.to_owned(), ClusterSecret::new("s")).unwrap();
+        open().adopt(5).unwrap();
+        disk.power_cut(PowerCut::Clean);
+        assert_eq!(open().version(), 5);
     }
 
     #[test]

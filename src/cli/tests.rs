@@ -31,6 +31,23 @@ fn the_definition_is_valid_and_everything_has_help() {
     definition.debug_assert();
 }
 
+/// clap accepts such a definition, and panics only when the command is run.
+#[test]
+fn no_argument_hides_a_global_one_that_has_another_flag() {
+    let definition = definition();
+    for command in all(&definition) {
+        for global in command.get_arguments().filter(|argument| argument.is_global_set()) {
+            for below in all(command) {
+                let namesake = below.get_arguments().find(|argument| argument.get_id() == global.get_id());
+                let is_same = namesake.is_none_or(|argument| argument.get_long() == global.get_long());
+                assert!(is_same, "{} {}", below.get_name(), global.get_id());
+            }
+        }
+    }
+
+    parse("holdfast cluster finalize --format 5 -o json").unwrap();
+}
+
 #[test]
 fn a_switch_takes_its_value_in_either_form_and_leaves_other_arguments_alone() {
     for (rest, value) in [(" true", "true"), (" false", "false"), ("=false", "false"), ("", "true")] {

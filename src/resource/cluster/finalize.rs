@@ -149,8 +149,8 @@ pub struct FinalizeArgs {
     #[arg(long)]
     dry_run: bool,
     /// Data format that the cluster must have at least [default: the newest]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
-    format: Option<u8>,
+    #[arg(long = "format", value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
+    data_format: Option<u8>,
     /// Keep trying for this many seconds while a process is older or a node is down
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     wait: u32,
@@ -159,7 +159,7 @@ pub struct FinalizeArgs {
 impl FinalizeArgs {
     pub async fn run(self, api: &ApiConnection) -> CommandResult {
         let deadline = Instant::now() + Duration::from_secs(self.wait.into());
-        let mut request = FinalizeRequest { format: self.format, dry_run: self.dry_run };
+        let mut request = FinalizeRequest { format: self.data_format, dry_run: self.dry_run };
 
         if !self.yes && !self.dry_run {
             let planned = send(api, FinalizeRequest { dry_run: true, ..request }, deadline).await?;

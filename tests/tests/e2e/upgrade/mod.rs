@@ -136,7 +136,7 @@ async fn a_cluster_of_format_1_is_upgraded() -> Test {
     load.during("finalize", finalize::succeeds(&site)).await?;
 
     has_format(&site.cluster, NEW_FORMAT).await?;
-    site.run("user show ann").await?;
+    must(site.run("user list").await?.contains("ann"), "the user is gone")?;
     reads(&mut site.client(), get("first", "key"), "in a mixed cluster").await?;
     load.verify(&site).await
 }
