@@ -125,6 +125,11 @@ impl Format {
 
     /// Raises the directory to at least `version`. The change is durable on return.
     pub fn need(&self, version: u32) -> io::Result<()> {
+        // Every append comes here, and must not wait for another group's raise.
+        if self.version() >= version {
+            return Ok(());
+        }
+
         let _raising = self.raising.lock();
         if self.version() < version {
             stamp(&*self.files, &self.data, version)?;

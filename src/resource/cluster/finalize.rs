@@ -21,9 +21,11 @@ use crate::cluster::{Cluster, OperationError};
 use crate::command::api::ApiConnection;
 use crate::command::confirm::confirm;
 use crate::command::print::Stream::Stderr;
-use crate::command::{CommandResult, failed};
+use crate::command::{CommandError, CommandResult, failed};
 
 pub const FINALIZE_PATH: &str = "/v1/cluster/finalize";
+
+const UNKNOWN_OUTCOME: &str = "the cluster may have been finalized, so repeat the command and do not roll back";
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -71,7 +73,11 @@ pub async fn finalize(cluster: &Cluster, request: FinalizeRequest) -> Result<Fin
     }
 
     let nodes = &view.layout.nodes;
-    let obstacles = obstacles(&ask_nodes(cluster, nodes, previous).await, format);
+    let mut obstacles = obstacles(&ask_nodes(cluster, nodes, previous).await, format);
+    // A copy-on-write file system needs space even to overwrite the directory's format.
+    let full =
+        view.heartbeats.iter().map(|(it, _)| it).filter(|it| it.full && nodes.iter().any(|node| node.id == it.node.id));
+    obstacles.extend(full.map(|heartbeat| format!("node {} has a full disk", heartbeat.node.name)));
     if !obstacles.is_empty() {
         return Err(AdminError::conflict(format!("cannot finalize format {format}: {}", obstacles.join("; "))));
     }
@@ -87,9 +93,7 @@ async fn commit(cluster: &Cluster, nodes: &[NodeInfo], format: u8) -> Result<(),
     let checked = nodes.iter().map(|node| node.id).collect();
     cluster.change_root(RootRequest::Finalize { format, checked }).await.map_err(|error| match error {
         OperationError::Refused(_) => AdminError::conflict(error.to_string()),
-        error => AdminError::from(OperationError::Unanswered(format!(
-            "the cluster may or may not have been finalized, so do not roll back; repeat the command: {error}"
-        ))),
+        error => AdminError::from(OperationError::Unanswered(format!("{error}; {UNKNOWN_OUTCOME}"))),
     })?;
 
     // Heartbeats bring the new format to a node that misses this message.
@@ -177,19 +181,30 @@ impl FinalizeArgs {
 }
 
 /// Repeats the request until it succeeds or `deadline` has passed. During a rollout, any error may be temporary.
-async fn send(api: &ApiConnection, request: FinalizeRequest, deadline: Instant) -> Result<Finalized, ClientError> {
+async fn send(api: &ApiConnection, request: FinalizeRequest, deadline: Instant) -> Result<Finalized, CommandError> {
     let mut last_reason = String::new();
+    let mut may_have_committed = false;
     loop {
-        match api.client.request(FINALIZE_PATH, &request).await {
-            Err(error) if Instant::now() + RETRY_DELAY < deadline => {
-                let reason = error.to_string();
-                if reason != last_reason {
-                    Stderr.line(&format!("waiting: {reason}"));
-                }
-                last_reason = reason;
+        let error = match api.client.request(FINALIZE_PATH, &request).await {
+            Ok(finalized) => return Ok(finalized),
+            Err(error) => error,
+        };
+
+        let reason = error.to_string();
+        let is_unanswered = matches!(error, ClientError::Unreachable { .. } | ClientError::UnexpectedResponse { .. });
+        may_have_committed |= !request.dry_run && (is_unanswered || reason.contains(UNKNOWN_OUTCOME));
+
+        if Instant::now() + RETRY_DELAY >= deadline {
+            if may_have_committed && !reason.contains(UNKNOWN_OUTCOME) {
+                return Err(failed(format!("{reason}; {UNKNOWN_OUTCOME}")));
             }
-            result => return result,
+            return Err(error.into());
         }
+
+        if reason != last_reason {
+            Stderr.line(format!("waiting: {reason}"));
+        }
+        last_reason = reason;
         sleep(RETRY_DELAY).await;
     }
 }
@@ -240,6 +255,15 @@ mod tests {
     #[test]
     fn the_report_of_a_gateway_that_has_stopped_is_no_obstacle() {
         assert_eq!(obstacles_of([upgraded(&[], &["g1"]), upgraded(&[], &[]), upgraded(&[], &[])]), [""; 0]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_disk_is_an_obstacle() {
+        let mut view = healthy();
+        view.heartbeats[1].0.full = true;
+
+        let refused = finalize(&cluster(Some(view)), FinalizeRequest { format: None, dry_run: true }).await;
+        assert!(refused.unwrap_err().to_string().ends_with("; node n2 has a full disk"));
     }
 
     #[tokio::test]
