@@ -27,6 +27,8 @@ pub(super) struct Disk {
     pub(super) crash_at: Option<u64>,
     pub(super) crashed: bool,
     pub(super) faults: BTreeMap<u8, u64>,
+    /// The mount on which every sync of a file fails.
+    pub(super) failing_mount: Option<PathBuf>,
     pub(super) capacity: u64,
     pub(super) clock: Option<Arc<dyn Clock>>,
 }
@@ -126,6 +128,13 @@ impl Disk {
         Ok(())
     }
 
+    /// Fails if the file is on the failing mount.
+    pub(super) fn check_mount(&self, inode: u64) -> io::Result<()> {
+        let Some(mount) = &self.failing_mount else { return Ok(()) };
+        let mut dirs = self.dirs.iter().filter(|(path, _)| path.starts_with(mount));
+        if dirs.any(|(_, dir)| dir.current.values().any(|named| *named == inode)) { Err(eio()) } else { Ok(()) }
+    }
+
     pub(super) fn used(&self) -> u64 {
         // Hard links to one file count once.
         let named: BTreeSet<&u64> = self.dirs.values().flat_map(|dir| dir.current.values()).collect();
@@ -173,6 +182,7 @@ impl Disk {
         self.crashed = false;
         self.crash_at = None;
         self.faults.clear();
+        self.failing_mount = None;
         let ids = self.inodes.keys().copied().collect::<Vec<_>>();
         for id in ids {
             let pending = std::mem::take(&mut self.inodes.get_mut(&id).expect("listed above").pending);

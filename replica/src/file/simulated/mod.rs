@@ -73,6 +73,7 @@ impl SimulatedFiles {
             crash_at: None,
             crashed: false,
             faults: BTreeMap::new(),
+            failing_mount: None,
             capacity: 1 << 40,
             clock: None,
         };
@@ -441,6 +442,7 @@ impl File for SimulatedFile {
     fn sync_data(&self) -> io::Result<()> {
         self.with(|disk| {
             disk.operation(Some(IoFault::Sync))?;
+            disk.check_mount(self.inode)?;
             let inode = disk.inodes.get_mut(&self.inode).expect("open files have inodes");
             for change in std::mem::take(&mut inode.pending) {
                 match change {

@@ -36,6 +36,11 @@ impl SimulatedFiles {
         }
     }
 
+    /// Fails every sync of a file on the disk at `path`, and on no other, until the next power cut.
+    pub fn fail_mount(&self, path: &Path) {
+        self.disk.lock().failing_mount = Some(path.to_owned());
+    }
+
     /// Leaves an empty directory of the root file system at `path`. Open files stay usable.
     pub fn unmount(&self, path: &Path) {
         let mut disk = self.disk.lock();

@@ -5,7 +5,6 @@ use std::path::Path;
 use holdfast_wire::id::NodeId;
 
 use super::*;
-use crate::file::IoFault;
 
 fn hdd() -> &'static Path {
     Path::new("/hdd")
@@ -151,7 +150,7 @@ async fn a_node_stops_when_its_blob_disk_is_unmounted_or_fails_while_idle() {
 
     let (cluster, _) = with_blob_disks(1).await;
     sleep(Duration::from_secs(5)).await;
-    cluster.disks[0].fail_after(IoFault::Sync, 1);
+    cluster.disks[0].fail_mount(hdd());
     let reason = failure(&cluster, 0, 11).await;
     assert!(reason.starts_with("blobs directory /hdd"), "{reason}");
 }
