@@ -310,11 +310,6 @@ impl Cluster {
         Ok(wait::until("the new voters", CHANGE_WITHIN, probe).await?)
     }
 
-    /// Removes a node through the admin API of node `through`. The removed node's process keeps running.
-    pub async fn remove(&self, name: &str, through: usize) -> Result<(), ClusterError> {
-        self.admin(through, "/v1/cluster/remove-node", format!("{{\"node\":\"{name}\"}}")).await
-    }
-
     /// Hands a group's leadership to a node.
     pub async fn transfer(&self, group: u32, to: &str, through: usize) -> Result<(), ClusterError> {
         let body = format!("{{\"group\":{group},\"node\":\"{to}\"}}");

@@ -12,6 +12,9 @@ use http::Method;
 
 type Test = Result<(), Failure>;
 
+/// A removal verifies the remaining copies, and clients have priority over that.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(120);
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fourth_node_joins_and_an_old_one_leaves() {
     on_cluster(Options::default(), async |cluster| -> Test {
@@ -19,7 +22,9 @@ async fn a_fourth_node_joins_and_an_old_one_leaves() {
         let old = cluster.id_of("n1", 1).await?;
         cluster.add("n4").await?;
         storm.goes_on(Instant::now(), 200).await?;
-        cluster.remove("n1", 1).await?;
+        let removal = cluster.holdfast(1, &["cluster", "remove", "n1"]);
+        let (code, output) = tokio::time::timeout(REMOVAL_TIMEOUT, removal).await??;
+        assert_eq!(code, Some(0), "{output}");
         let changed = cluster.joined("n4", old, 1).await?;
         fault::counted("membership", "a node replaced under load", changed, "groups with another member")?;
         cluster.node(0).kill();
