@@ -22,7 +22,7 @@ export function tab(shown, ...children) {
 }
 
 /** The name in an ARN. */
-export const caller = (/** @type {string} */ arn) => arn.replace(/^arn:.*:(user\/|assumed-role\/)?/, "");
+export const caller = (/** @type {string} */ arn) => arn.replace(/^arn:(?:[^:]*:){4}(user\/(.*\/)?|assumed-role\/)?/, "");
 
 export async function activity() {
   const body = el("div", { class: "stack" });

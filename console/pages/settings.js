@@ -10,6 +10,7 @@ import { attempt, confirm, note, trouble } from "../parts/dialog.js";
 import { events } from "../parts/events.js";
 import { page, to, trail } from "../parts/frame.js";
 import { grant } from "../parts/policy.js";
+import { readers } from "../parts/readers.js";
 import { replication } from "../parts/replication.js";
 import { website } from "../parts/website.js";
 
@@ -18,7 +19,7 @@ import { website } from "../parts/website.js";
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Replication: replication, Website: website, Access: policy }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
+  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Replication: replication, Website: website, Access: policy, ...(me().may_read_cluster ? { Readers: readers } : {}) }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));

@@ -36,7 +36,7 @@ async function lookUp(request, left) {
 /** @param {import("./activity.js").Line} line */
 async function explained({ time_ms, who, what, resource, result, code, why, needed, source, access_key, gateway }) {
   const facts = { Principal: caller(who), Time: exact(time_ms), "Source IP": source, Gateway: gateway, Result: code ?? result };
-  const asker = who.includes(":assumed-role/") ? { role: caller(who) } : holder(access_key, who.split(":user/")[1]);
+  const asker = who.includes(":assumed-role/") ? { role: caller(who) } : holder(access_key, who.includes(":user/") ? caller(who) : undefined);
   return el("section", { class: "card" }, el("h2", {}, `${what} ${resource}`),
     el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => value && el("div", {}, el("dt", {}, label), el("dd", {}, value)))),
     needed ? await decided({ ...asker, ...needed, facts: source && { "aws:SourceIp": source } }, why).catch((error) => [el("p", {}, why), trouble(error)]) : why && el("p", {}, why));

@@ -2,13 +2,13 @@
 //! `iam`. The gateway authenticates, authorizes and audits them, and an [`IamHandler`] carries out the action.
 //!
 //! ```text
-//! guard ─▶ hash_body ─▶ s3s: signature ─▶ form ─▶ admin:Read or admin:Write? ─▶ handler ─▶ audit log
+//! guard ─▶ hash_body ─▶ s3s: signature ─▶ form ─▶ permission ─▶ handler ─▶ audit log
 //! ```
+
+mod permission;
 
 use std::sync::{Arc, OnceLock};
 
-use holdfast_gateway_iam::policy::action::{ADMIN_READ, ADMIN_WRITE};
-use holdfast_gateway_iam::policy::principal::{ACCOUNT, canonical_arn};
 use holdfast_gateway_protocol::document_limits::IAM_FORM_BYTES;
 use holdfast_gateway_protocol::error::custom;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
@@ -18,11 +18,11 @@ use http_body_util::BodyExt;
 use s3s::{Body, S3Error, S3Request, S3Response, S3Result};
 use sha2::{Digest, Sha256};
 
+pub use self::permission::{IamPermission, IamResource, IamSubject, has_own_denial};
 use crate::audit::INTERRUPTED;
 use crate::auth::facts::CallerContext;
-use crate::auth::rights::decide_without_bucket;
 use crate::auth::{Keyring, access};
-use crate::call::{Call, CallerIdentity, DeniedAction, IamNote};
+use crate::call::{Call, CallerIdentity, IamNote};
 use crate::guard::credentials::IAM_SERVICE;
 use crate::query_api::{QueryApi, QueryForm};
 
@@ -53,8 +53,14 @@ const MESSAGE_CHARS: usize = 1000;
 /// Carries out the actions of the IAM API.
 #[async_trait::async_trait]
 pub trait IamHandler: Send + Sync + 'static {
-    /// Answers an authorized request. An action must change nothing if its name says that it [only reads](only_reads).
-    async fn answer(&self, action: &str, form: &QueryForm, who: &CallerIdentity) -> Result<IamAnswer, IamError>;
+    /// Answers a request, after it has [checked](IamPermission::check) the permission against the identities that it
+    /// acts on. An action must change nothing if its name says that it [only reads](only_reads).
+    async fn answer(
+        &self,
+        action: &str,
+        form: &QueryForm,
+        permission: &IamPermission<'_>,
+    ) -> Result<IamAnswer, IamError>;
 }
 
 /// The result of an action.
@@ -81,23 +87,9 @@ impl From<IamError> for S3Error {
     }
 }
 
-/// Whether an action needs [`ADMIN_READ`]. All others, including unknown ones, need [`ADMIN_WRITE`].
+/// Whether an action needs `admin:Read`. All others, including unknown ones, need `admin:Write`.
 pub fn only_reads(action: &str) -> bool {
     action.starts_with("Get") || action.starts_with("List")
-}
-
-/// The ARN that a denial of `iam:ACTION` is matched against. The handler refuses parameters that the action does not
-/// take, so a further name cannot divert the check.
-fn resource(who: &CallerIdentity, action: &str, form: &QueryForm) -> String {
-    let arn = |kind: &str, path: &str, parameter: &str| {
-        Some(format!("arn:aws:iam::{ACCOUNT}:{kind}{path}{}", form.value(parameter)?))
-    };
-    let holders = [("group", "GroupName"), ("role", "RoleName"), ("user", "UserName")];
-    let holder = holders.into_iter().find_map(|(kind, parameter)| arn(kind, "/", parameter));
-    let policy = || form.value("PolicyArn").map(|text| canonical_arn(text).unwrap_or_else(|| text.to_owned()));
-    let new_policy = || arn("policy", form.value("Path").unwrap_or("/"), "PolicyName");
-    let caller = || (action == "GetUser" || action.contains("AccessKey")).then(|| who.arn());
-    holder.or_else(policy).or_else(new_policy).or_else(caller).unwrap_or_else(|| "*".to_owned())
 }
 
 /// Reads the body, and gives s3s its hash. IAM's clients sign the hash without sending it, and s3s computes it only for
@@ -184,38 +176,13 @@ impl Iam {
         action: &str,
         form: &QueryForm,
     ) -> Result<IamAnswer, IamError> {
-        self.authorize(call, who, action, form)?;
+        let context = CallerContext::of(call, who, self.keyring.now_ms(), &self.region);
+        let permission = IamPermission::of(context, action)?;
         let handler = self.handler.get().ok_or_else(|| IamError {
             status: StatusCode::SERVICE_UNAVAILABLE,
             code: "ServiceUnavailable",
             message: "The gateway is still starting. Try again".to_owned(),
         })?;
-        handler.answer(action, form, who).await
-    }
-
-    /// Only the admin permissions grant an action, but a denial under its own name applies too.
-    fn authorize(&self, call: &Call, who: &CallerIdentity, action: &str, form: &QueryForm) -> Result<(), IamError> {
-        if who.is_root() {
-            return Ok(());
-        }
-        let refuse = |denied: DeniedAction, why: &str| {
-            call.notes().refused = Some(denied);
-            let message = format!("User: {} is not authorized to perform: iam:{action}{why}", who.arn());
-            IamError { status: StatusCode::FORBIDDEN, code: "AccessDenied", message }
-        };
-        let needed = if only_reads(action) { ADMIN_READ } else { ADMIN_WRITE };
-        let context = CallerContext::of(call, who, self.keyring.now_ms(), &self.region);
-        let decision = decide_without_bucket(&context, needed, "*");
-        if !decision.is_allowed() {
-            let denied = DeniedAction { action: needed.to_owned(), resource: "*".to_owned(), decision };
-            return Err(refuse(denied, &format!(", which needs {needed}")));
-        }
-        let (own_name, resource) = (format!("iam:{action}"), resource(who, action, form));
-        let decision = decide_without_bucket(&context, &own_name, &resource);
-        if decision.is_denied() {
-            let why = format!(" on resource: {resource} with an explicit deny");
-            return Err(refuse(DeniedAction { action: own_name, resource, decision }, &why));
-        }
-        Ok(())
+        handler.answer(action, form, &permission).await
     }
 }

@@ -40,6 +40,7 @@ files! {
     "parts/keys.js"
     "parts/ldap.js"
     "parts/policy.js"
+    "parts/readers.js"
     "parts/replication.js"
     "parts/signin.js"
     "parts/site.js"
@@ -159,7 +160,7 @@ mod tests {
     use super::*;
 
     /// Size limit for the files that a browser loads before it shows anything, in bytes.
-    const MOST: usize = 150 << 10;
+    const MOST: usize = 160 << 10;
     /// Size limit for each file that a click waits for, in bytes.
     const MOST_ON_DEMAND: usize = 16 << 10;
 

@@ -402,8 +402,8 @@ impl ConsoleInner {
         let query = call.parts.uri.query().unwrap_or_default().to_owned();
         let needs = Needs::Right(route.spec.right, RouteRequest::new(parameters.clone(), query.clone(), Bytes::new()));
         let ask = RouteRequest::new(parameters, query, body);
-        if let Err(refused) = rights::admit(&self.rights, call.to_requester(&session.who), route.spec.right, &ask).await
-        {
+        let admitted = rights::admit(&self.rights, call.to_requester(&session.who), route.spec.right, &ask).await;
+        if let Err(refused) = admitted.and_then(|()| rights::check_iam_denials(&session.who, &route.spec)) {
             self.audit(call, Some(&session.who), route.spec.command, ask.parameter(0), Some(&refused));
             return Err(refused);
         }

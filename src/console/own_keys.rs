@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use holdfast_gateway::auth::rights::decide_without_bucket;
 use holdfast_gateway::call::CallerIdentity;
 use http::{Response, StatusCode};
 use serde::Deserialize;
@@ -43,6 +44,7 @@ impl ConsoleInner {
         CreateOwnKey { expires }: CreateOwnKey,
     ) -> Result<Response<HttpBody>, ConsoleError> {
         let create = async {
+            self.check_not_denied(call, session, "iam:CreateAccessKey")?;
             Ok::<_, ConsoleError>(owner(session)?.create(self.api.admin(), &expires, self.longest_key()?).await?)
         };
         let created = create.await;
@@ -57,10 +59,21 @@ impl ConsoleInner {
         session: &Session,
         RevokeOwnKey { access_key }: RevokeOwnKey,
     ) -> Result<Response<HttpBody>, ConsoleError> {
-        let revoked =
-            async { Ok::<_, ConsoleError>(owner(session)?.revoke(self.api.admin(), &access_key).await?) }.await;
+        let revoked = async {
+            self.check_not_denied(call, session, "iam:DeleteAccessKey")?;
+            Ok::<_, ConsoleError>(owner(session)?.revoke(self.api.admin(), &access_key).await?)
+        }
+        .await;
         self.audit(call, Some(&session.who), "DeleteAccessKey", &access_key, revoked.as_ref().err());
         revoked.map(|()| json(StatusCode::OK, &object!({})))
+    }
+
+    fn check_not_denied(&self, call: &ConsoleCall<'_>, session: &Session, action: &str) -> Result<(), ConsoleError> {
+        let context = self.rights.context(call.to_requester(&session.who));
+        if decide_without_bucket(&context, action, &session.who.arn()).is_denied() {
+            return Err(ConsoleError::forbidden(format!("A policy denies you {action}")));
+        }
+        Ok(())
     }
 
     fn longest_key(&self) -> Result<Option<Duration>, ConsoleError> {

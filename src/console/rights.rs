@@ -3,11 +3,13 @@
 
 use holdfast_gateway::auth::required::ResourceRef;
 use holdfast_gateway::auth::{Requester, Rights};
+use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::iam::has_own_denial;
 use holdfast_gateway_iam::policy::action::{ADMIN_READ, ADMIN_WRITE};
 use serde::Serialize;
 
 use super::reply::ConsoleError;
-use crate::admin::route::{Right, RouteRequest};
+use crate::admin::route::{Right, RouteRequest, RouteSpec};
 use crate::resource::undelete::UndeleteRequest;
 
 /// Authorizes a request to a route; the error names the missing permission.
@@ -41,6 +43,20 @@ pub async fn admit(
             Ok(())
         }
     }
+}
+
+/// The routes that show or change what the IAM API does.
+const IDENTITY_ROUTES: [&str; 7] =
+    ["/v1/groups", "/v1/keys", "/v1/ldap/", "/v1/policies", "/v1/provision", "/v1/roles", "/v1/users"];
+
+/// Keeps an administrator from evading a denial of `iam:` actions through the console.
+pub fn check_iam_denials(who: &CallerIdentity, route: &RouteSpec) -> Result<(), ConsoleError> {
+    let needed = if route.right == Right::Read { ADMIN_READ } else { ADMIN_WRITE };
+    if IDENTITY_ROUTES.iter().any(|start| route.path.starts_with(start)) && has_own_denial(who, needed) {
+        let message = "a policy denies you some iam: actions, so use the IAM API, which applies it to each request";
+        return Err(ConsoleError::forbidden(message));
+    }
+    Ok(())
 }
 
 async fn all(

@@ -136,7 +136,7 @@ impl ConsoleSessions {
         // Include roles that were created a moment ago.
         self.keyring.refresh().await;
         let directory = self.keyring.directory();
-        let fitting = directory.roles().filter(|(name, role)| person.fits(name, &role.trust, context));
+        let fitting = directory.roles().filter(|(name, role)| person.fits(name, role, context));
         fitting.map(|(name, _)| name.clone()).collect()
     }
 

@@ -1,7 +1,7 @@
 //! A user, group, role or managed policy as IAM shows it.
 
 use holdfast_gateway_iam::ldap;
-use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::{Details, PolicyVersions};
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
@@ -102,7 +102,7 @@ impl Entity {
     pub fn arn(&self) -> String {
         match self.is_builtin() {
             true => format!("{}{}", builtin::ARN_PREFIX, self.shown_name()),
-            false => format!("arn:aws:iam::{ACCOUNT}:{}{}{}", self.kind.as_str(), self.details.path, self.name),
+            false => entity_arn(self.kind, &self.details.path, &self.name),
         }
     }
 

@@ -41,6 +41,8 @@ pub enum ActionError {
          in Terraform with -replace"
     )]
     Rename,
+    #[error("{}", .0.message)]
+    Denied(IamError),
     #[error(transparent)]
     Admin(AdminError),
 }
@@ -60,6 +62,7 @@ impl ActionError {
             Self::InUse { .. } | Self::DefaultVersion => (StatusCode::CONFLICT, "DeleteConflict"),
             Self::Limit { .. } => (StatusCode::CONFLICT, "LimitExceeded"),
             Self::Unmodifiable { .. } => (bad, "UnmodifiableEntity"),
+            Self::Denied(error) => (error.status, error.code),
             Self::Admin(error) => admin_class(error),
         }
     }

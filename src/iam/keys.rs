@@ -1,6 +1,6 @@
 //! Access keys. Without `UserName`, an action is about the keys of the calling user.
 
-use holdfast_wire::identity::{AccessKey, EntityKind, Identities};
+use holdfast_wire::identity::{AccessKey, EntityKind, Identities, IdentityChange};
 
 use super::entity::Entity;
 use super::error::ActionError;
@@ -8,6 +8,7 @@ use super::page::Page;
 use super::request::Request;
 use super::response::{Changed, Xml};
 use crate::admin::{Admin, AdminError};
+use crate::resource::key::own::MAX_KEYS;
 use crate::resource::key::{self, CreatedKey, KeyUpdate};
 
 pub fn create(request: &Request<'_>, admin: &Admin, now: &Identities) -> Result<Changed, ActionError> {
@@ -15,11 +16,35 @@ pub fn create(request: &Request<'_>, admin: &Admin, now: &Identities) -> Result<
     user.check_changeable()?;
     let CreatedKey { access_key: id, secret_key } = key::generate(admin);
     let update = KeyUpdate { user: Some(&user.name), secret: Some(&secret_key), ..KeyUpdate::default() };
-    let changes = key::changes(admin, now, &id, update)?;
+    let mut changes = key::changes(admin, now, &id, update)?;
+    if request.is_self_service {
+        limit_own_key(request, now, &user.name, &mut changes)?;
+    }
+
     let after = now.change(changes.clone()).map_err(AdminError::Refused)?;
     let result = describe((&id, find(&after, &id)?)).text("SecretAccessKey", &secret_key);
     let created = Some(format!("AccessKeyId={id}"));
     Ok(Changed { created, ..Changed::new(changes) }.returning("AccessKey", result))
+}
+
+/// A key that users create for themselves expires with the key that they sign with, which it could otherwise outlast.
+fn limit_own_key(
+    request: &Request<'_>,
+    now: &Identities,
+    user: &str,
+    changes: &mut [IdentityChange],
+) -> Result<(), ActionError> {
+    if now.keys_of(user).nth(MAX_KEYS - 1).is_some() {
+        return Err(ActionError::Limit { what: "access keys", max: MAX_KEYS });
+    }
+
+    let signing_key = find(now, request.who.access_key().unwrap_or_default())?;
+    for change in changes {
+        if let IdentityChange::Key(_, Some(created)) = change {
+            created.expires_ms = signing_key.expires_ms;
+        }
+    }
+    Ok(())
 }
 
 pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError> {

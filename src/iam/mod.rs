@@ -1,5 +1,5 @@
 //! The actions of AWS's IAM API, for `aws iam`, the SDKs and Terraform. The [gateway](holdfast_gateway::iam) has
-//! authorized a request before it arrives, and audits it afterwards.
+//! authenticated a request before it arrives, decides whether its subject is permitted, and audits it afterwards.
 //!
 //! ```text
 //! actions: supported? ─▶ request: parameters ─▶ entities, groups, policies, keys… ─▶ crate::resource ─▶ root group
@@ -24,13 +24,13 @@ mod response;
 mod roles;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod simulation;
+mod subject;
 mod tags;
 #[cfg(test)]
 mod tests;
 mod versions;
 
-use holdfast_gateway::call::CallerIdentity;
-use holdfast_gateway::iam::{IamAnswer, IamError, IamHandler};
+use holdfast_gateway::iam::{IamAnswer, IamError, IamHandler, IamPermission};
 use holdfast_gateway::query_api::QueryForm;
 use holdfast_gateway::sts::oidc::OidcConfig;
 use holdfast_wire::identity::Identities;
@@ -55,23 +55,39 @@ impl IamApi {
         Self { admin, providers: providers.iter().map(|provider| provider.name().to_owned()).collect() }
     }
 
-    async fn run(&self, action: &str, form: &QueryForm, who: &CallerIdentity) -> Result<IamAnswer, ActionError> {
+    async fn run(
+        &self,
+        action: &str,
+        form: &QueryForm,
+        permission: &IamPermission<'_>,
+    ) -> Result<IamAnswer, ActionError> {
         let ((kind, handler), admin) = (actions::find(action, form)?, &self.admin);
         let request = Request {
             form,
             kind,
-            who,
+            who: permission.who(),
+            is_self_service: permission.is_self_service(),
             root: admin.root(),
             providers: &self.providers,
             now_ms: admin.seams.clock.unix_millis(),
             random: admin.seams.random.next_u128(),
         };
+        let check = |now: &Identities| subject::check(action, &request, permission, now);
+
         match handler {
-            Handler::Read(read) => Ok(read(&request, &admin.identities().await?)?.into()),
-            Handler::Change(change) => self.change(|now| change(&request, now)).await,
-            Handler::ChangeKey(change) => self.change(|now| change(&request, admin, now)).await,
+            Handler::Read(read) => {
+                let now = admin.identities().await?;
+                check(&now)?;
+                Ok(read(&request, &now)?.into())
+            }
+            Handler::Change(change) => self.change(|now| check(now).and_then(|()| change(&request, now))).await,
+            Handler::ChangeKey(change) => {
+                self.change(|now| check(now).and_then(|()| change(&request, admin, now))).await
+            }
             Handler::RemovePrincipal => {
-                let is_unused = |now: &Identities| entities::check_unused(&request, now).map_err(AdminError::invalid);
+                let is_unused = |now: &Identities| {
+                    check(now).and_then(|()| entities::check_unused(&request, now)).map_err(AdminError::invalid)
+                };
                 principal::remove_if(admin, entities::principal(&request)?, is_unused).await?;
                 Ok(Xml::default().into())
             }
@@ -96,7 +112,12 @@ impl IamApi {
 
 #[async_trait::async_trait]
 impl IamHandler for IamApi {
-    async fn answer(&self, action: &str, form: &QueryForm, who: &CallerIdentity) -> Result<IamAnswer, IamError> {
-        Ok(self.run(action, form, who).await?)
+    async fn answer(
+        &self,
+        action: &str,
+        form: &QueryForm,
+        permission: &IamPermission<'_>,
+    ) -> Result<IamAnswer, IamError> {
+        Ok(self.run(action, form, permission).await?)
     }
 }

@@ -17,6 +17,8 @@ pub struct Request<'a> {
     /// The kind of entity that the action is about.
     pub kind: EntityKind,
     pub who: &'a CallerIdentity,
+    /// Whether the caller is no administrator, and acts on its own keys.
+    pub is_self_service: bool,
     /// The root access key ID.
     pub root: Option<&'a str>,
     /// The names of the configured OpenID Connect providers.

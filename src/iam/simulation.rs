@@ -26,7 +26,8 @@ pub fn run(now: &mut Identities, form: &QueryForm) -> Result<String, IamError> {
     let (action, who) = (form.value("Action").unwrap_or_default(), CallerIdentity::Root { access_key: "root".into() });
     let (kind, handler) = actions::find(action, form)?;
     let (now_ms, random) = (now.version * 1000, u128::from(now.version) << 60);
-    let request = Request { form, kind, who: &who, root: Some("root"), providers: &[], now_ms, random };
+    let request =
+        Request { form, kind, who: &who, is_self_service: false, root: Some("root"), providers: &[], now_ms, random };
     let Changed { changes, result, .. } = match handler {
         Handler::Read(read) => return Ok(IamAnswer::from(read(&request, now)?).result),
         Handler::Change(change) => change(&request, now)?,

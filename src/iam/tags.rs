@@ -1,4 +1,4 @@
-//! The tags of users, roles and policies. They are labels, which no condition can test.
+//! The tags of users, roles and policies. A denial of IAM's actions can test them.
 
 use std::collections::BTreeMap;
 

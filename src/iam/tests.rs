@@ -1,3 +1,5 @@
+mod denials;
+
 use holdfast_gateway::iam::only_reads;
 use holdfast_gateway::query_api::QueryForm;
 use holdfast_gateway_iam::ldap;

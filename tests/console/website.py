@@ -55,6 +55,14 @@ def the_switch_does_not_make_a_bucket_public(world):
     expect(warning).to_have_count(0)
 
 
+def the_readers_of_the_bucket_include_the_public(world):
+    page = world.root()
+    world.open(page, "settings", BUCKET)
+    named(page, "button", "Show readers").click()
+    public = named(page, "list", "Readers").get_by_role("listitem").filter(has_text="public can read: all keys.")
+    expect(public).to_contain_text("statement 0 of the bucket's policy")
+
+
 def pages_load_their_styles_and_scripts(world):
     site = visitor(world)
     assert site.goto(world.site).status == 200
@@ -138,6 +146,7 @@ with opened(arguments(__doc__).parse_args()) as fresh:
     upload(fresh)
     run(fresh, [
         the_switch_does_not_make_a_bucket_public,
+        the_readers_of_the_bucket_include_the_public,
         pages_load_their_styles_and_scripts,
         a_hostile_key_stays_text,
         saving_keeps_the_routing_rules,

@@ -92,7 +92,8 @@ class Iam(unittest.TestCase):
     def test_only_the_admin_permissions_count(self):
         denied = "AccessDenied"
         for name, action, expected in (
-            ("star", ["*", "iam:*", "admin:*"], (denied, denied)),
+            ("star", ["*", "admin:*"], (denied, denied)),
+            ("own", "iam:*", (None, denied)),
             ("reader", "admin:Read", (None, denied)),
             ("writer", "admin:Write", (denied, None)),
         ):
@@ -100,7 +101,7 @@ class Iam(unittest.TestCase):
             self.assertEqual((code(iam.get_user), code(iam.create_group, GroupName=name)), expected, name)
         record = self.audited(what="CreateGroup", resource="GroupName=star", result="refused")
         self.assertEqual(record["needed"], {"action": "admin:Write", "resource": "*"})
-        self.audited(what="GetUser", who="arn:aws:iam::000000000000:user/writer", result="refused")
+        self.audited(what="GetUser", who="arn:aws:iam::000000000000:user/team/writer", result="refused")
 
     def test_a_denial_of_an_iam_action_applies_to_an_administrator(self):
         iam = self.client("iam", *self.user("deputy", ["admin:Read", "admin:Write"]))
@@ -113,7 +114,95 @@ class Iam(unittest.TestCase):
         self.assertEqual(code(iam.create_access_key), "AccessDenied")
         self.assertEqual((code(iam.create_user, UserName="spare"), code(iam.delete_user, UserName="spare")), (None, None))
         needed = self.audited(what="DeleteUser", resource="UserName=kept", result="refused")["needed"]
-        self.assertEqual(needed, {"action": "iam:DeleteUser", "resource": "arn:aws:iam::000000000000:user/kept"})
+        self.assertEqual(needed, {"action": "iam:DeleteUser", "resource": "arn:aws:iam::000000000000:user/a/kept"})
+
+    def test_people_rotate_their_own_keys_and_gain_nothing(self):
+        usual = policy({"Effect": "Allow", "Action": ["iam:*AccessKey*", "iam:GetUser"], "Resource": "arn:aws:iam::*:user/${aws:username}"})
+        old, others = self.user("rita", "sts:AssumeRole"), self.user("rob", ["*", "iam:*"])
+        self.iam.put_user_policy(UserName="rita", PolicyName="rotate", PolicyDocument=usual)
+        made = self.client("iam", *old).create_access_key()["AccessKey"]
+        iam = self.client("iam", made["AccessKeyId"], made["SecretAccessKey"])
+        iam.update_access_key(AccessKeyId=old[0], Status="Inactive")
+        self.assertEqual(iam.get_access_key_last_used(AccessKeyId=old[0])["UserName"], "rita")
+        iam.delete_access_key(UserName="rita", AccessKeyId=old[0])
+        self.assertEqual([key["AccessKeyId"] for key in iam.list_access_keys()["AccessKeyMetadata"]], [made["AccessKeyId"]])
+
+        rob = self.client("iam", *others)
+        for call, arguments in (
+            (rob.create_access_key, {"UserName": "rita"}),
+            (rob.list_access_keys, {"UserName": "rita"}),
+            (rob.get_access_key_last_used, {"AccessKeyId": made["AccessKeyId"]}),
+            (rob.get_access_key_last_used, {"AccessKeyId": "AKIAUNKNOWNUNKNOWN00"}),
+            (rob.put_user_policy, {"UserName": "rob", "PolicyName": "more", "PolicyDocument": statement("Allow", "admin:Write")}),
+        ):
+            self.assertEqual(code(call, **arguments), "AccessDenied", arguments)
+        self.assertEqual(code(rob.delete_access_key, AccessKeyId=made["AccessKeyId"]), "NoSuchEntity")
+
+        def key(*flags):
+            created = json.loads(self.server.run("key", "create", "rita", *flags, "-o", "json"))
+            return self.client("iam", created["access_key"], created["secret_key"])
+
+        (self.server.path / "rotate").write_text(usual)
+        self.assertEqual(code(key("--policy", self.server.path / "rotate").create_access_key), "AccessDenied")
+        successor = key("--expires", "2999-01-01T00:00:00Z").create_access_key()["AccessKey"]["AccessKeyId"]
+        listed = json.loads(self.server.run("key", "list", "-o", "json"))
+        self.assertIn("2999-01-01", json.dumps([it for it in listed if it["access_key"] == successor]))
+        self.assertEqual([code(iam.create_access_key) for _ in range(7)], [None] * 6 + ["LimitExceeded"])
+
+        trust = policy({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam:::user/rob"}})
+        role = self.iam.create_role(RoleName="rob", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
+        self.iam.put_role_policy(RoleName="rob", PolicyName="own", PolicyDocument=statement("Allow", "iam:*"))
+        session = self.client("sts", *others).assume_role(RoleArn=role, RoleSessionName="rob")["Credentials"]
+        in_session = self.client("iam", session["AccessKeyId"], session["SecretAccessKey"], session["SessionToken"])
+        self.assertEqual(code(in_session.create_access_key, UserName="rob"), "AccessDenied")
+
+    def test_policies_see_paths_and_a_grant_to_another_path_is_reported(self):
+        key = self.user("pat", "sts:AssumeRole")
+        sts = self.client("sts", *key)
+        self.assertEqual(sts.get_caller_identity()["Arn"], "arn:aws:iam::000000000000:user/team/pat")
+        trust = policy({"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "arn:aws:iam::000000000000:user/team/pat"}})
+        self.iam.create_role(RoleName="vault", Path="/admin/", AssumeRolePolicyDocument=trust)
+        request = {"RoleArn": "arn:aws:iam::000000000000:role/vault", "RoleSessionName": "test"}
+        self.assertIsNone(code(sts.assume_role, **request))
+
+        self.iam.update_user(UserName="pat", NewPath="/other/")
+        self.assertEqual(code(sts.assume_role, **request), "AccessDenied")
+        self.assertIn(b"user/other/pat", self.server.run("policy", "check", check=False))
+        self.assertIn(b"role vault", self.server.run("cluster", "status", check=False))
+
+        self.iam.update_user(UserName="pat", NewPath="/team/")
+        self.iam.put_user_policy(UserName="pat", PolicyName="never", PolicyDocument=statement("Deny", "sts:*", "arn:aws:iam::*:role/admin/*"))
+        self.assertEqual(code(sts.assume_role, **request), "AccessDenied")
+
+    def test_the_readers_of_a_bucket_include_its_creator_and_mark_conditions(self):
+        creator = self.client("s3", *self.user("maker", "s3:CreateBucket"))
+        creator.create_bucket(Bucket="plans")
+        self.iam.delete_user_policy(UserName="maker", PolicyName="own")
+        homes = statement("Allow", "s3:GetObject", "arn:aws:s3:::plans/home/${aws:username}/*")
+        self.iam.create_group(GroupName="homes")
+        self.iam.put_group_policy(GroupName="homes", PolicyName="own", PolicyDocument=homes)
+        self.user("mia", "sts:AssumeRole")
+        self.user("stranger", "sts:AssumeRole")
+        self.iam.add_user_to_group(GroupName="homes", UserName="mia")
+        self.iam.create_role(RoleName="audit", AssumeRolePolicyDocument=policy({"Effect": "Deny", "Action": "sts:*", "Principal": "*"}))
+        office = {"IpAddress": {"aws:SourceIp": "10.0.0.0/8"}}
+        session = {"AWS": "arn:aws:sts::000000000000:assumed-role/audit/night"}
+        public = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::plans/open/*", "Condition": office}
+        listing = {"Effect": "Allow", "Principal": session, "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::plans"}
+        creator.put_bucket_policy(Bucket="plans", Policy=json.dumps({"Version": "2012-10-17", "Statement": [public, listing]}))
+
+        readers = json.loads(self.server.run("bucket", "readers", "plans", "-o", "json"))["readers"]
+        rows = [(it["who"], it["can"][0], it["keys"], it["conditions"], it["why"]) for it in readers]
+        for expected in (
+            ("user maker", "read", "*", [], "bucket ownership"),
+            ("public", "read", "open/*", ["aws:SourceIp"], "statement 0 of the bucket's policy"),
+            ("user mia", "read", "home/mia/*", [], "statement 0 of inline policy own of group homes"),
+            ("group homes", "read", "home/*/*", [], "statement 0 of inline policy own of group homes"),
+            ("role audit", "list", "*", ["the session name night"], "statement 1 of the bucket's policy"),
+        ):
+            self.assertIn(expected, rows)
+        self.assertEqual([row[2] for row in rows if row[0] == "user stranger"], ["open/*"])
+        self.assertIn(b"bucket ownership", self.server.run("bucket", "readers", "plans"))
 
     def test_no_interface_creates_a_user_with_the_name_of_the_root_key(self):
         self.assertEqual(code(self.iam.create_user, UserName=ROOT[0]), "EntityAlreadyExists")

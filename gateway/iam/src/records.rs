@@ -13,7 +13,7 @@
 //! | `Ended` | The user or role has no access, until it is removed and created again. |
 //! | `Accepted` | No finding is accepted. |
 //! | `Original` | `mc` shows the enforced policy, and cannot attach it to directory users. |
-//! | `Details` | The IAM API shows defaults, and refuses to change them. |
+//! | `Details` | The user or role has no access. Only the root key can use the IAM API on the entity. |
 //! | `LdapUser` | The user has no access, and its entry cannot get another user. |
 //! | `LdapGroup` | The directory users in the group have no access. |
 //! | `LdapValid` | The deadline has passed. |

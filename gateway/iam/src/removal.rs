@@ -32,7 +32,7 @@ impl<'a> Principal<'a> {
 
     fn is_named_by(self, kind: &str, text: &str) -> bool {
         let principal = match kind {
-            "AWS" => Principals::parse_aws(text),
+            "AWS" => Principals::parse_aws(text).map(Principals::by_name),
             "CanonicalUser" => return text.split(';').next() == Some(&self.owner()),
             _ => None,
         };

@@ -1,5 +1,7 @@
 //! Authorization decisions: combines the caller, the required permissions and the policies that apply.
 
+mod reach;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 

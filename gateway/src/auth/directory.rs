@@ -9,11 +9,12 @@ use std::sync::{Arc, OnceLock};
 
 use holdfast_gateway_iam::policy::Policy;
 use holdfast_gateway_iam::records::UnreadableRecord;
+use holdfast_gateway_iam::records::details::Details;
 use holdfast_gateway_iam::{ldap, records};
 use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::identity::{self, Identities, NameMap};
+use holdfast_wire::identity::{self, EntityKind, Identities, NameMap};
 use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 
@@ -63,6 +64,8 @@ pub struct DirectoryRole {
     /// The trust policy, which says who may assume the role.
     pub trust: Policy,
     pub policies: Policies,
+    /// The path in its ARN.
+    pub path: Arc<str>,
     /// The maximum session duration in seconds.
     pub session_max_s: u32,
     /// See [`records::owner_id`].
@@ -132,7 +135,16 @@ impl<'a> PolicyCompiler<'a> {
         let policies =
             self.all(identities.users.get(name)?.policies.iter().chain(groups.flat_map(|it| &it.policies)))?;
         let id = readable(records::owner_id(identities, name))?.into();
-        Some(CallerIdentity::User { name: name.into(), id, access_key: access_key.into(), policies, limits, session })
+        let path = self.path(EntityKind::User, name)?;
+        Some(CallerIdentity::User {
+            name: name.into(),
+            path,
+            id,
+            access_key: access_key.into(),
+            policies,
+            limits,
+            session,
+        })
     }
 
     /// A role; `None` if it does not exist or one of its policies or records cannot be read.
@@ -145,10 +157,21 @@ impl<'a> PolicyCompiler<'a> {
         Some(DirectoryRole {
             trust: trust.ok()?,
             policies: self.all(policies.iter())?,
+            path: self.path(EntityKind::Role, name)?,
             session_max_s: *session_max_s,
             id: readable(records::owner_id(self.identities, &owner))?.into(),
             removed_at: readable(records::removed_at(self.identities, &owner))?,
         })
+    }
+
+    /// The policies of a group; `None` if it does not exist or one of them cannot be parsed.
+    pub fn group(&mut self, name: &str) -> Option<Policies> {
+        self.all(self.identities.groups.get(name)?.policies.iter())
+    }
+
+    /// `None` if the path is unknown, because a denial may select it.
+    fn path(&self, kind: EntityKind, name: &str) -> Option<Arc<str>> {
+        Some(readable(Details::of(self.identities, kind, name))?.path.into())
     }
 
     fn all(&mut self, names: impl Iterator<Item = &'a String>) -> Option<Policies> {

@@ -5,12 +5,13 @@ use std::borrow::Cow;
 
 use holdfast_gateway_iam::policy::condition::{Condition, fold};
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
-use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
 use holdfast_gateway_iam::policy::{Caller, ConditionFacts, kms, value, version};
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::{query, sigv4};
 use holdfast_gateway_store::encryption::key_name;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::identity::EntityKind;
 use holdfast_wire::migration;
 use holdfast_wire::remote::RemoteBucket;
 use http::HeaderMap;
@@ -73,7 +74,7 @@ impl<'a> CallerContext<'a> {
             GlobalKey::PrincipalAccount => self.who.access_key().map_or(ANONYMOUS, |_| ACCOUNT).to_owned(),
             GlobalKey::PrincipalArn => match self.who {
                 CallerIdentity::Anonymous => return None,
-                CallerIdentity::Session { role, .. } => format!("arn:aws:iam::{ACCOUNT}:role/{role}"),
+                CallerIdentity::Session { role, path, .. } => entity_arn(EntityKind::Role, path, role),
                 CallerIdentity::Root { .. } | CallerIdentity::User { .. } => self.who.arn(),
             },
             GlobalKey::PrincipalIsAwsService | GlobalKey::ViaAwsService => false.to_string(),
@@ -169,7 +170,8 @@ impl ConditionFacts for CallerContext<'_> {
             ConditionKey::Claim(provider, claim) => {
                 self.federation().and_then(|federation| claim_of(federation, provider, claim))
             }
-            ConditionKey::Action(..) | ConditionKey::ServiceOnly => return None,
+            ConditionKey::Action(..) => None,
+            ConditionKey::ServiceOnly | ConditionKey::UnusedFeature => return None,
         };
         self.given(key).or(value.map(|value| vec![value.into()]))
     }
@@ -262,7 +264,7 @@ impl ConditionFacts for RequestFacts<'_> {
         match ConditionKey::parse(key)? {
             ConditionKey::Action(known, _) if !known.applies_to(self.required.action) => None,
             ConditionKey::Action(known, tag) => self.context.given(key).or_else(|| self.action_key(known, tag)),
-            ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly => self.context.values(key),
+            _ => self.context.values(key),
         }
     }
 

@@ -172,7 +172,7 @@ impl ConditionFacts for KeyFacts<'_> {
         match ConditionKey::parse(key)? {
             ConditionKey::Action(known, _) if !known.applies_to(DECRYPT) => None,
             ConditionKey::Action(known, entry) => self.context.given(key).or_else(|| self.action_key(known, entry)),
-            ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly => self.context.values(key),
+            _ => self.context.values(key),
         }
     }
 
@@ -208,6 +208,7 @@ mod tests {
         let (policies, limits) = (policies(own), policies(limits));
         CallerIdentity::User {
             name: "ann".into(),
+            path: "/".into(),
             id: "ann".into(),
             access_key: "AK".into(),
             policies,

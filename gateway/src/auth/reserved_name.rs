@@ -104,6 +104,7 @@ mod tests {
         let (policies, limits) = (policies(&[&[allow(CREATE_BUCKET, "*")], own].concat()), policies(limits));
         let who = &CallerIdentity::User {
             name: "ann".into(),
+            path: "/".into(),
             id: "ann".into(),
             access_key: "AK".into(),
             policies,

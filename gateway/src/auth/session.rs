@@ -168,6 +168,7 @@ impl SessionIssuer {
         let role = directory.role_of_session(&claims.role, &claims.provenance, now_ms).ok_or_else(ended)?;
         Ok(CallerIdentity::Session {
             role: claims.role.into(),
+            path: role.path.clone(),
             id: role.id.clone(),
             session: claims.session.into(),
             access_key: access_key.into(),

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use holdfast_gateway_iam::policy::principal::{ACCOUNT, entity_arn};
 use holdfast_gateway_iam::policy::{Caller, Policy};
 use holdfast_wire::id::ClusterId;
+use holdfast_wire::identity::EntityKind;
 use serde::{Deserialize, Serialize};
 
 /// The owner of objects that anonymous callers write: the canonical ID that S3 uses for them.
@@ -30,6 +32,8 @@ pub enum CallerIdentity {
     /// A user, authenticated by one of its access keys or by a session that began with its directory password.
     User {
         name: Arc<str>,
+        /// The path in its ARN.
+        path: Arc<str>,
         /// Its [canonical id](holdfast_gateway_iam::records::owner_id).
         id: Arc<str>,
         access_key: Arc<str>,
@@ -43,6 +47,8 @@ pub enum CallerIdentity {
     /// A session of a role.
     Session {
         role: Arc<str>,
+        /// The path in the role's ARN.
+        path: Arc<str>,
         /// The role's [canonical id](holdfast_gateway_iam::records::owner_id).
         id: Arc<str>,
         /// The session name.
@@ -181,7 +187,8 @@ impl CallerIdentity {
     /// The caller's ARN, for logs.
     pub fn arn(&self) -> String {
         match self {
-            Self::Root { .. } => format!("arn:aws:iam::{}:root", holdfast_gateway_iam::policy::principal::ACCOUNT),
+            Self::Root { .. } => format!("arn:aws:iam::{}:root", ACCOUNT),
+            Self::User { name, path, .. } => entity_arn(EntityKind::User, path, name),
             other => other.caller().arn().unwrap_or_else(|| "anonymous".to_owned()),
         }
     }

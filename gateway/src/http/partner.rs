@@ -94,6 +94,7 @@ mod tests {
         let user = |session| CallerIdentity::User {
             session,
             name: "east".into(),
+            path: "/".into(),
             id: "east".into(),
             access_key: "AKEAST".into(),
             policies: policies.clone(),
@@ -105,7 +106,8 @@ mod tests {
         assert_eq!(permanent_key(&CallerIdentity::Anonymous), None);
         let (role, id, session, access_key) = ("r".into(), "r".into(), "s".into(), "AKEAST".into());
         let provenance = Default::default();
-        let session = CallerIdentity::Session { role, id, session, access_key, policies, limits, provenance };
+        let session =
+            CallerIdentity::Session { role, path: "/".into(), id, session, access_key, policies, limits, provenance };
         assert_eq!(permanent_key(&session), None);
     }
 }

@@ -197,8 +197,7 @@ impl Sts {
         let assumption = RoleAssumption { context, person, session_name, external_id: form.get("ExternalId").ok() };
         let name = role_name(arn).ok_or_else(|| StsError::Validation(format!("{arn} is invalid")))?;
         let directory = self.keyring.directory();
-        let role =
-            directory.role(name).filter(|role| who.is_root() || assumption.decide(name, &role.trust).is_allowed());
+        let role = directory.role(name).filter(|role| who.is_root() || assumption.decide(name, role).is_allowed());
         let action = assumption.action();
         let role = role
             .ok_or_else(|| StsError::AccessDenied(format!("Not authorized to perform {action} on resource: {arn}")))?;

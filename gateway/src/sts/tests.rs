@@ -195,6 +195,7 @@ fn forms_are_read_strictly() {
 fn a_session_that_another_takes_on_lasts_an_hour_at_most() {
     let session = CallerIdentity::Session {
         role: "app".into(),
+        path: "/".into(),
         id: "role/app".into(),
         provenance: Default::default(),
         session: "one".into(),
@@ -216,6 +217,7 @@ fn a_session_that_another_takes_on_lasts_an_hour_at_most() {
 fn a_chain_from_a_token_of_an_older_release_keeps_its_time_of_issue() {
     let session = |version| CallerIdentity::Session {
         role: "app".into(),
+        path: "/".into(),
         id: "role/app".into(),
         session: "one".into(),
         access_key: "ASIA".into(),

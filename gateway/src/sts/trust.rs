@@ -5,12 +5,14 @@ use std::borrow::Cow;
 use holdfast_gateway_iam::policy::action::ASSUME_ROLE;
 use holdfast_gateway_iam::policy::condition::fold;
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
-use holdfast_gateway_iam::policy::principal::ACCOUNT;
+use holdfast_gateway_iam::policy::principal::entity_arn;
 use holdfast_gateway_iam::policy::{
-    AccessQuery, Caller, ConditionFacts, Decision, Effect, Policy, PolicySet, Statement, evaluate,
+    AccessQuery, Caller, ConditionFacts, Decision, Effect, PolicySet, Statement, evaluate,
 };
+use holdfast_wire::identity::EntityKind;
 
 use super::federated_user::{ASSUME_WITH_TOKEN, FederatedUser};
+use crate::auth::directory::DirectoryRole;
 use crate::auth::facts::{CallerContext, claim_of};
 use crate::call::named;
 
@@ -24,11 +26,6 @@ pub struct RoleAssumption<'a> {
     pub session_name: &'a str,
     /// The parameter `ExternalId`.
     pub external_id: Option<&'a str>,
-}
-
-/// The ARN that policies are matched against, however the request spelled it.
-pub fn role_arn(role: &str) -> String {
-    format!("arn:aws:iam::{ACCOUNT}:role/{role}")
 }
 
 impl RoleAssumption<'_> {
@@ -45,8 +42,10 @@ impl RoleAssumption<'_> {
 
     /// The trust policy has to allow the caller. If it only names the account, the caller's own policies have to allow
     /// it as well. So does the policy of a key or session, which the new session would otherwise shed.
-    pub fn decide(&self, role: &str, trust: &Policy) -> Decision {
-        let resource = role_arn(role);
+    pub fn decide(&self, name: &str, role: &DirectoryRole) -> Decision {
+        let trust = &role.trust;
+        // Policies are matched against the role's own ARN, however the request spelled it.
+        let resource = entity_arn(EntityKind::Role, &role.path, name);
         let question = self.question(&resource);
         let (identity, limits) = self.context.who.policies();
         let (identity, limits) = (named(identity), named(limits));
@@ -62,14 +61,15 @@ impl RoleAssumption<'_> {
 }
 
 impl FederatedUser {
-    /// Whether they may sign in to the console with a role that has this trust policy.
-    pub fn fits(&self, role: &str, trust: &Policy, context: &CallerContext<'_>) -> bool {
-        let (session_name, resource) = (self.session_name(), role_arn(role));
+    /// Whether they may sign in to the console with this role.
+    pub fn fits(&self, name: &str, role: &DirectoryRole, context: &CallerContext<'_>) -> bool {
+        let session_name = self.session_name();
+        let resource = entity_arn(EntityKind::Role, &role.path, name);
         let assumption = RoleAssumption { context, person: Some(self), session_name: &session_name, external_id: None };
         let question = assumption.question(&resource);
         let meant = |statement: &Statement| statement.effect == Effect::Allow && self.is_meant_by(statement);
-        assumption.decide(role, trust).is_allowed()
-            && trust.statements.iter().any(|statement| meant(statement) && statement.applies(&question))
+        assumption.decide(name, role).is_allowed()
+            && role.trust.statements.iter().any(|statement| meant(statement) && statement.applies(&question))
     }
 }
 

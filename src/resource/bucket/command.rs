@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args, Subcommand};
 use holdfast_gateway_iam::policy::{Policy, public};
 use http::Method;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::BucketSpec;
@@ -14,6 +15,7 @@ use super::owner::OwnerSpec;
 use super::quota::QuotaSpec;
 use crate::command::api::{ApiArgs, encode};
 use crate::command::{CommandResult, Program, Run, examples, output};
+use crate::resource::explain::readers::BucketReaders;
 use crate::resource::policy::{self, document};
 
 /// Manage the buckets of all users, with their quotas and access
@@ -24,6 +26,7 @@ use crate::resource::policy::{self, document};
     "holdfast bucket owner reports bob",
     "holdfast bucket allow reports --key AKIA… --read --write",
     "holdfast bucket publish reports --prefix public/",
+    "holdfast bucket readers reports",
     "holdfast bucket usage reports",
     "holdfast bucket quota reports --bytes 100GiB",
     "holdfast bucket changes reports --keep 7d",
@@ -137,6 +140,11 @@ enum BucketAction {
         #[arg(long, visible_alias = "revoke")]
         undo: bool,
     },
+    /// List the users, groups and roles that can read a bucket, and whether the public can, each with the reason
+    Readers {
+        /// Bucket name
+        name: String,
+    },
     /// Print, set or delete a bucket policy
     Policy {
         /// Bucket name
@@ -182,6 +190,12 @@ impl Run for BucketCommand {
             BucketAction::Publish { name, prefix, undo } => {
                 let request = PublishRequest { prefix: prefix.unwrap_or_default(), undo };
                 api.submit(Method::POST, &path(&name, "/publish"), &request).await
+            }
+            BucketAction::Readers { name } => {
+                let text = |readers: &Value| {
+                    BucketReaders::deserialize(readers).map_or_else(|_| output::plain(readers), |it| it.text())
+                };
+                api.show_as(&path(&name, "/readers"), text).await
             }
             BucketAction::Policy { name, remove: true, .. } => api.show(Method::DELETE, &path(&name, "/policy")).await,
             BucketAction::Policy { name, file: Some(file), .. } => {

@@ -2,6 +2,7 @@
 //! that decides.
 
 pub mod command;
+pub mod readers;
 pub mod routes;
 
 use std::collections::BTreeMap;
@@ -193,12 +194,12 @@ impl Explainer<'_> {
             let role = PolicyCompiler::new(self.identities).role(name).ok_or_else(missing)?;
             resource_policy = self.identities.roles.get(name).map(|role| ("role's trust", role.trust.as_str()));
             let assumption = RoleAssumption { context: &context, person: None, session_name: "any", external_id: None };
-            if matches!(who, CallerIdentity::Anonymous) {
-                Decision::NotAllowed
-            } else {
-                assumption.decide(name, &role.trust)
-            }
+            if matches!(who, CallerIdentity::Anonymous) { Decision::NotAllowed } else { assumption.decide(name, &role) }
         } else {
+            if action::is_iam_action(&action) {
+                caveat = "; admin:Read and admin:Write allow iam: actions unless they are denied, and a grant of one \
+                          reaches only the user's own access keys";
+            }
             decide_without_bucket(
                 &context,
                 &action,
@@ -259,6 +260,7 @@ impl Explainer<'_> {
         let Some(role) = compiler.role(name) else { return Ok(Err(refused(UNREADABLE, named))) };
         Ok(Ok(CallerIdentity::Session {
             role: name.into(),
+            path: role.path,
             id: role.id,
             session: session.into(),
             access_key: "".into(),

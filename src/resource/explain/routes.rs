@@ -1,4 +1,4 @@
-//! `/v1/explain`.
+//! `/v1/explain` and `/v1/buckets/{name}/readers`.
 
 use http::Method;
 
@@ -12,5 +12,12 @@ pub fn routes() -> Vec<Route> {
             .right(Right::Read)
             .body::<ExplainRequest>()
             .json(|admin, request| async move { super::explain(&admin, &request.body()?).await }),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/buckets/{name}/readers",
+            "bucket readers",
+            "List who can read a bucket, and why",
+        )
+        .json(|admin, request| async move { super::readers::readers(&admin, request.parameter(0)).await }),
     ]
 }

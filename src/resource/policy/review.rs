@@ -2,12 +2,14 @@
 
 use holdfast_gateway_iam::policy::evaluate::OWNER_ACCESS;
 use holdfast_gateway_iam::policy::minio::translate;
+use holdfast_gateway_iam::policy::principal::entity_arn;
 use holdfast_gateway_iam::policy::review::review;
-use holdfast_gateway_iam::policy::{Policy, PolicyKind};
+use holdfast_gateway_iam::policy::{Policy, PolicyKind, value};
 use holdfast_gateway_iam::records;
+use holdfast_gateway_iam::records::details::Details;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::identity::{Identities, RecordName, RecordSubject};
+use holdfast_wire::identity::{EntityKind, Identities, RecordName, RecordSubject};
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -16,6 +18,9 @@ use sha2::{Digest, Sha256};
 use super::document;
 use crate::admin::{Admin, AdminError};
 use crate::resource::identity;
+
+/// How many policies the status names.
+const NAMED_IN_STATUS: usize = 3;
 
 /// One issue in one statement of a stored policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -47,24 +52,24 @@ pub fn findings(now: &Identities, buckets: &[Bucket]) -> Vec<PolicyFinding> {
     let original = |policy: &str| records::original(now, policy).ok().flatten();
     let mut found = Vec::new();
     for (name, text) in now.named_policies() {
-        found.extend(of_policy(format!("policy {name}"), text, PolicyKind::Identity, ""));
+        found.extend(of_policy(now, format!("policy {name}"), text, PolicyKind::Identity, ""));
         found.extend(dropped_denial(format!("policy {name}"), text, original(name)));
     }
     for (id, text) in now.keys.keys().filter_map(|id| Some((id, records::key_policy(now, id)?))) {
-        found.extend(of_policy(format!("key {id}"), text, PolicyKind::Identity, ""));
+        found.extend(of_policy(now, format!("key {id}"), text, PolicyKind::Identity, ""));
         found.extend(dropped_denial(format!("key {id}"), text, original(&records::key_policy_name(id))));
     }
     for (record, text) in now.records().filter(|(record, _)| matches!(record, RecordName::Inline { .. })) {
         let record = record.to_string();
         let label = records::inline::label(&record).unwrap_or_default();
         found.extend(detached(now, &record, &label, text));
-        found.extend(of_policy(label, text, PolicyKind::Identity, ""));
+        found.extend(of_policy(now, label, text, PolicyKind::Identity, ""));
     }
     for (name, role) in &now.roles {
-        found.extend(of_policy(format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
+        found.extend(of_policy(now, format!("role {name}"), &role.trust, PolicyKind::Trust, ""));
     }
     for (name, text) in buckets.iter().filter_map(|it| Some((it.name.as_str(), it.document(Document::Policy)?))) {
-        found.extend(of_policy(format!("bucket {name}"), text, PolicyKind::Bucket, name));
+        found.extend(of_policy(now, format!("bucket {name}"), text, PolicyKind::Bucket, name));
     }
     mark_accepted(now, found)
 }
@@ -88,9 +93,10 @@ fn unreadable_records(now: &Identities) -> Vec<PolicyFinding> {
                 ("the directory users in the group have no access", "Run `holdfast group set NAME --ldap DN`.")
             }
             RecordName::Original(_) => ("`mc admin` shows the translation", "Set the policy again with `mc admin`."),
-            RecordName::Details { .. } => {
-                ("the IAM API cannot change the path, tags or versions", "Remove the entity, and create it again.")
-            }
+            RecordName::Details { .. } => (
+                "a user or role has no access, and its path, tags and versions cannot be changed",
+                "Remove the entity, and create it again.",
+            ),
             RecordName::Accepted => ("no finding is accepted", "Accept the findings again."),
             _ => ("the last LDAP synchronization does not count", "The next synchronization replaces it."),
         };
@@ -106,10 +112,12 @@ fn unreadable_records(now: &Identities) -> Vec<PolicyFinding> {
     mark_accepted(now, records::unreadable(now).map(finding).collect())
 }
 
-fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<PolicyFinding> {
+fn of_policy(now: &Identities, policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<PolicyFinding> {
     let issues: Vec<(usize, String, String)> = match Policy::parse(text, kind, bucket) {
         Ok(parsed) => {
-            review(&parsed, kind).iter().map(|it| (it.statement, it.issue.to_string(), it.issue.remedy())).collect()
+            let issues =
+                review(&parsed, kind).into_iter().map(|it| (it.statement, it.issue.to_string(), it.issue.remedy()));
+            issues.chain(wrong_paths(now, &parsed)).collect()
         }
         Err(error) => {
             vec![(0, format!("the policy cannot be read, so it denies everything: {error}"), "Replace it.".to_owned())]
@@ -120,6 +128,28 @@ fn of_policy(policy: String, text: &str, kind: PolicyKind, bucket: &str) -> Vec<
         PolicyFinding { policy: policy.clone(), index, statement, issue, remedy, accepted: false }
     };
     issues.into_iter().map(finding).collect()
+}
+
+/// Finds the ARNs that name an existing entity under another path than it has.
+fn wrong_paths(now: &Identities, policy: &Policy) -> Vec<(usize, String, String)> {
+    let real_arn = |written: &str| {
+        let [.., resource] = value::arn(written)?;
+        let (noun, rest) = resource.split_once('/')?;
+        let kind =
+            [EntityKind::Group, EntityKind::Role, EntityKind::User].into_iter().find(|it| it.as_str() == noun)?;
+        let name = rest.rsplit('/').next().filter(|name| now.has(kind, name))?;
+        let path = Details::of(now, kind, name).ok()?.path;
+        (format!("/{rest}") != format!("{path}{name}")).then(|| entity_arn(kind, &path, name))
+    };
+
+    let mut found = Vec::new();
+    for (index, statement) in policy.statements.iter().enumerate() {
+        for (written, real) in statement.with_path.iter().filter_map(|arn| Some((arn, real_arn(arn)?))) {
+            let issue = format!("{written} matches nobody, because that name has another path");
+            found.push((index, issue, format!("Write {real} if that is who you mean.")));
+        }
+    }
+    found
 }
 
 /// Finds an inline policy that its owner has lost. The admin API of an older release detaches it along with the others.
@@ -182,7 +212,12 @@ pub async fn reminder(admin: &Admin, buckets: &[Bucket]) -> Option<String> {
         1 => "1 stored policy has".to_owned(),
         count => format!("{count} stored policies have"),
     };
-    Some(format!("run `holdfast policy check`: {count} statements that have no effect or whose meaning has changed"))
+    let names: Vec<&str> = open.iter().take(NAMED_IN_STATUS).map(|finding| finding.policy.as_str()).collect();
+    let more = if open.len() > names.len() { ", and others" } else { "" };
+    Some(format!(
+        "run `holdfast policy check`: {count} statements that have no effect or whose meaning has changed ({}{more})",
+        names.join(", ")
+    ))
 }
 
 #[cfg(test)]

@@ -16,6 +16,33 @@ pub const ADMIN_WRITE: &str = "admin:Write";
 /// The action of a signed request to assume a role.
 pub const ASSUME_ROLE: &str = "sts:AssumeRole";
 
+/// The actions of the IAM API. A test compares them with the table of its handlers.
+#[rustfmt::skip]
+pub const IAM_ACTIONS: &[&str] = &[
+    "iam:AddUserToGroup", "iam:AttachGroupPolicy", "iam:AttachRolePolicy", "iam:AttachUserPolicy",
+    "iam:CreateAccessKey", "iam:CreateGroup", "iam:CreatePolicy", "iam:CreatePolicyVersion", "iam:CreateRole",
+    "iam:CreateUser", "iam:DeleteAccessKey", "iam:DeleteGroup", "iam:DeleteGroupPolicy", "iam:DeleteLoginProfile",
+    "iam:DeletePolicy", "iam:DeletePolicyVersion", "iam:DeleteRole", "iam:DeleteRolePolicy", "iam:DeleteUser",
+    "iam:DeleteUserPolicy", "iam:DetachGroupPolicy", "iam:DetachRolePolicy", "iam:DetachUserPolicy",
+    "iam:GetAccessKeyLastUsed", "iam:GetGroup", "iam:GetGroupPolicy", "iam:GetLoginProfile", "iam:GetPolicy",
+    "iam:GetPolicyVersion", "iam:GetRole", "iam:GetRolePolicy", "iam:GetUser", "iam:GetUserPolicy",
+    "iam:ListAccessKeys", "iam:ListAccountAliases", "iam:ListAttachedGroupPolicies", "iam:ListAttachedRolePolicies",
+    "iam:ListAttachedUserPolicies", "iam:ListEntitiesForPolicy", "iam:ListGroupPolicies", "iam:ListGroups",
+    "iam:ListGroupsForUser", "iam:ListInstanceProfiles", "iam:ListInstanceProfilesForRole", "iam:ListMFADevices",
+    "iam:ListOpenIDConnectProviders", "iam:ListPolicies", "iam:ListPolicyTags", "iam:ListPolicyVersions",
+    "iam:ListRolePolicies", "iam:ListRoleTags", "iam:ListRoles", "iam:ListSSHPublicKeys",
+    "iam:ListServiceSpecificCredentials", "iam:ListSigningCertificates", "iam:ListUserPolicies", "iam:ListUserTags",
+    "iam:ListUsers", "iam:ListVirtualMFADevices", "iam:PutGroupPolicy", "iam:PutRolePolicy", "iam:PutUserPolicy",
+    "iam:RemoveUserFromGroup", "iam:SetDefaultPolicyVersion", "iam:TagPolicy", "iam:TagRole", "iam:TagUser",
+    "iam:UntagPolicy", "iam:UntagRole", "iam:UntagUser", "iam:UpdateAccessKey", "iam:UpdateAssumeRolePolicy",
+    "iam:UpdateGroup", "iam:UpdateRole", "iam:UpdateRoleDescription", "iam:UpdateUser",
+];
+
+/// Whether `action` belongs to the `iam` service.
+pub fn is_iam_action(action: &str) -> bool {
+    action.get(..4).is_some_and(|service| service.eq_ignore_ascii_case("iam:"))
+}
+
 /// The kind of resource that an action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ActionLevel {

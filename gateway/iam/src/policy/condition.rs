@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::keys::ConditionKey;
 use super::pattern::Pattern;
+use super::principal::{PRINCIPAL_ARN, without_path};
 use super::value::{self, IpNetwork, Number};
 
 /// A condition key as it is looked up. Case does not matter in any part of it, including a tag key and an issuer.
@@ -164,7 +165,10 @@ impl Condition {
                 Quantifier::Any => if_exists,
             };
         };
-        let matched = |value: &Cow<'_, str>| tests.iter().any(|test| test.holds(value, facts));
+        let passes = |text: &str| tests.iter().any(|test| test.holds(text, facts));
+        let matched = |value: &Cow<'_, str>| {
+            passes(value) || (self.key == PRINCIPAL_ARN && without_path(value).is_some_and(|arn| passes(&arn)))
+        };
         match (quantifier, negated) {
             (Quantifier::All, _) => values.iter().all(|value| matched(value) != negated),
             (Quantifier::Any, _) => values.iter().any(|value| matched(value) != negated),
@@ -273,6 +277,11 @@ impl Operator {
         Some(Self { quantifier, if_exists, negated, family })
     }
 
+    /// Whether the condition holds if no value matches.
+    pub fn is_negated(self) -> bool {
+        self.negated
+    }
+
     /// Builds the requirement for these values, of which there is at least one.
     pub fn demand(self, values: &[String], variables: bool) -> Result<ConditionCheck, (String, ConditionError)> {
         if self.family == OperatorFamily::Null {
@@ -357,7 +366,7 @@ pub const UNSUPPORTED_KEYS: &[&str] = &["s3:tlsversion"];
 pub fn is_known_key(key: &str) -> bool {
     let tagged = |prefix: &str| key.strip_prefix(prefix).is_some_and(|tag| !tag.is_empty());
     match key.split_once(':') {
-        Some(("kms", _)) => false,
+        Some(("iam" | "kms", _)) => false,
         _ if ConditionKey::parse(key).is_some() => true,
         Some(("s3", _)) => {
             KEYS.contains(&key)

@@ -60,8 +60,8 @@ pub struct Statement {
     pub respelled: Vec<String>,
     /// Resources of S3, IAM or KMS that no request ever names, as written.
     pub unmatched: Vec<String>,
-    /// Values of conditions that select users or roles by their path, which the ARN of a caller never has.
-    pub by_path: Vec<String>,
+    /// The ARNs of single users, groups and roles that match only while the entity has the path in them.
+    pub with_path: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]

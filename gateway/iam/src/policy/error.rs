@@ -47,7 +47,7 @@ pub enum PolicyProblem {
     Operator(String),
     #[error("Policy has an invalid condition key: {0:?}")]
     ConditionKey(String),
-    #[error("Policy has an invalid condition key: {0}. {remedy}", remedy = .0.remedy())]
+    #[error("Policy has an invalid {element}: {0}. {remedy}", element = .0.element(), remedy = .0.remedy())]
     Ineffective(Box<Issue>),
     #[error("Invalid value for {operator}: {value:?}{}", expected(operator))]
     ConditionValue { operator: String, value: String },

@@ -1,11 +1,12 @@
 //! Policy evaluation. An explicit deny anywhere wins. Otherwise something has to allow the request, and a session
 //! policy has to allow it as well.
 
+use super::action::is_iam_action;
 use super::condition::{Condition, ConditionFacts, NoFacts};
 use super::document::{Effect, Policy, Scope, Statement};
 use super::kms::is_key_action;
 use super::pattern::Pattern;
-use super::principal::{Caller, Principals};
+use super::principal::{Caller, Principals, without_path};
 
 /// Denying this action takes away the rights that come with owning a bucket or an object.
 pub const OWNER_ACCESS: &str = "holdfast:OwnerAccess";
@@ -115,7 +116,7 @@ pub fn evaluate_concealing_tags(question: &AccessQuery<'_>, policies: &PolicySet
     earlier.into_iter().find(|decision| !decision.is_allowed()).unwrap_or_else(|| evaluate(question, policies))
 }
 
-fn evaluate_statements(
+pub(super) fn evaluate_statements(
     question: &AccessQuery<'_>,
     policies: &PolicySet<'_>,
     is_kept: fn(&Statement) -> bool,
@@ -211,8 +212,8 @@ impl Statement {
     /// Whether its `Action` or `NotAction` covers `action`.
     pub fn covers_action(&self, action: &str) -> bool {
         let matches = |pattern: &Pattern| pattern.matches_any_case(action, &NoFacts) == Some(true);
-        // For the same reason as in `must_be_named`, only an action that starts with `kms:` grants a key.
-        if self.effect == Effect::Allow && is_key_action(action) {
+        // For the same reason as in `must_be_named`, only an action that starts with `kms:` or `iam:` grants one of those.
+        if self.effect == Effect::Allow && (is_key_action(action) || is_iam_action(action)) {
             let names_service = |pattern: &Pattern| !pattern.could_match("");
             return matches!(&self.actions, Scope::Only(all) if all.iter().any(|it| matches(it) && names_service(it)));
         }
@@ -224,17 +225,21 @@ impl Statement {
     }
 
     fn covers_resource(&self, question: &AccessQuery<'_>) -> bool {
+        let short_arn = without_path(question.resource);
+        let matches = |pattern: &Pattern| {
+            let matches_short = || short_arn.as_deref().and_then(|arn| pattern.matches(arn, question.facts));
+            Some(pattern.matches(question.resource, question.facts)? || matches_short() == Some(true))
+        };
+
         match &self.resources {
             None => true,
             Some(scope) if is_key_action(question.action) => self.covers_key(scope, question),
-            Some(Scope::Only(listed)) => {
-                listed.iter().any(|resource| resource.matches(question.resource, question.facts).unwrap_or(false))
-            }
+            Some(Scope::Only(listed)) => listed.iter().any(|resource| matches(resource).unwrap_or(false)),
             // If a variable has no value, the excluded resources are unknown. An Allow then covers nothing, and a Deny
             // everything.
             Some(Scope::AllBut(listed)) => {
                 let unknown = self.effect == Effect::Allow;
-                !listed.iter().any(|resource| resource.matches(question.resource, question.facts).unwrap_or(unknown))
+                !listed.iter().any(|resource| matches(resource).unwrap_or(unknown))
             }
         }
     }

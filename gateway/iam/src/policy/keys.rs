@@ -14,6 +14,8 @@ pub enum ConditionKey<'a> {
     Claim(&'a str, TokenClaim),
     /// Has a value only when an AWS service makes the request, so having none is correct.
     ServiceOnly,
+    /// Describes a feature of IAM that no request can use here, so having no value is correct.
+    UnusedFeature,
 }
 
 /// The claims of an identity token that policies can test.
@@ -30,6 +32,8 @@ pub enum TokenClaim {
 /// Prefixes that name a service or a MinIO feature, never an identity provider.
 const SERVICES: [&str; 9] = ["aws", "holdfast", "iam", "jwt", "kms", "ldap", "s3", "saml", "sts"];
 const SERVICE_ONLY: [&str; 3] = ["aws:sourceaccount", "aws:sourcearn", "aws:sourceowner"];
+const UNUSED_FEATURES: [&str; 4] =
+    ["iam:associatedresourcearn", "iam:awsservicename", "iam:passedtoservice", "iam:permissionsboundary"];
 
 impl<'a> ConditionKey<'a> {
     /// Looks up a key that was [folded](super::condition::fold) to lower case.
@@ -46,6 +50,9 @@ impl<'a> ConditionKey<'a> {
         }
         if SERVICE_ONLY.contains(&key) {
             return Some(Self::ServiceOnly);
+        }
+        if UNUSED_FEATURES.contains(&key) {
+            return Some(Self::UnusedFeature);
         }
         let (provider, claim) = key.rsplit_once(':')?;
         let claim = match claim {
@@ -118,6 +125,7 @@ keys! {
         Encryption "s3:x-amz-server-side-encryption",
         EncryptionContext "kms:EncryptionContext:",
         EncryptionContextKeys "kms:EncryptionContextKeys",
+        EntityTag "aws:ResourceTag/",
         ExistingTag "s3:ExistingObjectTag/",
         ExternalId "sts:ExternalId",
         GrantFullControl "s3:x-amz-grant-full-control",
@@ -125,6 +133,7 @@ keys! {
         GrantReadAcp "s3:x-amz-grant-read-acp",
         GrantWrite "s3:x-amz-grant-write",
         GrantWriteAcp "s3:x-amz-grant-write-acp",
+        IamEntityTag "iam:ResourceTag/",
         IfMatch "s3:if-match",
         IfNoneMatch "s3:if-none-match",
         ImpliedAction "holdfast:ImpliedAction",
@@ -135,6 +144,7 @@ keys! {
         MaxKeys "s3:max-keys",
         MetadataDirective "s3:x-amz-metadata-directive",
         ObjectOwnership "s3:x-amz-object-ownership",
+        PolicyArn "iam:PolicyARN",
         Prefix "s3:prefix",
         RedirectLocation "s3:x-amz-website-redirect-location",
         RemainingRetentionDays "s3:object-lock-remaining-retention-days",
@@ -158,17 +168,22 @@ impl ActionKey {
         let own = match self {
             Self::CallerAccount | Self::EncryptionContext | Self::EncryptionContextKeys | Self::ViaService => "kms",
             Self::ExternalId | Self::RoleSessionName => "sts",
+            Self::EntityTag | Self::IamEntityTag | Self::PolicyArn => "iam",
+            Self::BucketTag | Self::BucketTagKeys if service == "iam" => "iam",
             _ => "s3",
         };
         service == own && self.actions().is_none_or(|actions| actions.contains(&name))
     }
 
-    /// The actions that support the key, without their service prefix. `None` stands for every S3 action.
+    /// The actions that support the key, without their service prefix. `None` stands for every action of the
+    /// key's service.
     pub fn actions(self) -> Option<&'static [&'static str]> {
         const BYPASS: &str = "BypassGovernanceRetention";
         Some(match self {
             Self::AuthType
             | Self::ContentSha256
+            | Self::EntityTag
+            | Self::IamEntityTag
             | Self::ImpliedAction
             | Self::ResourceAccount
             | Self::SignatureAge
@@ -182,7 +197,37 @@ impl ActionKey {
                 &[BYPASS, "CreateBucket", "PutBucketAcl", "PutObject", "PutObjectAcl", "PutObjectVersionAcl"]
             }
             Self::BucketNamespace | Self::LocationConstraint | Self::ObjectOwnership => &["CreateBucket"],
-            Self::BucketTag | Self::BucketTagKeys => &["CreateBucket", "TagResource"],
+            Self::BucketTag => &[
+                "CreateBucket",
+                "CreatePolicy",
+                "CreateRole",
+                "CreateUser",
+                "TagPolicy",
+                "TagResource",
+                "TagRole",
+                "TagUser",
+            ],
+            Self::BucketTagKeys => &[
+                "CreateBucket",
+                "CreatePolicy",
+                "CreateRole",
+                "CreateUser",
+                "TagPolicy",
+                "TagResource",
+                "TagRole",
+                "TagUser",
+                "UntagPolicy",
+                "UntagRole",
+                "UntagUser",
+            ],
+            Self::PolicyArn => &[
+                "AttachGroupPolicy",
+                "AttachRolePolicy",
+                "AttachUserPolicy",
+                "DetachGroupPolicy",
+                "DetachRolePolicy",
+                "DetachUserPolicy",
+            ],
             Self::CallerAccount | Self::EncryptionContext | Self::EncryptionContextKeys | Self::ViaService => {
                 &["Decrypt", "GenerateDataKey"]
             }

@@ -11,6 +11,7 @@
 
 pub mod acl;
 pub mod action;
+mod arns;
 pub mod condition;
 pub mod document;
 pub mod error;
@@ -24,6 +25,7 @@ pub mod pattern;
 pub mod position;
 pub mod principal;
 pub mod public;
+pub mod reach;
 pub mod review;
 pub mod value;
 pub mod version;

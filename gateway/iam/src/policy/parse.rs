@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_gateway_protocol::document_limits::{POLICY_BYTES, json_too_deep};
 
 use super::action::{self, ActionLevel};
+use super::arns::{Arns, MatchEffect};
 use super::condition::{Condition, ConditionError, Operator, UNSUPPORTED_KEYS, fold, is_known_key};
 use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
 use super::error::{MalformedPolicy, PolicyProblem};
@@ -12,7 +13,7 @@ use super::json::Json;
 use super::kms::KeyPattern;
 use super::pattern::Pattern;
 use super::position::TextPosition;
-use super::principal::{Principals, canonical_arn};
+use super::principal::{PRINCIPAL_ARN, Principals};
 use super::review::{Finding, review};
 use super::value::arn;
 
@@ -28,51 +29,6 @@ struct PolicyParser<'a> {
     new: bool,
 }
 
-/// The ARNs of one statement that need attention.
-#[derive(Default)]
-struct Arns {
-    respelled: Vec<String>,
-    unmatched: Vec<String>,
-    by_path: Vec<String>,
-}
-
-impl Arns {
-    fn canonical(&mut self, text: String) -> String {
-        let Some(canonical) = canonical_arn(&text) else { return text };
-        self.respelled.push(text);
-        canonical
-    }
-
-    /// A value that a condition compares with the ARN of the caller or of its provider.
-    fn caller(&mut self, text: String) -> String {
-        let text = self.canonical(text);
-        if matches!(arn(&text), Some([_, _, "iam", _, _, name]) if has_path(name)) {
-            self.by_path.push(text.clone());
-        }
-        text
-    }
-
-    fn resource(&mut self, text: String) -> String {
-        let text = self.canonical(text);
-        let differs = |part: &str, from: &str| part != from && !part.contains(['*', '?']);
-        let unmatched = match arn(&text) {
-            Some([_, partition, "s3", region, account, _]) => {
-                differs(partition, "aws") || differs(region, "") || differs(account, "")
-            }
-            Some([_, _, "iam", _, _, name]) => has_path(name),
-            Some([_, _, "kms", ..]) => Pattern::new(&text, true, true).is_ok_and(|it| KeyPattern::of(&it).is_none()),
-            _ => false,
-        };
-        self.unmatched.extend(unmatched.then(|| text.clone()));
-        text
-    }
-}
-
-/// Whether the last part of an IAM ARN names a user, group or role with a path.
-fn has_path(name: &str) -> bool {
-    matches!(name.split_once('/'), Some(("user" | "group" | "role", rest)) if rest.contains('/'))
-}
-
 impl Policy {
     /// Reads a policy that is attached to a user, a group, a role or a session.
     pub fn identity(text: &str) -> Result<Self, MalformedPolicy> {
@@ -80,7 +36,7 @@ impl Policy {
     }
 
     /// Reads a policy that is about to be stored or used for the first time. Unlike [`parse`](Self::parse), this
-    /// refuses misspelt actions and condition keys that can never have a value.
+    /// refuses misspelt actions, condition keys that can never have a value, and denials that cannot be enforced.
     pub fn parse_new(text: &str, kind: PolicyKind, bucket: &str) -> Result<Self, MalformedPolicy> {
         Self::parse_replacing(text, kind, bucket, None)
     }
@@ -171,23 +127,23 @@ impl PolicyParser<'_> {
             "Deny" => Effect::Deny,
             other => return Err(wrong(path("Effect"), PolicyProblem::Effect(other.to_owned()))),
         };
-        let principals = self.principals(&mut members, at, effect)?;
-        let (actions, names) = self.actions(&mut members, at)?;
         let mut arns = Arns::default();
-        let resources = self.resources(&mut members, at, &mut arns)?;
+        let principals = self.principals(&mut members, at, effect, &mut arns)?;
+        let (actions, names) = self.actions(&mut members, at)?;
+        let resources = self.resources(&mut members, at, effect, &mut arns)?;
         if let (Scope::Only(_), Some(Scope::Only(listed))) = (&actions, &resources) {
             self.check_levels(&names, listed, &path("Action"))?;
         }
         let conditions = match take(&mut members, "Condition") {
             None => Vec::new(),
-            Some(tree) => self.conditions(tree, &path("Condition"), &mut arns)?,
+            Some(tree) => self.conditions(tree, &path("Condition"), effect, &mut arns)?,
         };
         if let Some((name, _)) = members.first() {
             return Err(wrong(path(name), PolicyProblem::UnknownElement));
         }
-        let Arns { respelled, unmatched, by_path } = arns;
+        let Arns { respelled, unmatched, with_path } = arns;
         let keys = resources.iter().flat_map(Scope::items).filter_map(KeyPattern::of).collect();
-        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, respelled, unmatched, by_path })
+        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, respelled, unmatched, with_path })
     }
 
     fn principals(
@@ -195,6 +151,7 @@ impl PolicyParser<'_> {
         members: &mut Vec<(String, Json)>,
         at: &str,
         effect: Effect,
+        arns: &mut Arns,
     ) -> Result<Option<Scope<Principals>>, MalformedPolicy> {
         let Some((negated, tree)) = either(members, "Principal", "NotPrincipal", at)? else {
             return match self.kind {
@@ -229,7 +186,8 @@ impl PolicyParser<'_> {
                             "CanonicalUser" | "Federated" | "Service" => None,
                             _ => return Err(wrong(at, PolicyProblem::UnknownElement)),
                         };
-                        listed.push(principal.ok_or_else(|| wrong(&at, PolicyProblem::Principal(text)))?);
+                        let principal = principal.ok_or_else(|| wrong(&at, PolicyProblem::Principal(text)))?;
+                        listed.push(arns.principal(principal, match_effect(effect, negated)));
                     }
                 }
             }
@@ -285,6 +243,7 @@ impl PolicyParser<'_> {
         self,
         members: &mut Vec<(String, Json)>,
         at: &str,
+        effect: Effect,
         arns: &mut Arns,
     ) -> Result<Option<Scope<Pattern>>, MalformedPolicy> {
         let found = either(members, "Resource", "NotResource", at)?;
@@ -302,7 +261,7 @@ impl PolicyParser<'_> {
         }
         let mut patterns = Vec::new();
         for text in texts(tree, &at)? {
-            let text = arns.resource(text);
+            let text = arns.resource(text, match_effect(effect, negated));
             let pattern = Pattern::new(&text, self.variables, true)
                 .map_err(|_| wrong(&at, PolicyProblem::Variable(text.clone())))?;
             if !self.is_resource(&text, &pattern) {
@@ -353,7 +312,13 @@ impl PolicyParser<'_> {
         Ok(())
     }
 
-    fn conditions(self, tree: Json, at: &str, arns: &mut Arns) -> Result<Vec<Condition>, MalformedPolicy> {
+    fn conditions(
+        self,
+        tree: Json,
+        at: &str,
+        effect: Effect,
+        arns: &mut Arns,
+    ) -> Result<Vec<Condition>, MalformedPolicy> {
         let mut conditions = Vec::new();
         for (name, keys) in object(tree, at, "an object")? {
             let at = format!("{at}.{name}");
@@ -372,8 +337,9 @@ impl PolicyParser<'_> {
                     return Err(wrong(at, PolicyProblem::ConditionKey(key)));
                 }
                 let mut values = scalars(values, &at)?;
-                if matches!(lower.as_str(), "aws:principalarn" | "aws:federatedprovider") {
-                    values = values.into_iter().map(|value| arns.caller(value)).collect();
+                if matches!(lower.as_str(), PRINCIPAL_ARN | "aws:federatedprovider" | "iam:policyarn") {
+                    let on_match = match_effect(effect, operator.is_negated());
+                    values = values.into_iter().map(|value| arns.entity(value, on_match)).collect();
                 }
                 let demand = operator.demand(&values, self.variables).map_err(|(value, bad)| match bad {
                     ConditionError::Value => {
@@ -386,6 +352,10 @@ impl PolicyParser<'_> {
         }
         Ok(conditions)
     }
+}
+
+fn match_effect(effect: Effect, negated: bool) -> MatchEffect {
+    if (effect == Effect::Deny) == negated { MatchEffect::Admits } else { MatchEffect::Restricts }
 }
 
 /// The levels of the S3 actions that a pattern matches.

@@ -103,6 +103,49 @@ impl Pattern {
         Some(self.resolve(facts, usize::MAX)?.iter().filter_map(character).collect())
     }
 
+    /// The patterns for what can follow `prefix` in a text that it matches. They have no variables.
+    /// There are none if a variable has no value.
+    pub fn after(&self, prefix: &str, facts: &dyn ConditionFacts) -> Vec<Self> {
+        let Some(steps) = self.resolve(facts, usize::MAX) else { return Vec::new() };
+        // Stars are not adjacent, so the prefix cannot reach further.
+        let reachable = steps.len().min(2 * prefix.len() + 2);
+        let rests = (0..reachable).rev().filter(|at| {
+            let is_in_star = steps[*at] == PatternToken::Many;
+            wildcard::matches(&steps[..*at + usize::from(is_in_star)], prefix, false)
+        });
+
+        // A star that has been reached stands for every earlier position.
+        let mut found = Vec::new();
+        for at in rests {
+            found.push(Self { steps: steps[at..].to_vec(), variables: Vec::new() });
+            if steps[at] == PatternToken::Many {
+                break;
+            }
+        }
+        found
+    }
+
+    /// Whether it has a `?` or this character.
+    pub fn can_single_out(&self, character: char) -> bool {
+        self.steps.iter().any(|step| [PatternToken::One, PatternToken::Char(character)].contains(step))
+    }
+
+    /// A pattern of texts that both match, if both have a star and there are such texts. Neither may have
+    /// variables.
+    pub fn overlap(&self, other: &Self) -> Option<Self> {
+        Some(Self { steps: wildcard::overlap(&self.steps, &other.steps)?, variables: Vec::new() })
+    }
+
+    /// The pattern as text, with `many` in place of each `*` and `one` in place of each `?`.
+    pub fn spelled(&self, many: char, one: char) -> String {
+        let character = |step: &PatternToken| match step {
+            PatternToken::Char(character) => *character,
+            PatternToken::One => one,
+            PatternToken::Many | PatternToken::Variable => many,
+        };
+        self.steps.iter().map(character).collect()
+    }
+
     /// Substitutes the variables. Once their values have more than `longest` characters, no text of that length can
     /// match, so the rest is left out. Otherwise many variables with a long value would take memory without bound.
     fn resolve(&self, facts: &dyn ConditionFacts, longest: usize) -> Option<Cow<'_, [PatternToken]>> {

@@ -1,10 +1,15 @@
 //! Callers, and the principals that policies name.
 
+use holdfast_wire::identity::EntityKind;
+
 use super::condition::ConditionFacts;
 use super::value;
 
 /// The one account of a cluster. ARNs may leave it out.
 pub const ACCOUNT: &str = "000000000000";
+
+/// The condition key for the ARN of the calling user or role, in lower case.
+pub const PRINCIPAL_ARN: &str = "aws:principalarn";
 
 /// The caller of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +28,7 @@ pub enum Caller<'a> {
 }
 
 impl Caller<'_> {
-    /// The value of `aws:PrincipalArn`, which logs use too.
+    /// The caller's ARN without a path.
     pub fn arn(&self) -> Option<String> {
         match self {
             Self::Anonymous => None,
@@ -50,6 +55,8 @@ pub enum Principals {
     Role(String),
     /// One session of a role.
     Session(String, String),
+    /// A user or role, but only while its ARN is this one, which has a path.
+    WithPath(Box<Principals>, String),
     /// An identity provider.
     Federated(String),
     /// An AWS service or another account, which can never be a caller here.
@@ -72,7 +79,6 @@ impl Principals {
         let named = |rest: &str| (!rest.is_empty()).then(|| rest.to_owned());
         let found = match (service, name.split_once('/')) {
             ("iam", None) if name == "root" => Self::Account,
-            // A path before the name is ignored.
             ("iam", Some(("user", rest))) => Self::User(named(rest.rsplit('/').next()?)?),
             ("iam", Some(("role", rest))) => Self::Role(named(rest.rsplit('/').next()?)?),
             ("sts", Some(("assumed-role", rest))) => {
@@ -81,17 +87,32 @@ impl Principals {
             }
             _ => return None,
         };
-        let ours = account.is_empty() || account == ACCOUNT;
-        Some(if ours { found } else { Self::Nobody })
+        if !account.is_empty() && account != ACCOUNT {
+            return Some(Self::Nobody);
+        }
+
+        let arn = canonical_arn(text).unwrap_or_else(|| text.to_owned());
+        Some(if without_path(&arn).is_some() { Self::WithPath(Box::new(found), arn) } else { found })
     }
 
-    /// Whether it names `caller`, whose `aws:userid` is in `facts`.
+    /// The same principal under any path.
+    pub fn by_name(self) -> Self {
+        match self {
+            Self::WithPath(named, _) => *named,
+            other => other,
+        }
+    }
+
+    /// Whether it names `caller`, whose `aws:userid` and `aws:PrincipalArn` are in `facts`.
     pub fn names(&self, caller: &Caller<'_>, facts: &dyn ConditionFacts) -> bool {
         let has_user_id = |id: &str| facts.values("aws:userid").is_some_and(|found| found == [id]);
         match (self, caller) {
             (Self::Canonical(id), Caller::User(_)) => has_user_id(id),
             (Self::Canonical(id), Caller::Role { session, .. }) => {
                 id.strip_prefix("role/").is_some_and(|role| has_user_id(&format!("{role}:{session}")))
+            }
+            (Self::WithPath(named, arn), _) => {
+                named.names(caller, facts) && facts.values(PRINCIPAL_ARN).is_some_and(|found| found == [arn.as_str()])
             }
             (Self::Everybody, _) => true,
             (Self::Account, Caller::User(_) | Caller::Role { .. }) => true,
@@ -104,19 +125,32 @@ impl Principals {
     }
 }
 
-/// The ARN of a user or role as requests spell it: in the partition `aws`, with the account, and without a path. `None`
-/// if `text` is no such ARN or is spelled that way already.
+/// The ARN of a user, group, role or policy. `path` begins and ends with a slash.
+pub fn entity_arn(kind: EntityKind, path: &str, name: &str) -> String {
+    format!("arn:aws:iam::{ACCOUNT}:{}{path}{name}", kind.as_str())
+}
+
+/// An ARN of IAM or STS as requests spell it: in the partition `aws`, and with the account. `None` if `text` is no such
+/// ARN or is spelled that way already.
 pub fn canonical_arn(text: &str) -> Option<String> {
     let [_, partition, service @ ("iam" | "sts"), region, account, name] = value::arn(text)? else { return None };
-    let has_wildcard = |text: &str| text.contains(['*', '?', '$']);
     let partition = if has_wildcard(partition) { partition } else { "aws" };
     let account = if account.is_empty() { ACCOUNT } else { account };
-    let name = match (name.split_once('/'), name.rsplit_once('/')) {
-        // Dropping the path of `role/team/*` would make it match every role.
-        (Some((kind @ ("role" | "user"), _)), Some((_, last))) if !has_wildcard(name) => format!("{kind}/{last}"),
-        _ => name.to_owned(),
-    };
     Some(format!("arn:{partition}:{service}:{region}:{account}:{name}")).filter(|canonical| canonical != text)
+}
+
+/// The ARN of a user, group or role with its path left out; `None` if it has none. Names are unique whatever the path,
+/// so policies may use this spelling too.
+pub fn without_path(arn: &str) -> Option<String> {
+    let [_, partition, "iam", region, account, resource] = value::arn(arn)? else { return None };
+    let (kind @ ("group" | "role" | "user"), rest) = resource.split_once('/')? else { return None };
+    let (_, name) = rest.rsplit_once('/')?;
+    Some(format!("arn:{partition}:iam:{region}:{account}:{kind}/{name}"))
+}
+
+/// Whether a part of an ARN has a wildcard or a variable.
+pub fn has_wildcard(text: &str) -> bool {
+    text.contains(['*', '?', '$'])
 }
 
 fn is_account(text: &str) -> bool {

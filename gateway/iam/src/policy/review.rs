@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 
 use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
 
+use super::arns::is_meant_for_bucket;
 use super::condition::{Condition, ConditionCheck, NoFacts, ValueTest};
 use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
 use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use super::kms::{DECRYPT, GENERATE_DATA_KEY};
 use super::pattern::Pattern;
 use super::principal::Principals;
-use crate::policy::action::{ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE, TAG_RESOURCE};
+use crate::policy::action::{ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE, IAM_ACTIONS, TAG_RESOURCE, is_iam_action};
 
 /// An issue in one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,8 +47,12 @@ pub enum Issue {
     RespelledArn(String),
     #[error("the resource {0} never matches")]
     UnmatchedResource(String),
-    #[error("{0} matches nobody, because policies see the ARNs of users, groups and roles without their paths")]
-    UnmatchedPath(String),
+    #[error("the resource {0} never matches, so the statement does not deny access to it")]
+    UndeniedResource(String),
+    #[error("the admin actions apply to the resource \"*\" only, so the statement denies nothing")]
+    UndeniedAdministration,
+    #[error("the condition key {0} has a value only for iam: actions")]
+    IamOnlyKey(String),
 }
 
 /// The first few names of a list.
@@ -61,7 +66,22 @@ fn some(names: &[&str]) -> String {
 impl Issue {
     /// Whether a new policy with this issue is refused.
     pub fn is_error(&self) -> bool {
-        matches!(self, Self::UnsupportedKey(_) | Self::KeyForOtherActions { .. })
+        matches!(
+            self,
+            Self::UnsupportedKey(_)
+                | Self::KeyForOtherActions { .. }
+                | Self::IamOnlyKey(_)
+                | Self::UndeniedResource(_)
+                | Self::UndeniedAdministration
+        )
+    }
+
+    /// The part of the statement that an [error](Self::is_error) is about.
+    pub fn element(&self) -> &'static str {
+        match self {
+            Self::UndeniedResource(_) | Self::UndeniedAdministration => "resource",
+            _ => "condition key",
+        }
     }
 
     /// What to write instead.
@@ -71,7 +91,8 @@ impl Issue {
                 "Remove the condition, or use a supported key such as aws:PrincipalArn or aws:SourceIp.".to_owned()
             }
             Self::KeyForOtherActions { supported, .. } | Self::KeyForSomeActions { supported, .. } => {
-                let actions = supported.actions().map_or("S3 actions".to_owned(), |actions| actions.join(", "));
+                let all = if supported.applies_to("iam:GetUser") { "iam: actions" } else { "S3 actions" };
+                let actions = supported.actions().map_or(all.to_owned(), |actions| actions.join(", "));
                 format!("Use the key only with {actions}. Restrict other actions by Resource, in a separate statement.")
             }
             Self::ChangedKey { .. } | Self::RespelledArn(_) => {
@@ -85,17 +106,16 @@ impl Issue {
             Self::UnmatchedResource(resource) if resource.contains(":kms:") => {
                 "Write arn:aws:kms:*:*:key/NAME.".to_owned()
             }
-            Self::UnmatchedResource(_) => {
-                "Write arn:aws:s3:::BUCKET/KEY or arn:aws:iam::000000000000:role/NAME, without a path.".to_owned()
+            Self::UnmatchedResource(_) | Self::UndeniedResource(_) => {
+                "Write arn:aws:s3:::BUCKET or arn:aws:s3:::BUCKET/KEY, without a region or an account.".to_owned()
             }
-            Self::UnmatchedPath(_) => {
-                "Select them by name, as in user/team-*, or attach the policy to a group.".to_owned()
-            }
+            Self::UndeniedAdministration => "Write \"Resource\": \"*\".".to_owned(),
+            Self::IamOnlyKey(_) => "Restrict other actions by Resource, in a separate statement.".to_owned(),
         }
     }
 }
 
-/// Every action that some request needs, sorted.
+/// Every action outside the IAM API that some request needs, sorted.
 pub fn enforced_actions() -> BTreeSet<&'static str> {
     let served = Operation::ALL.iter().filter(|operation| operation.row().support != OperationSupport::Refused);
     let s3 = served.flat_map(|operation| operation.row().needs).map(|need| need.action);
@@ -113,13 +133,12 @@ pub fn review(policy: &Policy, kind: PolicyKind) -> Vec<Finding> {
             PolicyKind::Trust => action.starts_with("sts:"),
             PolicyKind::Identity => *action != "sts:AssumeRoleWithWebIdentity",
         };
-        let actions: Vec<&str> =
-            enforced.iter().copied().filter(|action| relevant(action) && statement.covers_action(action)).collect();
-        // A statement about other services decides nothing here, except for a denial of IAM's actions.
+        // A grant of IAM's actions reaches only the caller's own keys, and has no effect if it cannot be evaluated.
+        let of_iam = if statement.effect == Effect::Deny { IAM_ACTIONS } else { &[] };
+        let all = enforced.iter().chain(of_iam).copied();
+        let actions: Vec<&str> = all.filter(|action| relevant(action) && statement.covers_action(action)).collect();
+        // A statement about other services decides nothing here.
         if actions.is_empty() {
-            let paths =
-                statement.unmatched.iter().filter(|arn| statement.effect == Effect::Deny && arn.contains(":iam:"));
-            findings.extend(paths.map(|arn| Finding { statement: index, issue: Issue::UnmatchedPath(arn.clone()) }));
             continue;
         }
         let mut seen = BTreeSet::new();
@@ -149,9 +168,35 @@ impl Review<'_> {
         let resources = statement.resources.iter().flat_map(Scope::items);
         issues.extend(resources.flat_map(Pattern::variables).filter_map(|key| self.key(key, key)));
         issues.extend(statement.respelled.iter().cloned().map(Issue::RespelledArn));
-        issues.extend(statement.unmatched.iter().cloned().map(Issue::UnmatchedResource));
-        issues.extend(statement.by_path.iter().cloned().map(Issue::UnmatchedPath));
+        issues.extend(statement.unmatched.iter().map(|resource| self.unmatched(resource)));
+        issues.extend(self.denies_no_administration().then_some(Issue::UndeniedAdministration));
         issues
+    }
+
+    /// The resources that the statement lists in order to deny access to them.
+    fn denied_resources(&self) -> Option<&[Pattern]> {
+        match &self.statement.resources {
+            Some(Scope::Only(listed)) if self.statement.effect == Effect::Deny => Some(listed),
+            _ => None,
+        }
+    }
+
+    fn unmatched(&self, resource: &str) -> Issue {
+        let is_about_s3 = self.actions.iter().any(|action| action.starts_with("s3:"));
+        if self.denied_resources().is_some() && is_about_s3 && is_meant_for_bucket(resource) {
+            Issue::UndeniedResource(resource.to_owned())
+        } else {
+            Issue::UnmatchedResource(resource.to_owned())
+        }
+    }
+
+    /// Whether it denies an admin action by its service's name, but on other resources than `*`.
+    fn denies_no_administration(&self) -> bool {
+        let Scope::Only(actions) = &self.statement.actions else { return false };
+        let names = |pattern: &Pattern, action| pattern.matches_any_case(action, &NoFacts) == Some(true);
+        let names_admin = |it: &Pattern| !it.could_match("") && (names(it, ADMIN_READ) || names(it, ADMIN_WRITE));
+        actions.iter().any(names_admin)
+            && self.denied_resources().is_some_and(|listed| !listed.iter().any(|resource| resource.could_match("*")))
     }
 
     fn principal(&self) -> Option<Issue> {
@@ -172,6 +217,14 @@ impl Review<'_> {
         let change = match ConditionKey::parse(folded) {
             None => return Some(Issue::UnsupportedKey(key)),
             Some(ConditionKey::ServiceOnly) => return Some(Issue::ServiceKey(key)),
+            Some(ConditionKey::UnusedFeature) if self.is_about_iam() => return None,
+            Some(ConditionKey::UnusedFeature) => return Some(Issue::UnsupportedKey(key)),
+            // At AWS, buckets, keys and roles have such tags in the requests of other services too.
+            Some(ConditionKey::Action(ActionKey::EntityTag | ActionKey::IamEntityTag, _))
+                if !self.actions.iter().all(|action| is_iam_action(action)) =>
+            {
+                return Some(Issue::IamOnlyKey(key));
+            }
             Some(ConditionKey::Claim(provider, claim)) if !self.has_claim(provider, claim) => {
                 return Some(Issue::UnsupportedKey(key));
             }
@@ -183,13 +236,19 @@ impl Review<'_> {
                     return Some(Issue::KeyForOtherActions { key, supported });
                 }
                 // `"Action": "*"` with a key of all S3 actions is about S3.
-                if !lacking.is_empty() && supported.actions().is_some() {
+                // A denial of `iam:*` under a condition on some requests is the usual way to limit an administrator.
+                let is_of_iam = lacking.iter().all(|action| is_iam_action(action));
+                if !is_of_iam && supported.actions().is_some() {
                     return Some(Issue::KeyForSomeActions { key, supported, lacking });
                 }
                 self.changed_action_key(supported)
             }
         };
         change.map(|change| Issue::ChangedKey { key, change })
+    }
+
+    fn is_about_iam(&self) -> bool {
+        self.actions.iter().any(|action| is_iam_action(action))
     }
 
     fn has_claim(&self, provider: &str, claim: TokenClaim) -> bool {
@@ -239,6 +298,7 @@ impl Review<'_> {
             }
             A::LegalHold if covers("s3:PutObjectLegalHold") => Some("now has a value in PutObjectLegalHold requests"),
             A::IfMatch if covers("s3:DeleteObject") => Some("now has a value for each object of DeleteObjects"),
+            A::BucketTag | A::BucketTagKeys if self.actions.iter().all(|action| is_iam_action(action)) => None,
             A::BucketTag | A::BucketTagKeys | A::LocationConstraint => Some("now has a value in CreateBucket requests"),
             _ => None,
         }
@@ -307,18 +367,33 @@ mod tests {
     }
 
     #[test]
-    fn a_denial_that_selects_callers_by_path_is_reported() {
-        let deny = |name: &str| {
-            let condition = json!({ "ArnLike": { "aws:PrincipalArn": format!("arn:aws:iam::000000000000:{name}") } });
-            found(&json!({ "Effect": "Deny", "Condition": condition })).0
-        };
-        for name in ["user/contractors/*", "role/*/app"] {
-            assert!(matches!(&deny(name)[..], [only] if only.contains(&format!("{name} matches nobody"))), "{name}");
+    fn a_new_denial_is_refused_unless_it_can_be_enforced() {
+        let on = |key: &str| json!({ "StringEquals": { key: "x" } });
+        for (action, resource, condition, is_refused) in [
+            ("iam:*", "*", on("iam:PolicyARN"), false),
+            ("iam:*", "*", on("aws:ResourceTag/env"), false),
+            ("iam:*", "*", on("aws:RequestTag/env"), false),
+            ("iam:CreateUser", "*", on("iam:PermissionsBoundary"), false),
+            ("iam:*", "arn:aws:iam::*:user/staff/*", json!({}), false),
+            ("iam:PassRole", "*", on("aws:PrincipalOrgID"), false),
+            ("s3:*", "arn:aws:s3:eu-west-1:111122223333:accesspoint/a", json!({}), false),
+            ("*", "arn:aws:s3:::b", json!({}), false),
+            ("iam:*", "*", on("aws:PrincipalTag/team"), true),
+            ("iam:*", "*", on("iam:PolicyArm"), true),
+            ("iam:DeleteUser", "*", on("iam:PolicyARN"), true),
+            ("*", "*", on("aws:ResourceTag/env"), true),
+            ("s3:*", "arn:aws:s3:us-east-1::b/*", json!({}), true),
+            ("s3:*", "arn:aws-cn:s3:::b/*", json!({}), true),
+            ("admin:*", "arn:aws:s3:::*", json!({}), true),
+        ] {
+            let statement = json!({ "Effect": "Deny", "Action": action, "Resource": resource, "Condition": condition });
+            let text = json!({ "Statement": statement }).to_string();
+            let findings =
+                review(&Policy::identity(&text).expect("a stored policy keeps loading"), PolicyKind::Identity);
+
+            assert_eq!(Policy::parse_new(&text, PolicyKind::Identity, "").is_err(), is_refused, "{text}");
+            assert!(!is_refused || !findings.is_empty(), "{text}");
         }
-        assert!(deny("user/contractor-*").is_empty());
-        let of_iam = r#"{"Statement":{"Effect":"Deny","Action":"iam:*","Resource":"arn:aws:iam::*:user/staff/*"}}"#;
-        assert_eq!(review(&Policy::identity(of_iam).unwrap(), PolicyKind::Identity).len(), 1);
-        assert!(deny("user/contractors/ann").iter().all(|message| !message.contains("matches nobody")));
     }
 
     #[test]

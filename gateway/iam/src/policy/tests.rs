@@ -1,4 +1,5 @@
 mod documents;
+mod paths;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -316,7 +317,7 @@ fn principals_name_whom_they_name() {
         ("000000000000", true, true, false),
         ("arn:aws:iam::000000000000:root", true, true, false),
         ("arn:aws:iam:::user/ann", true, false, false),
-        ("arn:aws:iam::000000000000:user/team/ann", true, false, false),
+        ("arn:aws:iam::000000000000:user/team/ann", false, false, false),
         ("arn:aws:iam::111122223333:user/ann", false, false, false),
         ("arn:aws:iam::000000000000:user/bob", false, false, false),
         ("arn:aws:iam::000000000000:role/r", false, true, false),

@@ -30,6 +30,41 @@ pub fn matches(steps: &[PatternToken], text: &str, any_case: bool) -> bool {
         && pieces.try_fold(rest.as_str(), |rest, piece| after(piece, rest, any_case)).is_some()
 }
 
+/// A pattern of texts that both patterns match, if both have a star and there are such texts.
+pub fn overlap(one: &[PatternToken], other: &[PatternToken]) -> Option<Vec<PatternToken>> {
+    let pieces = |steps: &[PatternToken]| -> Vec<Vec<PatternToken>> {
+        steps.split(|step| *step == PatternToken::Many).map(<[PatternToken]>::to_vec).collect()
+    };
+    let (one_pieces, other_pieces) = (pieces(one), pieces(other));
+    // A pattern without stars is a sample by itself.
+    let ([one_first, one_middle @ .., one_last], [other_first, other_middle @ .., other_last]) =
+        (&one_pieces[..], &other_pieces[..])
+    else {
+        return None;
+    };
+
+    let first = merge(one_first.iter(), other_first.iter())?;
+    let mut last = merge(one_last.iter().rev(), other_last.iter().rev())?;
+    last.reverse();
+    Some([&[first][..], one_middle, other_middle, &[last][..]].concat().join(&PatternToken::Many))
+}
+
+/// The steps that match what both sequences match at their start.
+fn merge<'a>(
+    mut one: impl Iterator<Item = &'a PatternToken>,
+    mut other: impl Iterator<Item = &'a PatternToken>,
+) -> Option<Vec<PatternToken>> {
+    let mut merged = Vec::new();
+    loop {
+        merged.push(match (one.next(), other.next()) {
+            (None, None) => return Some(merged),
+            (Some(step), None | Some(PatternToken::One)) | (None | Some(PatternToken::One), Some(step)) => *step,
+            (Some(step), Some(same)) if step == same => *step,
+            _ => return None,
+        });
+    }
+}
+
 fn folded(character: char, any_case: bool) -> char {
     if any_case { character.to_ascii_lowercase() } else { character }
 }

@@ -1,4 +1,5 @@
-//! What the IAM API stores about a user, group, role or policy besides its permissions. No decision depends on it.
+//! What the IAM API stores about a user, group, role or policy besides its permissions. Policies can test the
+//! path and the tags.
 
 use std::collections::BTreeMap;
 

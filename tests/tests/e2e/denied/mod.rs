@@ -2,6 +2,7 @@
 //! bucket send every served operation, in many spellings. Nothing may change, and nothing may be revealed. `SEED=n`
 //! draws other spellings.
 
+mod explicit;
 mod indirect;
 mod overwritten;
 mod requests;

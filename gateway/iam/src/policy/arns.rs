@@ -1,0 +1,75 @@
+//! Normalizes the ARNs of one statement, and collects those that the [review](super::review) looks at.
+
+use super::kms::KeyPattern;
+use super::pattern::Pattern;
+use super::principal::{Principals, canonical_arn, has_wildcard, without_path};
+use super::value::arn;
+
+/// The resource types of S3 features that Holdfast does not have. No request can be about one of them.
+const FOREIGN_TYPES: [&str; 6] =
+    ["access-grants", "accesspoint", "async-request", "job", "storage-lens", "storage-lens-group"];
+
+/// What it means for the caller when an ARN matches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum MatchEffect {
+    /// The caller gets a grant, or an exemption from a denial.
+    Admits,
+    /// The caller is denied, or excluded from a grant. Such an ARN goes on matching an entity whose path has changed.
+    Restricts,
+}
+
+/// The fields are those of [`Statement`](super::Statement).
+#[derive(Default)]
+pub struct Arns {
+    pub respelled: Vec<String>,
+    pub unmatched: Vec<String>,
+    pub with_path: Vec<String>,
+}
+
+impl Arns {
+    /// A value that is compared with the ARN of an entity.
+    pub fn entity(&mut self, written: String, effect: MatchEffect) -> String {
+        let canonical = canonical_arn(&written);
+        self.respelled.extend(canonical.is_some().then(|| written.clone()));
+        let text = canonical.unwrap_or(written);
+
+        // Without its path, `role/team/*` would match every role.
+        let names_one = arn(&text).is_some_and(|[.., name]| !has_wildcard(name));
+        match (without_path(&text).filter(|_| names_one), effect) {
+            (Some(short), MatchEffect::Restricts) => return short,
+            (Some(_), MatchEffect::Admits) => self.with_path.push(text.clone()),
+            (None, _) => {}
+        }
+        text
+    }
+
+    pub fn principal(&mut self, principal: Principals, effect: MatchEffect) -> Principals {
+        if effect == MatchEffect::Restricts {
+            return principal.by_name();
+        }
+        if let Principals::WithPath(_, arn) = &principal {
+            self.with_path.push(arn.clone());
+        }
+        principal
+    }
+
+    pub fn resource(&mut self, written: String, effect: MatchEffect) -> String {
+        let text = self.entity(written, effect);
+        let differs = |part: &str, from: &str| part != from && !part.chars().all(|c| c == '*');
+        let unmatched = match arn(&text) {
+            Some([_, partition, "s3", region, account, _]) => {
+                (partition != "aws" && !has_wildcard(partition)) || differs(region, "") || differs(account, "")
+            }
+            Some([_, _, "kms", ..]) => Pattern::new(&text, true, true).is_ok_and(|it| KeyPattern::of(&it).is_none()),
+            _ => false,
+        };
+        self.unmatched.extend(unmatched.then(|| text.clone()));
+        text
+    }
+}
+
+/// Whether a resource that never matches was probably meant to name a bucket or its objects.
+pub fn is_meant_for_bucket(resource: &str) -> bool {
+    let Some([_, _, "s3", _, _, name]) = arn(resource) else { return false };
+    !name.split_once('/').is_some_and(|(kind, _)| FOREIGN_TYPES.contains(&kind))
+}
