@@ -291,6 +291,21 @@ fn a_renamed_group_does_not_inherit_the_mapping_that_an_older_release_left_behin
 }
 
 #[test]
+fn an_operator_accepts_the_successor_of_a_lost_ldap_group_and_provisioning_does_not() {
+    let mut account = Account::default();
+    let spec = group::GroupSpec { ldap: Some("cn=staff,dc=example".to_owned()), ..group::GroupSpec::default() };
+    account.apply(group::changes(&account.0, "staff", &spec).unwrap());
+    let mut lost = ldap::mapping(&account.0, "staff").unwrap().unwrap();
+    lost.entry.id = Some("entryuuid=1".to_owned());
+    lost.entry.deadline_ms = Some(ldap::MappedEntry::LOST);
+    account.apply(ldap::update_mapping(&account.0, "staff", lost, 1));
+
+    assert_eq!(group::changes(&account.0, "staff", &spec).unwrap(), []);
+    account.apply(group::set(&account.0, "staff", &spec).unwrap());
+    assert_eq!(ldap::mapping(&account.0, "staff").unwrap().unwrap().entry.id, None);
+}
+
+#[test]
 fn a_pair_of_sites_replicates_records_with_their_owners() {
     let now = with_inline_policies().0;
     assert_eq!(

@@ -16,6 +16,7 @@
 //! | `Details` | The user or role has no access. Only the root key can use the IAM API on the entity. |
 //! | `LdapUser` | The user has no access, and its entry cannot get another user. |
 //! | `LdapGroup` | The directory users in the group have no access. |
+//! | `LdapGroupIndex` | The group is suspended, and the next round looks for its entry by the DN. |
 //! | `LdapValid` | The deadline has passed. |
 //! | `LdapRound` | The last round has failed, and the next is due. |
 
@@ -157,11 +158,11 @@ pub fn unreadable(identities: &Identities) -> impl Iterator<Item = RecordName<'_
         RecordName::Details { .. } => read_json::<Details>(identities, name).is_err(),
         RecordName::LdapUser(_) => read_json::<ldap::LdapUser>(identities, name).is_err(),
         RecordName::LdapGroup(_) => read_json::<ldap::Dn>(identities, name).is_err(),
+        RecordName::LdapGroupIndex { .. } => read_json::<Option<ldap::MappedEntry>>(identities, name).is_err(),
         RecordName::LdapRound => read_json::<ldap::LdapRound>(identities, name).is_err(),
         RecordName::KeyPolicy(_)
         | RecordName::Inline { .. }
         | RecordName::LdapUserIndex { .. }
-        | RecordName::LdapGroupIndex { .. }
         | RecordName::Unknown(_) => false,
     })
 }

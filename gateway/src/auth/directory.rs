@@ -131,9 +131,7 @@ impl<'a> PolicyCompiler<'a> {
         session: Option<Arc<Provenance>>,
     ) -> Option<CallerIdentity> {
         let identities = self.identities;
-        let groups = identities.groups_of(name).map(|(_, group)| group);
-        let policies =
-            self.all(identities.users.get(name)?.policies.iter().chain(groups.flat_map(|it| &it.policies)))?;
+        let policies = self.of_user(name)?;
         let id = readable(records::owner_id(identities, name))?.into();
         let path = self.path(EntityKind::User, name)?;
         Some(CallerIdentity::User {
@@ -172,6 +170,24 @@ impl<'a> PolicyCompiler<'a> {
     /// `None` if the path is unknown, because a denial may select it.
     fn path(&self, kind: EntityKind, name: &str) -> Option<Arc<str>> {
         Some(readable(Details::of(self.identities, kind, name))?.path.into())
+    }
+
+    /// The policies of a user and of its groups.
+    fn of_user(&mut self, user: &str) -> Option<Policies> {
+        let identities = self.identities;
+        let mut all = Vec::new();
+        for name in &identities.users.get(user)?.policies {
+            all.push((name.clone(), self.policy(name)?));
+        }
+
+        for (group_name, group) in identities.groups_of(user) {
+            let is_suspended = ldap::is_suspended_for(identities, group_name, user);
+            for name in &group.policies {
+                let policy = self.policy(name)?;
+                all.push((name.clone(), if is_suspended { Arc::new(ldap::only_denials(&policy)) } else { policy }));
+            }
+        }
+        Some(all.into())
     }
 
     fn all(&mut self, names: impl Iterator<Item = &'a String>) -> Option<Policies> {

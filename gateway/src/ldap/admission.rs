@@ -1,14 +1,15 @@
 //! Decides which user a person is, and what to store about them. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_gateway_iam::ldap::{self, Dn, LdapBlock, LdapState, LdapUser};
+use holdfast_gateway_iam::ldap::{self, DirectoryGroup, LdapBlock, LdapState, LdapUser};
 use holdfast_gateway_iam::records::UnreadableRecord;
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::SiteLink;
 
+use super::membership::Memberships;
 use super::person::Person;
 
 /// The cluster's identities and its place in a pair of sites, at one time.
@@ -24,8 +25,10 @@ pub struct IdentityView {
 pub struct Admission {
     pub name: String,
     pub link: LdapUser,
-    /// The mapped groups.
+    /// The mapped groups that the user is in from now on.
     pub groups: BTreeSet<String>,
+    /// Those of them in which the directory has found the person, with their entries.
+    pub found: BTreeMap<String, DirectoryGroup>,
 }
 
 /// Why a person who is in the directory cannot sign in.
@@ -68,10 +71,25 @@ impl IdentityView {
         self.site.as_ref().is_some_and(|site| site.scope.is_local(name))
     }
 
-    /// The groups that are mapped to these. A local user cannot be in a replicated group, or the reverse.
-    pub fn mapped(&self, name: &str, groups: &BTreeSet<Dn>) -> BTreeSet<String> {
-        let mapped = groups.iter().flat_map(|dn| ldap::groups_at(&self.now, dn));
-        mapped.filter(|group| self.is_local(group) == self.is_local(name)).collect()
+    /// The groups that are mapped to these, each with its entry. A local user cannot be in a replicated group, or the
+    /// reverse.
+    pub fn mapped(&self, name: &str, found: &[DirectoryGroup]) -> BTreeMap<String, DirectoryGroup> {
+        let mut mapped = BTreeMap::new();
+        for entry in found {
+            for group in ldap::groups_mapped_to(&self.now, entry) {
+                if self.is_local(&group) == self.is_local(name) {
+                    mapped.insert(group, entry.clone());
+                }
+            }
+        }
+        mapped
+    }
+
+    /// The mapped groups in which the person was found, and those of the user that the person has not evidently left.
+    pub fn groups_after(&self, name: &str, memberships: &Memberships) -> BTreeSet<String> {
+        let kept =
+            ldap::mapped_groups_of(&self.now, name).into_keys().filter(|group| !memberships.left.contains(group));
+        kept.chain(self.mapped(name, &memberships.found).into_keys()).collect()
     }
 
     /// The user that belongs to a person's entry.
@@ -99,13 +117,13 @@ impl IdentityView {
     pub fn admit(
         &self,
         person: &Person,
-        groups: &BTreeSet<Dn>,
+        memberships: &Memberships,
         is_valid: impl Fn(&str) -> bool,
     ) -> Result<Admission, AdmissionError> {
-        let (now, admission) = (&self.now, self.identify(person, groups, is_valid)?);
+        let (now, admission) = (&self.now, self.identify(person, memberships, is_valid)?);
         let has_policy = now.users.get(&admission.name).is_some_and(|user| !user.policies.is_empty());
         let is_in_other_group = now.groups_of(&admission.name).any(|(group, _)| !ldap::is_mapped_group(now, group));
-        let has_access = has_policy || is_in_other_group || !admission.groups.is_empty();
+        let has_access = has_policy || is_in_other_group || !admission.found.is_empty();
         has_access.then_some(admission).ok_or(AdmissionError::Unmapped)
     }
 
@@ -113,7 +131,7 @@ impl IdentityView {
     pub fn identify(
         &self,
         person: &Person,
-        groups: &BTreeSet<Dn>,
+        memberships: &Memberships,
         is_valid: impl Fn(&str) -> bool,
     ) -> Result<Admission, AdmissionError> {
         let now = &self.now;
@@ -130,8 +148,9 @@ impl IdentityView {
             (None, name) if ldap::is_directory_user(now, &name) => return Err(AdmissionError::ReusedName(name)),
             (None, name) => return Err(AdmissionError::LocalName(name)),
         };
-        let (user, groups) = (now.users.get(&name), self.mapped(&name, groups));
-        if user.is_some_and(|user| !user.enabled) {
+        let found = self.mapped(&name, &memberships.found);
+        let groups = self.groups_after(&name, memberships);
+        if now.users.get(&name).is_some_and(|user| !user.enabled) {
             return Err(AdmissionError::Blocked(LdapBlock::Operator));
         }
         for group in now.groups_of(&name).map(|(group, _)| group).chain(&groups) {
@@ -142,12 +161,12 @@ impl IdentityView {
         if self.is_primary() && self.renewed(until_ms) != until_ms {
             link.confirmed_until_ms = self.renewed(until_ms);
         }
-        Ok(Admission { name, link, groups })
+        Ok(Admission { name, link, groups, found })
     }
 
     /// Whether a user that this site cannot change may sign in as it is stored, which must not be with a group that the
     /// person has left.
-    pub fn admits_unchanged(&self, Admission { name, link, groups }: &Admission) -> bool {
+    pub fn admits_unchanged(&self, Admission { name, link, groups, .. }: &Admission) -> bool {
         self.site.as_ref().is_none_or(|site| site.role != SiteRole::Fenced)
             && link.access(&self.now, name).is_ok_and(|until_ms| self.now_ms < until_ms)
             && ldap::mapped_groups_of(&self.now, name).keys().all(|group| groups.contains(group))

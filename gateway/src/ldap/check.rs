@@ -41,29 +41,38 @@ impl LdapService {
             Err(LdapError::Ambiguous) => return Ok(refused("more than one entry matches this name")),
             Err(error) => return Err(error),
         };
-        let dns = lookup.groups(&person).await?;
         let Ok(view) = self.view().await else { return Ok(refused("the cluster's identities are unavailable")) };
-        let (now, admitted) = (&view.now, view.admit(&person, &dns, |name| self.is_new_name(name)));
+        let memberships = lookup.memberships(&view, &person).await?;
+        let (now, admitted) = (&view.now, view.admit(&person, &memberships, |name| self.is_new_name(name)));
         let admitted = admitted.and_then(|it| match view.manages(&it.name) || view.admits_unchanged(&it) {
             true => Ok(it.name),
             false => Err(AdmissionError::Standby),
         });
         let user = admitted.clone().ok().or_else(|| Some(view.user_of(&person).ok()??.0));
-        let groups = view.mapped(user.as_ref().unwrap_or(&person.name), &dns);
-        let mapped = groups.iter().filter_map(|group| now.groups.get(group));
-        let mut policies: BTreeSet<String> = mapped.flat_map(|group| group.policies.iter().cloned()).collect();
+        let groups: BTreeSet<String> = match &user {
+            Some(user) => view.groups_after(user, &memberships),
+            None => view.mapped(&person.name, &memberships.found).into_keys().collect(),
+        };
+        let mut policies: BTreeSet<String> = BTreeSet::new();
+        let mut denials: BTreeSet<String> = BTreeSet::new();
+        for name in &groups {
+            let is_suspended = ldap::mapping(now, name).is_ok_and(|it| it.is_some_and(|it| it.entry.is_suspended));
+            let attached = now.groups.get(name).into_iter().flat_map(|group| group.policies.iter().cloned());
+            if is_suspended { denials.extend(attached) } else { policies.extend(attached) }
+        }
         if let Some(user) = &user {
-            lookup.confirm_left(&person, &ldap::mapped_groups_of(now, user), &dns).await?;
             let others = now.groups_of(user).filter(|(group, _)| !ldap::is_mapped_group(now, group));
             policies.extend(others.flat_map(|(_, group)| group.policies.iter().cloned()));
             policies.extend(now.users.get(user).into_iter().flat_map(|user| user.policies.iter().cloned()));
         }
-        let dns = dns.iter().map(ToString::to_string).collect();
+        let label = |name: &String| inline::label(name).unwrap_or_else(|| name.clone());
+        let denials = denials.difference(&policies).map(|name| format!("{} (only its denials)", label(name)));
+        let dns = memberships.found.iter().map(|group| group.dn.to_string()).collect();
         Ok(LdapCheck {
             entry: Some(CheckedEntry { dn: person.spelled_dn, id: person.id, name: person.name, groups: dns }),
             user,
             groups: groups.into_iter().collect(),
-            policies: policies.into_iter().map(|name| inline::label(&name).unwrap_or(name)).collect(),
+            policies: policies.iter().map(label).chain(denials).collect(),
             refusal: admitted.err().map(|error| error.to_string()),
         })
     }

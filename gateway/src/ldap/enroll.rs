@@ -1,7 +1,7 @@
 //! Creates or updates a person's user, at a sign-in or for an operator who gives them a policy or a key.
 
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway_iam::ldap::{self, Dn, LdapEdit};
+use holdfast_gateway_iam::ldap::{Dn, LdapEdit};
 
 use super::LdapService;
 use super::admission::{Admission, AdmissionError, IdentityView};
@@ -41,12 +41,9 @@ impl LdapService {
             LdapSubject::Dn(dn) => lookup.admitted(&lookup.at(dn).await?.ok_or(EnrollError::NotFound)?.id).await?,
         };
         let person = person.ok_or(EnrollError::NotFound)?;
-        let groups = lookup.groups(&person).await?;
         let view = self.view().await.map_err(|error| EnrollError::Unavailable(error.to_string()))?;
-        if let Ok(Some((name, _))) = view.user_of(&person) {
-            lookup.confirm_left(&person, &ldap::mapped_groups_of(&view.now, &name), &groups).await?;
-        }
-        let identify = |view: &IdentityView| view.identify(&person, &groups, |name| self.is_new_name(name));
+        let memberships = lookup.memberships(&view, &person).await?;
+        let identify = |view: &IdentityView| view.identify(&person, &memberships, |name| self.is_new_name(name));
         let stored =
             self.store(identify, request_id).await.map_err(|error| EnrollError::Unavailable(error.to_string()));
         Ok(stored?.map_err(|error| EnrollError::Refused(error.to_string()))?.name)
@@ -61,10 +58,14 @@ impl LdapService {
         let decide = |view: &IdentityView| {
             let mut edit = LdapEdit::new(&view.now);
             let outcome = admit(view).and_then(|admission| {
-                let Admission { name, link, groups } = &admission;
+                let Admission { name, link, groups, found } = &admission;
                 let what = if view.now.users.contains_key(name) { "UpdateUser" } else { "CreateUser" };
                 let phrases = match view.manages(name) {
-                    true => edit.set(name, link, Some(groups)),
+                    true => {
+                        // A group may be renamed before a round has seen it.
+                        found.iter().for_each(|(group, entry)| edit.bind(group, entry));
+                        edit.set(name, link, Some(groups))
+                    }
                     false if view.admits_unchanged(&admission) => Vec::new(),
                     false => return Err(AdmissionError::Standby),
                 };

@@ -58,6 +58,18 @@ impl GroupFilter {
     pub fn of(&self, name: &str, dn: &str) -> String {
         fill(&self.0, &ldap_escape(name), &ldap_escape(dn))
     }
+
+    /// Matches every group that the filter finds for somebody. `None` if a comparison names no attribute.
+    pub fn anybody(&self) -> Option<String> {
+        let widened = self.0.split('(').map(|part| match part.find(')') {
+            Some(end) if part.contains("%d") || part.contains("%s") => {
+                let attribute = part.split([':', '=', '~', '<', '>']).next().unwrap_or_default();
+                format!("{attribute}=*{}", &part[end..])
+            }
+            _ => part.to_owned(),
+        });
+        Some(widened.collect::<Vec<_>>().join("(")).filter(|filter| is_valid(filter))
+    }
 }
 
 fn parenthesized(text: &str) -> String {
@@ -95,5 +107,11 @@ mod tests {
         }
         assert_eq!(GroupFilter::parse("(objectClass=group)"), None);
         assert!(GroupFilter::parse("(member:1.2.840.113556.1.4.1941:=%d)").is_some());
+    }
+
+    #[test]
+    fn a_group_filter_is_widened_to_any_member() {
+        let groups = GroupFilter::parse("(&(objectClass=group)(|(member:1.2.840.113556.1.4.1941:=%d)(memberUid=%s)))");
+        assert_eq!(groups.unwrap().anybody().unwrap(), "(&(objectClass=group)(|(member=*)(memberUid=*)))");
     }
 }

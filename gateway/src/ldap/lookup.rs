@@ -1,9 +1,7 @@
-//! Finds people and their groups, and decides when an empty result is evidence.
+//! Finds people, and decides when an empty result is evidence.
 //!
-//! Servers answer a search for a hidden entry exactly as one for a deleted entry. An absence therefore counts only if the
-//! service account still sees into the entry's container.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Servers answer a search for a hidden entry exactly as one for a deleted entry. An absence therefore does not count
+//! if the entry's container says that it has entries, and shows none of them.
 
 use holdfast_gateway_iam::ldap::Dn;
 
@@ -11,12 +9,10 @@ use super::config::LdapConfig;
 use super::directory::{Entry, LdapConnection, LdapDirectory, LdapError, Search, SearchOutcome, SearchScope};
 use super::person::{Person, any_id_filter, id_filter};
 
-const ANY: &str = "(objectClass=*)";
+pub const ANY: &str = "(objectClass=*)";
 /// Requests no attribute (RFC 4511, 4.5.1.8).
-const NO_ATTRIBUTE: &str = "1.1";
+pub const NO_ATTRIBUTE: &str = "1.1";
 const HAS_CHILDREN: &str = "hassubordinates";
-/// The most groups of one person under one base.
-const GROUPS_MAX: u16 = 10_000;
 
 /// Connects, and reads every search base.
 pub async fn probe(directory: &dyn LdapDirectory, config: &LdapConfig) -> Result<(), LdapError> {
@@ -25,8 +21,8 @@ pub async fn probe(directory: &dyn LdapDirectory, config: &LdapConfig) -> Result
 
 /// The searches on one connection.
 pub struct Lookup<'a> {
-    connection: Box<dyn LdapConnection>,
-    config: &'a LdapConfig,
+    pub connection: Box<dyn LdapConnection>,
+    pub config: &'a LdapConfig,
     /// The time against which accounts expire, in Unix milliseconds.
     now_ms: u64,
 }
@@ -55,7 +51,7 @@ impl<'a> Lookup<'a> {
     }
 
     /// Succeeds unless another person has this one's name, on which policies and POSIX groups rely.
-    async fn confirm_own_name(&self, person: &Person) -> Result<(), LdapError> {
+    pub async fn confirm_own_name(&self, person: &Person) -> Result<(), LdapError> {
         match self.only_person(self.config.user_filter.named(&person.name)).await? {
             Some(other) if other.id != person.id => Err(LdapError::Ambiguous),
             _ => Ok(()),
@@ -77,46 +73,8 @@ impl<'a> Lookup<'a> {
         self.read(dn, ANY, self.person_attributes()).await?.map(|entry| self.person(&entry)).transpose()
     }
 
-    pub async fn groups(&self, person: &Person) -> Result<BTreeSet<Dn>, LdapError> {
-        if self.config.group_filter.uses_name() {
-            self.confirm_own_name(person).await?;
-        }
-        let (filter, mut groups) = (self.config.group_filter.of(&person.name, &person.spelled_dn), BTreeSet::new());
-        for base in &self.config.group_bases {
-            let search = search(base, SearchScope::Subtree, &filter, vec![NO_ATTRIBUTE.to_owned()], GROUPS_MAX);
-            match self.connection.search(search).await? {
-                // A group whose name cannot be parsed cannot be mapped either.
-                SearchOutcome::Complete(found) => groups.extend(found.iter().filter_map(|it| it.dn.parse::<Dn>().ok())),
-                SearchOutcome::Truncated(_) => return Err(LdapError::Truncated(base.clone())),
-                SearchOutcome::NoBase => return Err(LdapError::NoBase(base.clone())),
-            }
-        }
-        Ok(groups)
-    }
-
     pub async fn accepts(&self, person: &Person, password: &str) -> Result<bool, LdapError> {
         self.connection.accepts(&person.spelled_dn, password).await
-    }
-
-    /// Succeeds if the person has evidently left each group that they `had` and that was not `found`, or the group is
-    /// evidently deleted.
-    pub async fn confirm_left(
-        &self,
-        person: &Person,
-        had: &BTreeMap<String, Dn>,
-        found: &BTreeSet<Dn>,
-    ) -> Result<(), LdapError> {
-        for group in had.values() {
-            if found.contains(group) {
-                continue;
-            }
-            let filter = self.config.group_filter.of(&person.name, &person.spelled_dn);
-            match self.read(group, ANY, vec![NO_ATTRIBUTE.to_owned()]).await? {
-                Some(_) => self.confirm_defined(group, "ldap-group-filter", &filter).await?,
-                None => self.confirm_absent(group, None).await?,
-            }
-        }
-        Ok(())
     }
 
     /// Succeeds if the user filter, which has not found the person, could have.
@@ -125,31 +83,61 @@ impl<'a> Lookup<'a> {
     }
 
     /// A test of an attribute that may not be searched is neither true nor false (RFC 4511, 4.5.1.7).
-    async fn confirm_defined(&self, dn: &Dn, setting: &'static str, filter: &str) -> Result<(), LdapError> {
+    pub async fn confirm_defined(&self, dn: &Dn, setting: &'static str, filter: &str) -> Result<(), LdapError> {
         let found = self.read(dn, &format!("(|{filter}(!{filter}))"), vec![NO_ATTRIBUTE.to_owned()]).await?;
         found.map(drop).ok_or_else(|| LdapError::Undefined { setting, dn: dn.clone() })
     }
 
-    /// Succeeds if the entry that was at `dn` would have been found: its container shows another entry to the same kind
-    /// of search, or says that it is empty.
+    /// Succeeds if the entry that was at `dn` counts as deleted.
+    ///
+    /// Active Directory does not say whether a container is empty, and no server says whether one is deleted or hidden. An
+    /// entry with a known `id` then counts as deleted, because that is undone if it reappears. Any other needs proof.
     pub async fn confirm_absent(&self, dn: &Dn, id: Option<&str>) -> Result<(), LdapError> {
         let hidden = || LdapError::Hidden(dn.clone());
-        let container = dn.parent().ok_or_else(hidden)?;
         let filter = id.map_or(ANY.to_owned(), any_id_filter);
-        let sample = search(&container, SearchScope::Children, &filter, vec![NO_ATTRIBUTE.to_owned()], 2);
-        let (SearchOutcome::Complete(others) | SearchOutcome::Truncated(others)) =
-            self.connection.search(sample).await?
-        else {
-            return Err(hidden());
+        let mut container = dn.parent().ok_or_else(hidden)?;
+        let entry = loop {
+            match self.read(&container, ANY, vec![HAS_CHILDREN.to_owned()]).await? {
+                Some(entry) => break entry,
+                None if id.is_some() => container = container.parent().ok_or_else(hidden)?,
+                None => return Err(hidden()),
+            }
         };
-        // An account without any permission usually still sees itself.
-        let own = self.config.account.as_ref().and_then(|account| account.name.parse::<Dn>().ok());
-        if others.iter().any(|other| other.dn.parse::<Dn>().ok() != own) {
+
+        let says = |value: &str| entry.texts(HAS_CHILDREN).any(|text| text.eq_ignore_ascii_case(value));
+        if says("false") || (id.is_some() && !says("true")) {
             return Ok(());
         }
-        let container = self.read(&container, ANY, vec![HAS_CHILDREN.to_owned()]).await?.ok_or_else(hidden)?;
-        let is_empty = container.texts(HAS_CHILDREN).any(|text| text.eq_ignore_ascii_case("false"));
-        if is_empty { Ok(()) } else { Err(hidden()) }
+
+        let shown = self.sample(&container, SearchScope::Children, &filter).await?;
+        if shown.iter().any(|other| !self.is_service_account(other)) {
+            return Ok(());
+        }
+
+        // An account without any permission usually still sees itself. If it sees other people, it has its permission.
+        if id.is_some() && !shown.is_empty() {
+            let people = format!("(&{filter}{})", self.config.user_filter.anybody());
+            for base in &self.config.user_bases {
+                let others = self.sample(base, SearchScope::Subtree, &people).await?;
+                if others.iter().any(|other| !self.is_service_account(other)) {
+                    return Ok(());
+                }
+            }
+        }
+        Err(hidden())
+    }
+
+    /// Up to two of the entries that match.
+    async fn sample(&self, base: &Dn, scope: SearchScope, filter: &str) -> Result<Vec<Entry>, LdapError> {
+        match self.connection.search(search(base, scope, filter, vec![NO_ATTRIBUTE.to_owned()], 2)).await? {
+            SearchOutcome::Complete(found) | SearchOutcome::Truncated(found) => Ok(found),
+            SearchOutcome::NoBase => Ok(Vec::new()),
+        }
+    }
+
+    fn is_service_account(&self, entry: &Entry) -> bool {
+        let own = self.config.account.as_ref().and_then(|account| account.name.parse::<Dn>().ok());
+        own.is_some() && entry.dn.parse::<Dn>().ok() == own
     }
 
     async fn only_person(&self, filter: String) -> Result<Option<Person>, LdapError> {
@@ -172,7 +160,7 @@ impl<'a> Lookup<'a> {
         }
     }
 
-    async fn read(&self, dn: &Dn, filter: &str, attributes: Vec<String>) -> Result<Option<Entry>, LdapError> {
+    pub async fn read(&self, dn: &Dn, filter: &str, attributes: Vec<String>) -> Result<Option<Entry>, LdapError> {
         match self.connection.search(search(dn, SearchScope::Base, filter, attributes, 2)).await? {
             SearchOutcome::Complete(mut found) => Ok(found.pop()),
             SearchOutcome::Truncated(_) => Err(LdapError::Truncated(dn.clone())),
@@ -189,6 +177,6 @@ impl<'a> Lookup<'a> {
     }
 }
 
-fn search(base: &Dn, scope: SearchScope, filter: &str, attributes: Vec<String>, limit: u16) -> Search {
+pub fn search(base: &Dn, scope: SearchScope, filter: &str, attributes: Vec<String>, limit: u16) -> Search {
     Search { base: base.clone(), scope, filter: filter.to_owned(), attributes, limit }
 }

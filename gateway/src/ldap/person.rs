@@ -1,12 +1,14 @@
 //! What an entry says about a person, in the attributes of OpenLDAP, Active Directory and 389 Directory Server.
 
 use holdfast_gateway_iam::ldap::Dn;
+use holdfast_wire::lock::DAY_MS;
 
 use super::directory::{Entry, LdapError};
+use super::generalized_time;
 
 const GUID: &str = "objectguid";
 /// The attributes with an entry's permanent ID. Newer releases of 389 add the last to entries that have the second.
-const IDS: [&str; 3] = [GUID, "nsuniqueid", "entryuuid"];
+pub const IDS: [&str; 3] = [GUID, "nsuniqueid", "entryuuid"];
 const ACCOUNT_CONTROL: &str = "useraccountcontrol";
 const ACCOUNT_DISABLED: i64 = 2;
 /// With a GUID, it marks an account of Active Directory, which always has [`ACCOUNT_CONTROL`].
@@ -16,8 +18,14 @@ const ACCOUNT_EXPIRES: &str = "accountexpires";
 const FROM_1601_TO_1970_MS: u64 = 11_644_473_600_000;
 const ACCOUNT_LOCK: &str = "nsaccountlock";
 const LOCKED_TIME: &str = "pwdaccountlockedtime";
-/// An administrator's lock. Other times mean wrong passwords, which anybody could send to stop a person's keys.
-const LOCKED_PERMANENTLY: &str = "000001010000Z";
+/// The year of an administrator's lock. Other times mean wrong passwords, which anybody could send to stop a person's keys.
+const LOCKED_PERMANENTLY: &str = "0000";
+/// When an account begins, in slapo-ppolicy(5).
+const START_TIME: &str = "pwdstarttime";
+/// When an account ends, in slapo-ppolicy(5) and in FreeIPA.
+const END_TIMES: [&str; 2] = ["pwdendtime", "krbprincipalexpiration"];
+/// The first day on which an account has expired, counted from 1970 (RFC 2307); 0 and -1 mean never.
+const SHADOW_EXPIRE: &str = "shadowexpire";
 
 /// A person's entry.
 #[derive(Clone, Debug)]
@@ -34,14 +42,21 @@ pub struct Person {
 impl Person {
     /// The attributes to request, where `name` has the user's name.
     pub fn attributes(name: &str) -> Vec<String> {
-        let others = [name, ACCOUNT_NAME, ACCOUNT_CONTROL, ACCOUNT_EXPIRES, ACCOUNT_LOCK, LOCKED_TIME];
-        IDS.iter().chain(&others).map(|attribute| (*attribute).to_owned()).collect()
+        let others = [
+            name,
+            ACCOUNT_NAME,
+            ACCOUNT_CONTROL,
+            ACCOUNT_EXPIRES,
+            ACCOUNT_LOCK,
+            LOCKED_TIME,
+            START_TIME,
+            SHADOW_EXPIRE,
+        ];
+        IDS.iter().chain(&others).chain(&END_TIMES).map(|attribute| (*attribute).to_owned()).collect()
     }
 
     pub fn of(entry: &Entry, name: &str, now_ms: u64) -> Result<Self, LdapError> {
         let unreadable = |attribute: &str| LdapError::Unreadable { dn: entry.dn.clone(), attribute: attribute.into() };
-        let has = |attribute: &str, test: &dyn Fn(&str) -> bool| entry.texts(attribute).any(test);
-        let has_passed = |steps: u64| steps != 0 && steps / 10_000 <= now_ms + FROM_1601_TO_1970_MS;
         // Active Directory omits an attribute that may not be read, and a disabled account would pass for an active one.
         let shows = |attribute: &str| entry.attributes.get(attribute).is_some_and(|values| !values.is_empty());
         if shows(GUID) && shows(ACCOUNT_NAME) && !shows(ACCOUNT_CONTROL) {
@@ -59,15 +74,30 @@ impl Person {
             spelled_dn: entry.dn.clone(),
             id: id_of(entry).ok_or_else(|| unreadable("entryUUID or objectGUID"))?,
             name: own_name.ok_or_else(|| unreadable(name))?.to_owned(),
-            is_disabled: has(ACCOUNT_CONTROL, &|text| text.parse::<i64>().is_ok_and(|it| it & ACCOUNT_DISABLED != 0))
-                || has(ACCOUNT_EXPIRES, &|text| text.parse().is_ok_and(has_passed))
-                || has(ACCOUNT_LOCK, &|text| text.eq_ignore_ascii_case("true"))
-                || has(LOCKED_TIME, &|text| text == LOCKED_PERMANENTLY),
+            is_disabled: is_disabled(entry, now_ms),
         })
     }
 }
 
-fn id_of(entry: &Entry) -> Option<String> {
+/// Whether an administrator has disabled the account, or it is outside its period of validity. A time that cannot be
+/// parsed counts against the account.
+fn is_disabled(entry: &Entry, now_ms: u64) -> bool {
+    let has = |attribute: &str, test: &dyn Fn(&str) -> bool| entry.texts(attribute).any(test);
+    let has_passed = |steps: u64| steps != 0 && steps / 10_000 <= now_ms + FROM_1601_TO_1970_MS;
+    let now_s = (now_ms / 1000) as i64;
+    let has_ended = |text: &str| generalized_time::unix_seconds(text).is_none_or(|end_s| end_s <= now_s);
+
+    has(ACCOUNT_CONTROL, &|text| text.parse::<i64>().is_ok_and(|it| it & ACCOUNT_DISABLED != 0))
+        || has(ACCOUNT_EXPIRES, &|text| text.parse().is_ok_and(has_passed))
+        || has(ACCOUNT_LOCK, &|text| text.eq_ignore_ascii_case("true"))
+        || has(LOCKED_TIME, &|text| text.starts_with(LOCKED_PERMANENTLY))
+        || has(START_TIME, &|text| generalized_time::unix_seconds(text).is_none_or(|start_s| now_s < start_s))
+        || END_TIMES.into_iter().any(|attribute| has(attribute, &has_ended))
+        || has(SHADOW_EXPIRE, &|text| text.parse::<u64>().is_ok_and(|day| (1..=now_ms / DAY_MS).contains(&day)))
+}
+
+/// The entry's permanent ID as `ATTRIBUTE=VALUE`, with a GUID in hex.
+pub fn id_of(entry: &Entry) -> Option<String> {
     IDS.iter().find_map(|attribute| {
         let value = entry.attributes.get(*attribute)?.first().filter(|value| (1..=64).contains(&value.len()))?;
         let text = if *attribute == GUID { hex::encode(value) } else { String::from_utf8(value.clone()).ok()? };
@@ -112,7 +142,14 @@ mod tests {
             (ACCOUNT_EXPIRES, "133000000000000000", "0"),
             (ACCOUNT_EXPIRES, "1", "9223372036854775807"),
             (ACCOUNT_LOCK, "TRUE", "false"),
-            (LOCKED_TIME, LOCKED_PERMANENTLY, "20240101120000Z"),
+            (LOCKED_TIME, "000001010000Z", "20240101120000Z"),
+            (LOCKED_TIME, "00000101000000Z", "20000101000000Z"),
+            (START_TIME, "20231114221321Z", "20231114221320Z"),
+            ("pwdendtime", "20231114221320Z", "20231114221321Z"),
+            ("krbprincipalexpiration", "never", "99991231235959Z"),
+            (SHADOW_EXPIRE, "19675", "19676"),
+            (SHADOW_EXPIRE, "1", "-1"),
+            (SHADOW_EXPIRE, "1", "0"),
         ] {
             assert!(person(attribute, disabled).is_disabled && !person(attribute, enabled).is_disabled, "{attribute}");
         }

@@ -1,19 +1,23 @@
-//! One round of synchronization: looks up every directory user, stores what differs, and then renews the deadline after
-//! which directory users are refused.
+//! One round of synchronization: looks up every directory user and mapped group, stores what differs, and then renews
+//! the deadline after which directory users are refused.
+
+use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_iam::ldap::{self, LdapEdit, LdapRound};
+use holdfast_wire::identity::IdentityChange;
 
 use super::LdapService;
 use super::admission::IdentityView;
 use super::directory::LdapError;
+use super::group_survey::{GroupSurvey, GroupUsage};
 use super::survey::Survey;
 use crate::audit::AuditRecord;
 
-/// How many users are looked up at once.
+/// How many users or groups are looked up at once.
 const LOOKUPS_MAX: usize = 8;
-/// How many users one change of the identities covers.
+/// How many users or groups one change of the identities covers.
 const BATCH: usize = 200;
 /// Fewer users than this may lose access in one round even if they are all that there are.
 const SUSPECTS_MIN: usize = 3;
@@ -29,6 +33,8 @@ pub struct RoundReport {
     pub changed: usize,
     /// The users that could not be looked up, each with the reason. They keep their access until they are stale.
     pub unconfirmed: Vec<(String, String)>,
+    /// The mapped groups that match nothing or could not be looked up, each with the reason. They keep their denials.
+    pub unconfirmed_groups: Vec<(String, String)>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -45,8 +51,25 @@ pub enum RoundError {
 }
 
 impl RoundReport {
-    /// Describes the users that could not be looked up, if there are any.
+    /// Describes the users and groups that could not be confirmed, if there are any.
     pub fn problem(&self) -> Option<String> {
+        let problems: Vec<String> = [self.user_problem(), self.group_problem()].into_iter().flatten().collect();
+        (!problems.is_empty()).then(|| problems.join(". "))
+    }
+
+    fn group_problem(&self) -> Option<String> {
+        let (name, why) = self.unconfirmed_groups.first()?;
+        let groups = match self.unconfirmed_groups.len() {
+            1 => format!("the mapped group {name:?} is not confirmed"),
+            count => format!("{count} mapped groups are not confirmed, such as {name:?}"),
+        };
+        Some(format!(
+            "{groups}: {why}. Its denials stay in force; correct the directory, or run `holdfast group set NAME --ldap DN` \
+             or `holdfast group remove NAME`"
+        ))
+    }
+
+    fn user_problem(&self) -> Option<String> {
         let ((name, why), count) = (self.unconfirmed.first()?, self.unconfirmed.len());
         Some(format!(
             "{count} of {} directory users could not be looked up, such as {name:?}: {why}. If a person has left, run \
@@ -92,9 +115,19 @@ impl LdapService {
         names.retain(|name| view.manages(name));
         let lookups = stream::iter(names).map(|name| Survey::of(&lookup, &view, name)).buffered(LOOKUPS_MAX).boxed();
         let surveys: Vec<Option<Survey>> = lookups.try_collect().await?;
-        drop(lookup);
         let mut surveys: Vec<Survey> = surveys.into_iter().flatten().collect();
-        let stop = too_many(&surveys).filter(|_| !force);
+
+        let usage = GroupUsage::of(&view, &surveys);
+        let mut mappings = ldap::mappings(&view.now);
+        mappings.retain(|name, _| view.manages(name));
+        let lookups = stream::iter(mappings)
+            .map(|(name, mapping)| GroupSurvey::of(&lookup, &usage, name, mapping))
+            .buffered(LOOKUPS_MAX)
+            .boxed();
+        let groups: Vec<GroupSurvey> = lookups.try_collect().await?;
+        drop(lookup);
+
+        let stop = too_many(&surveys, &groups).filter(|_| !force);
         if stop.is_some() {
             surveys.retain(Survey::is_disabled);
         }
@@ -103,8 +136,34 @@ impl LdapService {
             let (count, is_primary) = self.store_batch(batch).await?;
             (changed, was_primary) = (changed + count, was_primary && is_primary);
         }
+        if let Some(error) = stop {
+            return Err(error);
+        }
+
+        // A suspended group grants again only after those who have left it are out.
+        for batch in groups.chunks(BATCH) {
+            was_primary &= self.store_groups(batch).await?;
+        }
+
         let unconfirmed = surveys.iter().filter_map(|it| Some((it.name.clone(), it.doubt()?.to_owned()))).collect();
-        stop.map_or(Ok((RoundReport { users: surveys.len(), changed, unconfirmed }, was_primary)), Err)
+        let unconfirmed_groups =
+            groups.iter().filter_map(|it| Some((it.name.clone(), it.doubt()?.to_owned()))).collect();
+        Ok((RoundReport { users: surveys.len(), changed, unconfirmed, unconfirmed_groups }, was_primary))
+    }
+
+    /// Returns whether the site is the primary.
+    async fn store_groups(&self, batch: &[GroupSurvey]) -> Result<bool, RouteError> {
+        let decide = |view: &IdentityView| {
+            let changes: Vec<Vec<IdentityChange>> = batch.iter().map(|survey| survey.changes(view)).collect();
+            let are_changed: Vec<bool> = changes.iter().map(|changes| !changes.is_empty()).collect();
+            (changes.concat(), (are_changed, view.is_primary()))
+        };
+        let (are_changed, is_primary) = self.change(decide).await?;
+
+        for (survey, _) in batch.iter().zip(are_changed).filter(|(_, is_changed)| *is_changed) {
+            self.audit(&self.audit_record("UpdateGroup", &survey.name, Some(survey.describe())));
+        }
+        Ok(is_primary)
     }
 
     /// Returns the number of changed users, and whether the site is the primary.
@@ -125,9 +184,10 @@ impl LdapService {
 }
 
 /// If most users seem to have left at once, the settings or the service account's permissions are probably wrong.
-fn too_many(surveys: &[Survey]) -> Option<RoundError> {
+fn too_many(surveys: &[Survey], groups: &[GroupSurvey]) -> Option<RoundError> {
+    let lost: BTreeSet<&str> = groups.iter().filter(|group| group.is_lost()).map(|group| group.name.as_str()).collect();
     let users = surveys.iter().filter(|survey| survey.has_access).count();
-    let suspects: Vec<&Survey> = surveys.iter().filter(|survey| survey.is_suspect()).collect();
+    let suspects: Vec<&Survey> = surveys.iter().filter(|survey| survey.is_suspect(&lost)).collect();
     let (example, suspects) = (suspects.first()?.name.clone(), suspects.len());
     (suspects >= SUSPECTS_MIN && 2 * suspects > users).then_some(RoundError::TooMany { suspects, users, example })
 }

@@ -3,12 +3,10 @@
 //! The password is tried last, and only for a person who would get access, so the others' accounts cannot be locked
 //! through a gateway. Every refusal before that looks like a wrong password; the audit log has the reason.
 
-use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
-use holdfast_gateway_iam::ldap::{self, Dn};
 use holdfast_gateway_iam::policy::Caller;
 use http::StatusCode;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -16,6 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::LdapService;
 use super::admission::{Admission, AdmissionError, IdentityView};
 use super::directory::LdapError;
+use super::membership::Memberships;
 use super::person::Person;
 use crate::audit::{self, AuditRecord};
 use crate::auth::session::{SESSION_MAX_MS, SessionClaims};
@@ -160,12 +159,12 @@ impl LdapService {
         if verified.as_ref().is_err_and(|failure| failure.public() == SignInError::Denied) {
             self.attempts.count_failure(address);
         }
-        let (person, groups) = verified?;
-        let admit = |view: &IdentityView| view.admit(&person, &groups, |name| self.is_new_name(name));
+        let (person, memberships) = verified?;
+        let admit = |view: &IdentityView| view.admit(&person, &memberships, |name| self.is_new_name(name));
         Ok(self.store(admit, login.request_id).await??)
     }
 
-    async fn verify(&self, login: LdapLogin<'_>, entry: &mut String) -> Result<(Person, BTreeSet<Dn>), Failure> {
+    async fn verify(&self, login: LdapLogin<'_>, entry: &mut String) -> Result<(Person, Memberships), Failure> {
         let LdapLogin { name, password, .. } = login;
         // A server may take a bind without a password for an anonymous one and report success, and may end a password
         // at a NUL.
@@ -177,14 +176,13 @@ impl LdapService {
         let lookup = self.lookup().await?;
         let person = lookup.named(name).await?.ok_or(Failure::Unknown)?;
         entry.clone_from(&person.spelled_dn);
-        let groups = lookup.groups(&person).await?;
-        let admission = view.admit(&person, &groups, |name| self.is_new_name(name))?;
-        lookup.confirm_left(&person, &ldap::mapped_groups_of(&view.now, &admission.name), &groups).await?;
+        let memberships = lookup.memberships(&view, &person).await?;
+        view.admit(&person, &memberships, |name| self.is_new_name(name))?;
         let attempt = self.attempts.begin(&person.id).await.ok_or(Failure::AccountLimit)?;
         if !lookup.accepts(&person, password).await? {
             return Err(Failure::Password);
         }
         attempt.succeed();
-        Ok((person, groups))
+        Ok((person, memberships))
     }
 }

@@ -2,18 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_gateway_iam::ldap::{self, Dn, LdapEdit, LdapState, LdapUser};
+use holdfast_gateway_iam::ldap::{self, LdapEdit, LdapMapping, LdapState, LdapUser};
 
 use super::admission::IdentityView;
 use super::directory::LdapError;
 use super::lookup::Lookup;
+use super::membership::Memberships;
 use super::person::Person;
 
 /// One user as it was stored when the round began, and what the directory has said since.
 pub struct Survey {
     pub name: String,
     link: LdapUser,
-    groups: BTreeMap<String, Dn>,
+    groups: BTreeMap<String, LdapMapping>,
     /// Whether an operator has left the user enabled.
     is_enabled: bool,
     /// Whether the user has access, apart from being stale.
@@ -22,8 +23,8 @@ pub struct Survey {
 }
 
 enum Finding {
-    /// With those of the person's groups that are mapped.
-    Active(Person, BTreeSet<Dn>),
+    /// The memberships omit the groups that are not mapped.
+    Active(Person, Memberships),
     Inactive(Person, LdapState),
     Absent,
     /// With the reason.
@@ -37,7 +38,7 @@ impl Survey {
         // A user with an unreadable link has no access to revoke.
         let (Some(user), Ok(Some(link))) = (now.users.get(&name), ldap::user(now, &name)) else { return Ok(None) };
         let groups = ldap::mapped_groups_of(now, &name);
-        let finding = match find(lookup, view, &link, &groups).await {
+        let finding = match find(lookup, view, &link).await {
             Ok(finding) => finding,
             Err(error) if error.is_outage() => return Err(error),
             Err(error) => Finding::Unconfirmed(error.to_string()),
@@ -58,16 +59,34 @@ impl Survey {
         }
     }
 
+    /// `None` unless the person is active.
+    pub fn memberships(&self) -> Option<&Memberships> {
+        match &self.finding {
+            Finding::Active(_, memberships) => Some(memberships),
+            Finding::Inactive(..) | Finding::Absent | Finding::Unconfirmed(_) => None,
+        }
+    }
+
     /// Whether the directory says explicitly that the account is disabled.
     pub fn is_disabled(&self) -> bool {
         matches!(self.finding, Finding::Inactive(_, LdapState::Disabled))
     }
 
     /// Whether the user is about to lose access in a way that wrong settings or permissions would also cause.
-    pub fn is_suspect(&self) -> bool {
+    /// `lost` has the groups whose entries this round has not found.
+    pub fn is_suspect(&self, lost: &BTreeSet<&str>) -> bool {
         self.has_access
             && match &self.finding {
-                Finding::Active(_, groups) => groups.is_empty() && !self.groups.is_empty(),
+                Finding::Active(_, memberships) => {
+                    let granting: Vec<&String> = self
+                        .groups
+                        .iter()
+                        .filter(|(_, mapping)| !mapping.entry.is_suspended)
+                        .map(|(name, _)| name)
+                        .collect();
+                    let ends = |group: &&String| memberships.left.contains(*group) || lost.contains(group.as_str());
+                    memberships.found.is_empty() && !granting.is_empty() && granting.iter().all(ends)
+                }
                 Finding::Inactive(..) | Finding::Absent | Finding::Unconfirmed(_) => !self.is_disabled(),
             }
     }
@@ -83,9 +102,9 @@ impl Survey {
         let mut groups = None;
         match &self.finding {
             Finding::Active(person, _) | Finding::Inactive(person, _) if conflict(view, &link, person).is_some() => {}
-            Finding::Active(person, found) => {
+            Finding::Active(person, memberships) => {
                 link = view.confirmed(link, person);
-                groups = (ldap::mapped_groups_of(now, name) == self.groups).then(|| view.mapped(name, found));
+                groups = self.has_same_groups(view).then(|| view.groups_after(name, memberships));
             }
             Finding::Inactive(person, state) => {
                 (link.dn, link.id, link.state) = (person.dn.clone(), Some(person.id.clone()), *state);
@@ -99,14 +118,16 @@ impl Survey {
         }
         edit.set(name, &link, groups.as_ref())
     }
+
+    /// Whether the user has the groups that it had when the round began, and each is mapped to the same DN.
+    fn has_same_groups(&self, view: &IdentityView) -> bool {
+        let current = ldap::mapped_groups_of(&view.now, &self.name);
+        let before = self.groups.iter().map(|(name, mapping)| (name, &mapping.dn));
+        current.iter().map(|(name, mapping)| (name, &mapping.dn)).eq(before)
+    }
 }
 
-async fn find(
-    lookup: &Lookup<'_>,
-    view: &IdentityView,
-    link: &LdapUser,
-    had: &BTreeMap<String, Dn>,
-) -> Result<Finding, LdapError> {
+async fn find(lookup: &Lookup<'_>, view: &IdentityView, link: &LdapUser) -> Result<Finding, LdapError> {
     let declared = if link.state == LdapState::Pending { lookup.at(&link.dn).await? } else { None };
     if let Some(why) = declared.as_ref().and_then(|person| conflict(view, link, person)) {
         return Ok(Finding::Unconfirmed(why));
@@ -116,10 +137,9 @@ async fn find(
             if person.is_disabled {
                 return Ok(Finding::Inactive(person, LdapState::Disabled));
             }
-            let mut groups = lookup.groups(&person).await?;
-            lookup.confirm_left(&person, had, &groups).await?;
-            groups.retain(|dn| !ldap::groups_at(&view.now, dn).is_empty());
-            return Ok(Finding::Active(person, groups));
+            let mut memberships = lookup.memberships(view, &person).await?;
+            memberships.found.retain(|group| !ldap::groups_mapped_to(&view.now, group).is_empty());
+            return Ok(Finding::Active(person, memberships));
         }
         if let Some(person) = lookup.with_id(&id).await?.or(declared) {
             if person.is_disabled {

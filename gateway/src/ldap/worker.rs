@@ -62,7 +62,10 @@ impl Worker for Synchronizer {
             }
         };
         if let Some(error) = problem {
-            tracing::warn!(error, "LDAP synchronization failed; users keep their access until ldap-stale-max");
+            tracing::warn!(
+                error,
+                "LDAP synchronization failed; unconfirmed users keep their access until ldap-stale-max"
+            );
             activity.failed(error);
         }
         Next::After(service.remaining(&service.cached_view()))

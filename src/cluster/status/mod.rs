@@ -11,6 +11,7 @@ pub mod format;
 pub mod history;
 mod identity;
 mod keys;
+mod ldap;
 pub mod leaving;
 pub mod load;
 pub mod placement;

@@ -8,7 +8,7 @@ use holdfast_wire::configuration::Document;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::split::SplitRequest;
 use http::Method;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::erasure::{self, ERASURE_PATH, REPLICAS_PATH, ReplicationFactor, SwitchErasure};
 use super::finalize::{self, FINALIZE_PATH, FinalizeRequest};
@@ -34,7 +34,7 @@ pub fn routes() -> Vec<Route> {
         )
         .query(&[
             ("clusters", "With `true`, also compare the load of this cluster and its remotes"),
-            ("feeds", "With `true`, also report change feeds, replication and the second site, and count their problems in the health"),
+            ("feeds", "With `true`, also report change feeds, replication, the second site and LDAP, and count their problems in the health"),
         ])
         .json(status),
         RouteSpec::new(
@@ -171,6 +171,9 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
         if with_feeds {
             site::add_to(&mut status, &admin).await;
             feeds::add_to(&mut status, &admin, &buckets).await;
+            if let Ok(Ok(identities)) = timeout(DETAILS_TIMEOUT, admin.identities()).await {
+                status.diagnose_ldap(&identities, admin.ldap.is_some(), admin.seams.clock.unix_millis());
+            }
         }
         if with_clusters { timeout_at(deadline, review::reminder(&admin, &buckets)).await.ok()? } else { None }
     };

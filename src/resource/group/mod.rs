@@ -41,19 +41,38 @@ pub struct GroupView {
     /// The distinguished name of the LDAP group that is mapped to this one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ldap: Option<String>,
+    /// The distinguished name that the LDAP group has now, if it was renamed or moved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ldap_moved_to: Option<String>,
+    /// Whether the directory users in the group get only its denials, until a synchronization confirms the LDAP group.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub suspended: bool,
 }
 
 pub fn list(now: &Identities) -> Vec<GroupView> {
-    let groups = now.groups.iter();
-    groups
-        .map(|(name, group)| GroupView {
+    let views = now.groups.iter().map(|(name, group)| {
+        let entry = ldap::mapping(now, name).ok().flatten().map(|mapping| mapping.entry).unwrap_or_default();
+        GroupView {
             name: name.clone(),
             members: group.members.iter().cloned().collect(),
             policies: named_policies(&group.policies),
             inline_policies: inline::names(&group.policies),
             ldap: ldap::group_dn(now, name).map_or(Some(UNREADABLE_DN.to_owned()), |dn| Some(dn?.to_string())),
-        })
-        .collect()
+            ldap_moved_to: entry.moved_to.map(|dn| dn.to_string()),
+            suspended: entry.is_suspended,
+        }
+    });
+    views.collect()
+}
+
+/// The [`changes`] of an operator's request. To repeat the DN of a lost LDAP group accepts the entry that has the DN now.
+/// Provisioning repeats it at every start, and must not accept anything.
+pub fn set(now: &Identities, which: &str, spec: &GroupSpec) -> Result<Vec<IdentityChange>, AdminError> {
+    let mut changes = changes(now, which, spec)?;
+    if let Some(text) = spec.ldap.as_deref().filter(|text| !text.is_empty()) {
+        changes.extend(ldap::release_lost_entry(now, which, &parse_dn(text)?));
+    }
+    Ok(changes)
 }
 
 /// The changes that create or update a group.

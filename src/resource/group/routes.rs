@@ -15,7 +15,7 @@ pub fn routes() -> Vec<Route> {
         RouteSpec::new(Method::PUT, "/v1/groups/{name}", "group set", "Create or update a group")
             .body::<GroupSpec>()
             .empty(|admin, request| async move {
-                admin.change_identities(|now| super::changes(now, request.parameter(0), &request.body()?)).await
+                admin.change_identities(|now| super::set(now, request.parameter(0), &request.body()?)).await
             }),
         RouteSpec::new(Method::DELETE, "/v1/groups/{name}", "group remove", "Delete a group").empty(remove),
     ]

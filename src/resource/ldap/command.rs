@@ -67,7 +67,7 @@ async fn sync(api: &ApiConnection, force: bool) -> Result<bool, CommandError> {
     let chunks = api.client.request_stream("/v1/ldap/sync", &LdapSyncRequest { force }).await?;
     let report: SyncView = done(slow_json::read(&api.client, chunks).await?)?;
     api.output.print(&report, sync_text)?;
-    Ok(report.unconfirmed.is_empty())
+    Ok(report.unconfirmed.is_empty() && report.unconfirmed_groups.is_empty())
 }
 
 fn done<T>(result: DirectoryResult<T>) -> Result<T, CommandError> {
@@ -117,6 +117,8 @@ fn status_text(status: &LdapStatus) -> String {
 
 fn sync_text(report: &SyncView) -> String {
     let unconfirmed = report.unconfirmed.iter().map(|(user, why)| format!("! {user} was not confirmed: {why}\n"));
+    let groups =
+        report.unconfirmed_groups.iter().map(|(name, why)| format!("! group {name} was not confirmed: {why}\n"));
     let counts = [field("users", [&report.users.to_string()]), field("changed", [&report.changed.to_string()])];
-    counts.into_iter().chain(unconfirmed).collect()
+    counts.into_iter().chain(unconfirmed).chain(groups).collect()
 }

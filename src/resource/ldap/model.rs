@@ -66,11 +66,19 @@ pub struct SyncView {
     pub changed: usize,
     /// The users about whom the directory gave no reliable answer, with the reason. They were left unchanged.
     pub unconfirmed: BTreeMap<String, String>,
+    /// The mapped groups that match nothing or could not be looked up, with the reason. Their denials stay.
+    #[serde(default)]
+    pub unconfirmed_groups: BTreeMap<String, String>,
 }
 
 impl From<RoundReport> for SyncView {
     fn from(report: RoundReport) -> Self {
-        Self { users: report.users, changed: report.changed, unconfirmed: report.unconfirmed.into_iter().collect() }
+        Self {
+            users: report.users,
+            changed: report.changed,
+            unconfirmed: report.unconfirmed.into_iter().collect(),
+            unconfirmed_groups: report.unconfirmed_groups.into_iter().collect(),
+        }
     }
 }
 

@@ -30,7 +30,7 @@ pub enum RecordName<'a> {
     LdapUserIndex { key: &'a str, name: &'a str },
     /// The DN to which this group is mapped.
     LdapGroup(&'a str),
-    /// Finds a group by that DN. Commas in `key` are escaped.
+    /// Finds a group by that DN, or by the ID of its entry. Commas in `key` are escaped.
     LdapGroupIndex { key: &'a str, name: &'a str },
     /// The time after which directory users are refused, unless a synchronization renews it.
     LdapValid,

@@ -31,6 +31,9 @@ pub struct DirectoryState {
     pub hidden: Option<&'static str>,
     /// An attribute that the service account may not search.
     pub unsearchable: Option<&'static str>,
+    /// Like Active Directory, it does not say whether an entry has children.
+    pub omits_subordinates: bool,
+    pub connections: usize,
     pub binds: usize,
     pub searches: usize,
 }
@@ -46,6 +49,13 @@ impl FakeDirectory {
     pub fn set(&self, dn: &str, attribute: &str, values: &[&str]) {
         let values = values.iter().map(|value| value.as_bytes().to_vec()).collect();
         self.0.lock().entries.get_mut(dn).unwrap().attributes.insert(attribute.to_owned(), values);
+    }
+
+    /// The entry keeps its ID.
+    pub fn rename(&self, dn: &str, new_dn: &str) {
+        let mut state = self.0.lock();
+        let entry = state.entries.remove(dn).unwrap();
+        state.entries.insert(new_dn.to_owned(), Entry { dn: new_dn.to_owned(), ..entry });
     }
 
     pub fn delete(&self, dn: &str) {
@@ -86,6 +96,7 @@ impl LdapDirectory for FakeDirectory {
         if self.0.lock().is_down {
             return Err(LdapError::Unavailable("connection refused".to_owned()));
         }
+        self.0.lock().connections += 1;
         Ok(Box::new(self.clone()))
     }
 }
@@ -112,7 +123,9 @@ impl LdapConnection for FakeDirectory {
         for entry in &mut found {
             let children = format!(",{}", entry.dn);
             let has_children = state.entries.keys().any(|dn| dn.ends_with(&children));
-            entry.attributes.insert("hassubordinates".to_owned(), vec![has_children.to_string().into_bytes()]);
+            if !state.omits_subordinates {
+                entry.attributes.insert("hassubordinates".to_owned(), vec![has_children.to_string().into_bytes()]);
+            }
             entry.attributes.retain(|attribute, _| search.attributes.contains(attribute));
         }
         let limit = state.size_limit.unwrap_or(usize::MAX).min(search.limit.into());

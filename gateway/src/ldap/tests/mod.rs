@@ -2,6 +2,7 @@
 
 mod client;
 mod fake;
+mod groups;
 mod rounds;
 mod sign_in;
 mod sites;
@@ -88,7 +89,7 @@ impl World {
         for name in ["readers", "writers"] {
             let (at, text) =
                 (format!("cn={name},{GROUPS}"), r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#);
-            world.add(&at);
+            world.add_group(&at, &[]);
             let group = UserGroup { policies: [name.to_owned()].into(), ..UserGroup::default() };
             world.change(vec![IdentityChange::Policy(name.to_owned(), Some(text.to_owned()))]);
             world.change(ldap::set_group(&world.now(), name, group, Some(&dn(&at))));
@@ -113,6 +114,12 @@ impl World {
         self.directory.add(dn, self.last_id.fetch_add(1, Ordering::Relaxed));
     }
 
+    fn add_group(&self, dn: &str, people: &[&str]) {
+        self.add(dn);
+        self.directory.set(dn, "objectclass", &["groupOfNames"]);
+        self.set_members(dn, people);
+    }
+
     fn hire(&self, dn: &str, name: &str) {
         self.add(dn);
         for (attribute, value) in [("uid", name), ("employeetype", "staff"), ("userpassword", PASSWORD)] {
@@ -121,8 +128,12 @@ impl World {
     }
 
     fn members(&self, group: &str, people: &[&str]) {
+        self.set_members(&format!("cn={group},{GROUPS}"), people);
+    }
+
+    fn set_members(&self, dn: &str, people: &[&str]) {
         let dns: Vec<String> = people.iter().map(|name| person_dn(name)).collect();
-        self.directory.set(&format!("cn={group},{GROUPS}"), "member", &Vec::from_iter(dns.iter().map(String::as_str)));
+        self.directory.set(dn, "member", &Vec::from_iter(dns.iter().map(String::as_str)));
     }
 
     fn now(&self) -> Identities {

@@ -10,7 +10,7 @@ async fn leaving_stops_a_key_and_returning_restores_it() {
     world.directory.delete(&person_dn("ann"));
     world.directory.set(&person_dn("bob"), "useraccountcontrol", &["514"]);
     world.directory.set(&person_dn("cai"), "employeetype", &["alumni"]);
-    assert_eq!(world.round().await.unwrap(), RoundReport { users: 5, changed: 3, unconfirmed: Vec::new() });
+    assert_eq!(world.round().await.unwrap(), RoundReport { users: 5, changed: 3, ..RoundReport::default() });
     assert_eq!(world.block("ann").await, GONE);
     assert_eq!(world.block("bob").await, Some(LdapBlock::Directory(LdapState::Disabled)));
     assert_eq!(world.block("cai").await, Some(LdapBlock::Directory(LdapState::Excluded)));
@@ -39,14 +39,12 @@ async fn the_only_user_loses_access_with_a_group_or_with_the_only_entry() {
 
 #[tokio::test(start_paused = true)]
 async fn a_faulty_directory_removes_nobody_and_extends_nobodys_access() {
-    let faults: [fn(&mut fake::DirectoryState); 10] = [
+    let faults: [fn(&mut fake::DirectoryState); 8] = [
         |state| state.is_down = true,
         |state| state.size_limit = Some(1),
         |state| state.hidden = Some(PEOPLE),
         |state| state.hidden = Some(GROUPS),
         |state| state.hidden = Some(",ou=people,dc=org"),
-        |state| state.hidden = Some(",ou=groups,dc=org"),
-        |state| state.unsearchable = Some("member"),
         |state| state.unsearchable = Some("employeetype"),
         |state| state.unsearchable = Some("entryuuid"),
         // The service account sees only itself.
@@ -142,7 +140,7 @@ async fn of_several_gateways_one_runs_each_round() {
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
     for rounds in 1..=3 {
-        assert_eq!(world.directory.0.lock().searches, 2 * rounds, "each reads the two bases");
+        assert_eq!(world.directory.0.lock().connections, rounds);
         world.wait(Duration::from_secs(300));
         tokio::time::sleep(Duration::from_secs(300)).await;
     }
@@ -158,4 +156,52 @@ async fn an_account_of_active_directory_that_may_be_disabled_is_not_confirmed() 
     world.directory.set(&ann, "useraccountcontrol", &[]);
     let error = world.service.check("ann").await.unwrap_err().to_string();
     assert!(error.contains("cannot read the attribute userAccountControl"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_person_of_a_unit_loses_access_in_the_next_round() {
+    const UNIT: &str = "ou=unit,ou=people,dc=org";
+    const ZOE: &str = "uid=zoe,ou=unit,ou=people,dc=org";
+    let surroundings: [fn(&World); 3] =
+        [|_| {}, |world| world.directory.0.lock().omits_subordinates = true, |world| world.directory.delete(UNIT)];
+    for (number, surround) in surroundings.into_iter().enumerate() {
+        let world = World::with_keys(&["ann"]).await;
+        world.add(UNIT);
+        world.hire(ZOE, "zoe");
+        world.declare("zoe", ZOE, &["readers"]);
+        world.round().await.unwrap();
+        world.give_key("zoe");
+        assert_eq!(world.block("zoe").await, None, "{number}");
+
+        world.directory.delete(ZOE);
+        surround(&world);
+        assert_eq!(world.round().await.unwrap().problem(), None, "{number}");
+        assert_eq!((world.block("zoe").await, world.block("ann").await), (GONE, None), "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_person_beside_the_service_account_is_gone_if_other_people_are_visible() {
+    let world = World::with_keys(&["ann"]).await;
+    world.add(&person_dn("service"));
+    // The unit is hidden, and its people are not.
+    world.hire("uid=zoe,ou=unit,ou=people,dc=org", "zoe");
+
+    world.directory.delete(&person_dn("ann"));
+    world.round().await.unwrap();
+    assert_eq!(world.block("ann").await, GONE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_stops_when_its_account_expires() {
+    let world = World::with_keys(&["ann", "bob"]).await;
+    world.directory.set(&person_dn("ann"), "pwdendtime", &["20231115000000Z"]);
+    world.directory.set(&person_dn("bob"), "shadowexpire", &["19676"]);
+
+    for expected in [None, Some(LdapBlock::Directory(LdapState::Disabled))] {
+        world.wait(HOUR);
+        world.round().await.unwrap();
+        assert_eq!((world.block("ann").await, world.block("bob").await), (expected, expected));
+    }
+    assert!(world.service.check("ann").await.unwrap().refusal.unwrap().contains("expired"));
 }

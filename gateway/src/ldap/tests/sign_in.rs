@@ -110,9 +110,7 @@ async fn neither_a_sign_in_nor_a_round_undoes_an_operators_disabling() {
 #[tokio::test(start_paused = true)]
 async fn a_renamed_entry_keeps_its_user_and_the_next_holder_of_the_name_inherits_nothing() {
     let world = World::with_keys(&["ann"]).await;
-    let mut entry = world.directory.0.lock().entries.remove(&person_dn("ann")).unwrap();
-    entry.dn = person_dn("anne");
-    world.directory.0.lock().entries.insert(person_dn("anne"), entry);
+    world.directory.rename(&person_dn("ann"), &person_dn("anne"));
     world.directory.set(&person_dn("anne"), "uid", &["anne"]);
     world.hire(&person_dn("ann"), "ann");
     world.members("readers", &["ann", "anne"]);

@@ -37,6 +37,17 @@ async fn a_standby_admits_people_as_the_primary_knows_them_and_everybody_after_a
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_standby_leaves_the_mappings_to_the_primary() {
+    let world = World::with_keys(&["ann"]).await;
+    set_role(&world, SiteRole::Standby);
+    world.directory.rename(&format!("cn=readers,{GROUPS}"), &format!("cn=renamed,{GROUPS}"));
+    world.directory.delete(&format!("cn=writers,{GROUPS}"));
+
+    assert_eq!(world.round().await.unwrap().problem(), None);
+    assert!(world.session("ann").await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_standby_checks_its_local_users_itself() {
     let world = World::new(&["ann"]);
     let text = world.now().policies["readers"].clone();

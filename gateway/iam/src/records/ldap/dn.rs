@@ -28,6 +28,11 @@ impl Dn {
     pub fn parent(&self) -> Option<Self> {
         self.0.split_once(',').map(|(_, parent)| Self(parent.to_owned()))
     }
+
+    /// Whether this is `base`, or an entry below it.
+    pub fn is_within(&self, base: &Self) -> bool {
+        self.0.strip_suffix(base.as_str()).is_some_and(|rest| rest.is_empty() || rest.ends_with(','))
+    }
 }
 
 impl FromStr for Dn {

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::identity::{Identities, IdentityChange, User, UserGroup};
 
+use super::mapping::set_mapping;
 use super::user::set_user;
-use super::{LdapUser, mapped_groups_of, user};
+use super::{DirectoryGroup, LdapUser, mapped_groups_of, mapping, user};
 
 /// Changes to directory users. Only what differs from `now` is changed.
 pub struct LdapEdit<'a> {
@@ -52,6 +53,16 @@ impl<'a> LdapEdit<'a> {
             }
         }
         phrases
+    }
+
+    /// Stores the ID of a group's entry, unless the group has one. Call it at most once for each group.
+    pub fn bind(&mut self, name: &str, group: &DirectoryGroup) {
+        if let Ok(Some(mut next)) = mapping(self.now, name)
+            && next.entry.id.is_none()
+        {
+            next.follow(group);
+            self.changes.extend(set_mapping(self.now, name, Some(&next)));
+        }
     }
 
     pub fn finish(mut self) -> Vec<IdentityChange> {

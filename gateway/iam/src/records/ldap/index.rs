@@ -1,8 +1,10 @@
-//! The records that find users and groups by a key: the ID or the DN of their entry. Only their names matter.
+//! The records that find users and groups by a key: the ID or the DN of their entry.
 
 use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-use crate::records::{remove, update_json};
+use crate::records::{UnreadableRecord, read_json, remove, update_json};
 
 #[derive(Clone, Copy)]
 pub(super) enum LdapIndex {
@@ -17,6 +19,27 @@ impl LdapIndex {
         records.filter_map(|(record, _)| indexed_name(record)).collect()
     }
 
+    /// The value that is stored with a key of a user or group; `None` if there is no such key, or its value is null.
+    pub(super) fn value<T: DeserializeOwned>(
+        self,
+        now: &Identities,
+        key: &str,
+        name: &str,
+    ) -> Result<Option<T>, UnreadableRecord> {
+        read_json::<Option<T>>(now, self.record(&escape(key), name)).map(Option::flatten)
+    }
+
+    /// The change that gives a user or group a key with this value, unless there is nothing to change.
+    pub(super) fn set_value(
+        self,
+        now: &Identities,
+        key: &str,
+        name: &str,
+        value: &impl Serialize,
+    ) -> Option<IdentityChange> {
+        update_json(now, self.record(&escape(key), name), value)
+    }
+
     /// The changes that give a user or group another key.
     pub(super) fn replace(
         self,
@@ -26,7 +49,7 @@ impl LdapIndex {
         new: Option<&str>,
     ) -> Vec<IdentityChange> {
         let removed = old.filter(|_| old != new).and_then(|old| remove(now, self.record(&escape(old), name)));
-        let added = new.and_then(|new| update_json(now, self.record(&escape(new), name), &()));
+        let added = new.and_then(|new| self.set_value(now, new, name, &()));
         removed.into_iter().chain(added).collect()
     }
 

@@ -5,6 +5,7 @@ mod dn;
 mod edit;
 mod group;
 mod index;
+mod mapping;
 mod round;
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,11 @@ mod user;
 
 pub use self::dn::{Dn, DnError};
 pub use self::edit::LdapEdit;
-pub use self::group::{forget_group, group_dn, groups_at, is_mapped_group, mapped_groups_of, set_group};
+pub use self::group::{
+    forget_group, group_dn, is_mapped_group, is_suspended_for, mapped_groups_of, mappings, only_denials,
+    release_lost_entry, set_group, update_mapping,
+};
+pub use self::mapping::{DirectoryGroup, LdapMapping, MappedEntry, groups_at, groups_mapped_to, mapping};
 pub use self::round::{LdapRound, round, set_round, set_valid_until, valid_until_ms};
 pub use self::user::{
     LdapBlock, LdapLinkError, LdapState, LdapUser, block, declare_user, end_sessions, forget_user, is_directory_user,

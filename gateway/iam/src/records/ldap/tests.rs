@@ -165,3 +165,48 @@ fn an_unreadable_deadline_has_passed_and_an_unreadable_round_has_failed() {
         assert!(last.started_ms == 0 && last.error.unwrap().contains("holdfast,ldap-round"));
     }
 }
+
+fn entry(at: &str, id: &str) -> DirectoryGroup {
+    DirectoryGroup { dn: dn(at), id: Some(id.to_owned()) }
+}
+
+/// [`team`], whose entry has been seen under another DN.
+fn moved_team() -> Identities {
+    let now = team();
+    let mut edit = LdapEdit::new(&now);
+    edit.bind("team", &entry("cn=moved,dc=org", "entryuuid=7"));
+    now.change(edit.finish()).unwrap()
+}
+
+#[test]
+fn a_mapping_keeps_its_entry_under_its_old_and_its_new_dn_and_leaves_no_record_behind() {
+    let now = moved_team();
+    assert_eq!(now.record(RecordName::LdapGroup("team")), team().record(RecordName::LdapGroup("team")));
+
+    for given in ["cn=team,dc=org", "cn=moved,dc=org"] {
+        let after = now.change(set_group(&now, "team", group(&["bob"]), Some(&dn(given)))).unwrap();
+        assert_eq!(after.groups["team"], group(&["ann", "bob"]));
+        assert_eq!(groups_mapped_to(&after, &entry("cn=third,dc=org", "entryuuid=7")), ["team"]);
+        assert!(groups_mapped_to(&after, &entry(given, "entryuuid=8")).is_empty());
+
+        let forgotten = after.change(forget_group(&after, "team")).unwrap();
+        assert_eq!(forgotten.records_with_prefix(RecordName::LdapGroup("")).next(), None);
+    }
+}
+
+#[test]
+fn a_mapping_that_release_0_2_0_has_set_forgets_its_entry() {
+    let index = RecordName::LdapGroupIndex { key: "cn=team%2Cdc=org", name: "team" };
+    let now = moved_team().change(vec![index.set(team().record(index).map(str::to_owned))]).unwrap();
+
+    assert!(groups_mapped_to(&now, &entry("cn=moved,dc=org", "entryuuid=7")).is_empty());
+    assert_eq!(groups_mapped_to(&now, &entry("cn=team,dc=org", "entryuuid=8")), ["team"]);
+}
+
+#[test]
+fn an_unreadable_entry_suspends_the_group_for_its_directory_users() {
+    for now in damaged(&moved_team(), RecordName::LdapGroupIndex { key: "cn=team%2Cdc=org", name: "team" }) {
+        assert!(is_suspended_for(&now, "team", "ann") && !is_suspended_for(&now, "team", "bob"));
+        assert_eq!(block(&now, "ann", 0), Some(LdapBlock::NoPolicy));
+    }
+}

@@ -4,7 +4,7 @@ use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use serde::{Deserialize, Serialize};
 
 use super::index::LdapIndex;
-use super::{Dn, group_dn, valid_until_ms};
+use super::{Dn, group_dn, is_suspended_for, valid_until_ms};
 use crate::records::{UnreadableRecord, owner_id, read_json, remove, update_json};
 
 /// What the directory last said about a user. It is separate from `User::enabled`, which only operators change.
@@ -72,7 +72,7 @@ pub enum LdapBlock {
     Directory(LdapState),
     #[error("the directory has not confirmed the user within ldap-stale-max")]
     Stale,
-    #[error("the user has no policy and is in no group")]
+    #[error("the user has no policy and is in no group that grants access")]
     NoPolicy,
     #[error("a record of the user or of one of its groups cannot be read; run `holdfast policy check`")]
     Unreadable,
@@ -135,7 +135,7 @@ impl LdapUser {
             return Err(LdapBlock::Unreadable);
         }
         // Otherwise somebody who has left their last group would keep the buckets that they own.
-        if user.policies.is_empty() && now.groups_of(name).next().is_none() {
+        if user.policies.is_empty() && now.groups_of(name).all(|(group, _)| is_suspended_for(now, group, name)) {
             return Err(LdapBlock::NoPolicy);
         }
         Ok(self.until_ms(now))

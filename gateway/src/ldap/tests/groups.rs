@@ -1,0 +1,229 @@
+//! Changes to the directory's groups, none of which may widen access.
+
+use holdfast_gateway_iam::policy::{AccessQuery, Caller, NoFacts, Policy, PolicySet, evaluate};
+
+use super::*;
+
+const UNIT: &str = "ou=project,ou=groups,dc=org";
+const TEMPS: &str = "cn=temps,ou=project,ou=groups,dc=org";
+const MOVED: &str = "cn=external,ou=groups,dc=org";
+/// Unlike the policies of `readers` and `writers`, it grants `admin:Read`.
+const TEMPS_POLICY: &str = r#"{"Statement":[
+    {"Effect":"Allow","Action":"admin:Read","Resource":"*"},
+    {"Effect":"Deny","Action":"s3:GetObject","Resource":"*"}]}"#;
+
+/// What the group `temps` does for a user who is also in `readers`.
+#[derive(Debug, PartialEq, Eq)]
+enum Applied {
+    Nothing,
+    Denial,
+    DenialAndGrant,
+}
+
+impl World {
+    /// Ann and Bob are in `readers`, and Ann also in `temps`. Both have a key, and no round has run.
+    async fn with_temps() -> Self {
+        let world = Self::new(&["ann", "bob"]);
+        world.add(UNIT);
+        world.add_group(TEMPS, &["ann"]);
+        world.change(vec![IdentityChange::Policy("temps".to_owned(), Some(TEMPS_POLICY.to_owned()))]);
+        world.map("temps", TEMPS);
+
+        for name in ["ann", "bob"] {
+            world.session(name).await.unwrap();
+            world.give_key(name);
+        }
+        assert_eq!(world.applied("ann").await, Applied::DenialAndGrant);
+        world
+    }
+
+    /// Maps a group that has the policy `temps`.
+    fn map(&self, name: &str, at: &str) {
+        let group = UserGroup { policies: ["temps".to_owned()].into(), ..UserGroup::default() };
+        self.change(ldap::set_group(&self.now(), name, group, Some(&dn(at))));
+    }
+
+    async fn applied(&self, name: &str) -> Applied {
+        self.keyring.refresh().await;
+        let who = self.keyring.identify(&format!("key-{name}"), None).await.ok().expect("the key works");
+        let identity: Vec<(&str, &Policy)> =
+            who.policies().0.iter().map(|(name, policy)| (name.as_str(), &**policy)).collect();
+        let allows = |action: &str| {
+            let query =
+                AccessQuery { action, resource: "arn:aws:s3:::a/b", caller: Caller::Anonymous, facts: &NoFacts };
+            evaluate(&query, &PolicySet { identity: &identity, ..PolicySet::default() }).is_allowed()
+        };
+
+        match (allows("s3:GetObject"), allows("admin:Read")) {
+            (true, false) => Applied::Nothing,
+            (false, false) => Applied::Denial,
+            (false, true) => Applied::DenialAndGrant,
+            (true, true) => panic!("{name} has the grant without the denial"),
+        }
+    }
+
+    /// Runs a round in which all users are confirmed, and returns what it says about groups.
+    async fn group_doubts(&self) -> String {
+        let report = self.round().await.unwrap();
+        assert!(report.unconfirmed.is_empty(), "{report:?}");
+        assert_eq!(self.service.status().is_synchronized, report.unconfirmed_groups.is_empty());
+        Vec::from_iter(report.unconfirmed_groups.iter().map(|(name, why)| format!("{name}: {why}"))).join("\n")
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_renamed_group_is_followed_and_its_successor_inherits_nothing() {
+    let world = World::with_temps().await;
+    world.directory.rename(TEMPS, MOVED);
+    world.add_group(TEMPS, &["bob"]);
+    world.session("bob").await.unwrap();
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!((world.applied("ann").await, world.applied("bob").await), (Applied::DenialAndGrant, Applied::Nothing));
+
+    // Provisioning repeats the old DN.
+    world.map("temps", TEMPS);
+    world.set_members(MOVED, &["bob"]);
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!((world.applied("ann").await, world.applied("bob").await), (Applied::Nothing, Applied::DenialAndGrant));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_group_keeps_its_denials_and_grants_nothing() {
+    let losses: [fn(&World); 6] = [
+        |world| world.directory.delete(TEMPS),
+        |world| world.directory.rename(TEMPS, "cn=temps,dc=org"),
+        |world| world.directory.0.lock().hidden = Some(UNIT),
+        |world| world.add_group(TEMPS, &["bob"]),
+        |world| {
+            world.directory.0.lock().omits_subordinates = true;
+            world.directory.0.lock().hidden = Some(TEMPS);
+        },
+        |world| {
+            world.directory.set(TEMPS, "member", &[]);
+            world.directory.set(TEMPS, "memberuid", &["ann"]);
+        },
+    ];
+    for (number, lose) in losses.into_iter().enumerate() {
+        let world = World::with_temps().await;
+        lose(&world);
+        world.session("ann").await.unwrap();
+        assert_ne!(world.applied("ann").await, Applied::Nothing, "{number}");
+
+        assert!(world.group_doubts().await.starts_with("temps: "), "{number}");
+        world.service.synchronize(true).await.unwrap();
+        world.session("ann").await.unwrap();
+        assert_eq!(world.applied("ann").await, Applied::Denial, "{number}");
+        assert_eq!(world.applied("bob").await, Applied::Nothing, "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_group_does_not_hold_up_its_members_other_groups_and_may_return() {
+    let world = World::with_temps().await;
+    world.directory.0.lock().hidden = Some(UNIT);
+    world.members("readers", &["bob"]);
+    world.members("writers", &["ann"]);
+    assert!(world.group_doubts().await.contains("does not exist"));
+    assert_eq!(world.policies("ann").await.as_deref(), Some("temps writers"));
+    assert_eq!(world.service.check("ann").await.unwrap().policies, ["writers", "temps (only its denials)"]);
+
+    let before = world.now();
+    world.group_doubts().await;
+    assert_eq!(before.changes_to(&world.now()), []);
+
+    world.members("writers", &[]);
+    world.group_doubts().await;
+    assert_eq!(world.block("ann").await, Some(LdapBlock::NoPolicy));
+
+    world.directory.0.lock().hidden = None;
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!(world.applied("ann").await, Applied::DenialAndGrant);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_that_cannot_be_checked_grants_until_it_is_stale() {
+    let faults: [fn(&mut fake::DirectoryState); 2] =
+        [|state| state.hidden = Some(",ou=groups,dc=org"), |state| state.unsearchable = Some("member")];
+    for (number, fault) in faults.into_iter().enumerate() {
+        let world = World::with_temps().await;
+        world.round().await.unwrap();
+        fault(&mut world.directory.0.lock());
+        for _ in 0..2 {
+            world.wait(11 * HOUR);
+            assert!(world.group_doubts().await.contains("temps: "), "{number}");
+            assert_eq!(world.policies("ann").await.as_deref(), Some("readers temps"), "{number}");
+            assert_eq!(world.applied("ann").await, Applied::DenialAndGrant, "{number}");
+        }
+
+        world.wait(2 * HOUR);
+        world.change(vec![user("ann", true, &["writers"])]);
+        world.round().await.unwrap();
+        assert_eq!(world.applied("ann").await, Applied::Denial, "{number}");
+        assert_eq!(world.block("bob").await, Some(LdapBlock::NoPolicy), "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_mapping_keeps_the_denials_until_a_round_has_found_the_members() {
+    let world = World::with_temps().await;
+    world.map("temps", MOVED);
+    assert_eq!(world.applied("ann").await, Applied::Denial);
+    assert!(world.group_doubts().await.contains("does not exist"));
+    assert_eq!(world.applied("ann").await, Applied::Denial);
+
+    world.add_group(MOVED, &["bob"]);
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!((world.applied("ann").await, world.applied("bob").await), (Applied::Nothing, Applied::DenialAndGrant));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recreated_group_counts_once_an_operator_has_accepted_it() {
+    let world = World::with_temps().await;
+    world.add_group(TEMPS, &["bob"]);
+    assert!(world.group_doubts().await.contains("has another ID"));
+
+    world.change(ldap::release_lost_entry(&world.now(), "temps", &dn(TEMPS)));
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!((world.applied("ann").await, world.applied("bob").await), (Applied::Nothing, Applied::DenialAndGrant));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mapping_that_matches_nothing_is_reported() {
+    let world = World::with_temps().await;
+    world.add_group("cn=outside,dc=org", &["bob"]);
+    for (at, why) in [
+        ("cn=misspelled,ou=groups,dc=org", "does not exist"),
+        ("cn=outside,dc=org", "is outside ldap-group-base"),
+        (UNIT, "ldap-group-filter cannot match"),
+    ] {
+        world.map("wrong", at);
+        let doubts = world.group_doubts().await;
+        assert!(doubts.starts_with("wrong: ") && doubts.contains(why), "{doubts}");
+        assert!(ldap::round(&world.now()).unwrap().error.unwrap().contains(why));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_whose_id_is_unreadable_is_known_by_its_dn() {
+    let world = World::new(&["ann"]);
+    world.directory.set(&format!("cn=readers,{GROUPS}"), "entryuuid", &[]);
+    world.session("ann").await.unwrap();
+    world.give_key("ann");
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!(world.block("ann").await, None);
+
+    world.members("readers", &[]);
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!(world.block("ann").await, Some(LdapBlock::NoPolicy));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_loss_of_most_users_only_group_needs_force() {
+    let world = World::with_keys(&["ann", "bob", "cai"]).await;
+    world.directory.delete(&format!("cn=readers,{GROUPS}"));
+    assert!(matches!(world.round().await, Err(RoundError::TooMany { suspects: 3, .. })));
+    assert_eq!(world.block("ann").await, None);
+
+    world.service.synchronize(true).await.unwrap();
+    assert_eq!(world.block("ann").await, Some(LdapBlock::NoPolicy));
+}
