@@ -17,9 +17,10 @@ const BLOCKS = {
   "unreadable": "unreadable record",
 };
 
-/** @param {{ldap?: string, blocked?: string}} entity a user or a group */
-export function ldapBadges({ ldap, blocked = "" }) {
-  return [ldap && el("span", { class: "badge", title: ldap }, "LDAP"), BLOCKS[blocked] && el("span", { class: "badge care" }, BLOCKS[blocked])];
+/** @param {{ldap?: string, blocked?: string, suspended?: boolean}} entity a user or a group */
+export function ldapBadges({ ldap, blocked = "", suspended = false }) {
+  const warning = suspended ? "only denials apply" : BLOCKS[blocked];
+  return [ldap && el("span", { class: "badge", title: ldap }, "LDAP"), warning && el("span", { class: "badge care" }, warning)];
 }
 
 /** @param {LdapStatus} status */

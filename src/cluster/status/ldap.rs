@@ -20,7 +20,7 @@ impl ClusterStatus {
         let failure = error.map(|error| format!("the last LDAP synchronization failed: {error}"));
         let passed_ms = ldap::valid_until_ms(now).filter(|until_ms| has_users && *until_ms <= now_ms);
         let staleness = passed_ms.map(timestamp::format).map(|since| {
-            format!("no LDAP synchronization has confirmed the directory users in time; their access ended at {since}")
+            format!("no LDAP synchronization has succeeded in time; directory users are refused since {since} unless they sign in")
         });
 
         for problem in failure.into_iter().chain(staleness) {

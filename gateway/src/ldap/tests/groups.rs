@@ -45,7 +45,7 @@ impl World {
 
     async fn applied(&self, name: &str) -> Applied {
         self.keyring.refresh().await;
-        let who = self.keyring.identify(&format!("key-{name}"), None).await.ok().expect("the key works");
+        let who = self.keyring.identify(&format!("key-{name}"), None).await.unwrap();
         let identity: Vec<(&str, &Policy)> =
             who.policies().0.iter().map(|(name, policy)| (name.as_str(), &**policy)).collect();
         let allows = |action: &str| {
