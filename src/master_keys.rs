@@ -38,11 +38,8 @@ impl MasterKeys {
         let ring = config.encryption_keys.clone();
         let Some(kms) = config.kms.clone() else { return Ok(Self { ring, kms: None }) };
         let net: Arc<dyn Net> = if kms.url.starts_with("https:") {
-            let roots = match &config.kms_ca {
-                Some(path) => tls::authorities(&sources, path)?,
-                None => tls::system_authorities(&sources).ok_or(KmsTrustError::NoSystemBundle)?,
-            };
-            let dialer = Arc::new(tls::Dialer::new(&sources.clock, roots, None));
+            let dialer = tls::Dialer::from_bundles_or_system(&sources, config.kms_ca.as_slice())?;
+            let dialer = Arc::new(dialer.ok_or(KmsTrustError::NoSystemBundle)?);
             Arc::new(tls::TlsNet { inner: proxy.tunnel(seams.net.clone()), dialer })
         } else {
             seams.net.clone()

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use super::claim::ClaimId;
 use super::json;
 use crate::config::ClaimsConfig;
-use crate::tls::{self, Dialer, Sources, TlsError, TlsNet};
+use crate::tls::{Dialer, Sources, TlsError, TlsNet};
 
 /// The timeout of a request, and of the start of a watch.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -109,8 +109,8 @@ impl Kubernetes {
     pub fn new(config: &ClaimsConfig, seams: &Seams, sources: Sources) -> Result<Self, TlsError> {
         let mut net: Arc<dyn Net> = seams.net.clone();
         if config.kubernetes_url.starts_with("https://") {
-            let roots = tls::authorities(&sources, &config.service_account.join("ca.crt"))?;
-            net = Arc::new(TlsNet { inner: net, dialer: Arc::new(Dialer::new(&sources.clock, roots, None)) });
+            let dialer = Dialer::from_bundles(&sources, &[config.service_account.join("ca.crt")])?;
+            net = Arc::new(TlsNet { inner: net, dialer: Arc::new(dialer) });
         }
         Ok(Self {
             client: HttpClient::pooled(net, seams.turns.clone()),

@@ -62,7 +62,11 @@ fn account(from: &ConfigReader<'_>) -> Result<Option<ServiceAccount>, ConfigErro
     let Some((_, name)) = from.set("ldap-bind-dn") else { return Ok(None) };
     let password = from.secret_text("ldap-bind-password")?.map(|(_, text)| text).filter(|text| !text.is_empty());
     let missing = || required("ldap-bind-password", "without it the server may treat ldap-bind-dn as anonymous");
-    Ok(Some(ServiceAccount { name: name.to_owned(), password: SigningSecret::new(password.ok_or_else(missing)?) }))
+    Ok(Some(ServiceAccount {
+        name: name.to_owned(),
+        password: SigningSecret::new(password.ok_or_else(missing)?),
+        password_file: from.file_of("ldap-bind-password"),
+    }))
 }
 
 fn bases(from: &ConfigReader<'_>, key: &str) -> Result<Vec<Dn>, ConfigError> {

@@ -40,14 +40,13 @@ pub fn provider_nets(
     proxy: &ProxySettings,
     sources: tls::Sources,
 ) -> Result<OidcNets, TlsError> {
-    let roots = match (config.oidc.first(), &config.oidc_ca) {
-        (None, _) => None,
-        (Some(_), Some(path)) => Some(tls::authorities(&sources, path)?),
-        (Some(_), None) => tls::system_authorities(&sources),
+    let dialer = if config.oidc.is_empty() {
+        None
+    } else {
+        tls::Dialer::from_bundles_or_system(&sources, config.oidc_ca.as_slice())?
     };
-    let https = roots.map(|roots| -> Arc<dyn Net> {
-        let dialer = Arc::new(tls::Dialer::new(&sources.clock, roots, None));
-        Arc::new(tls::TlsNet { inner: proxy.tunnel(plain.clone()), dialer })
+    let https = dialer.map(|dialer| -> Arc<dyn Net> {
+        Arc::new(tls::TlsNet { inner: proxy.tunnel(plain.clone()), dialer: Arc::new(dialer) })
     });
     let key_files: KeyFiles = Arc::new(move |path| {
         oidc::key_file(path, &|path| file::read(&*sources.files, path)).map_err(|error| error.to_string())

@@ -1,6 +1,7 @@
 //! The client side of TLS.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures::FutureExt;
@@ -8,7 +9,7 @@ use futures::future::BoxFuture;
 use holdfast_gateway_store::remote::TlsClient;
 use holdfast_wire::seam::{Clock, Connection, Listener, Net};
 use holdfast_wire::transport::LogThrottle;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
@@ -17,12 +18,15 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use tokio_rustls::TlsConnector;
 
+use super::bundles::CaBundles;
 use super::explain::explain;
-use super::{CertificateMaterial, client_builder, provider};
+use super::{CertificateMaterial, Sources, TlsError, client_builder, provider, system_authorities};
 
 /// The trusted CAs and client certificate for outgoing connections. They can be replaced at run time.
 pub struct Dialer {
     current: RwLock<Arc<ClientConfig>>,
+    /// The files of the CAs, if they are checked before each handshake.
+    bundles: Option<Mutex<CaBundles>>,
     complaints: LogThrottle,
 }
 
@@ -32,8 +36,33 @@ impl Dialer {
         Self::with(client_config(clock, roots, own))
     }
 
+    /// Trusts the CAs that are in these files when a connection is made.
+    pub fn from_bundles(sources: &Sources, paths: &[PathBuf]) -> Result<Self, TlsError> {
+        let bundles = CaBundles::new(sources, paths);
+        let dialer = Self::with(bundles.load()?);
+        Ok(Self { bundles: Some(Mutex::new(bundles)), ..dialer })
+    }
+
+    /// Like [`from_bundles`](Self::from_bundles), but without `paths` it trusts the system's CAs. `None` if there are none.
+    pub fn from_bundles_or_system(sources: &Sources, paths: &[PathBuf]) -> Result<Option<Self>, TlsError> {
+        if paths.is_empty() {
+            return Ok(system_authorities(sources).map(|roots| Self::new(&sources.clock, roots, None)));
+        }
+        Self::from_bundles(sources, paths).map(Some)
+    }
+
+    fn reload_bundles(&self) {
+        let Some(bundles) = &self.bundles else { return };
+
+        // The lock stays, so that a concurrent handshake does not use the old CAs.
+        let mut bundles = bundles.lock();
+        if let Some(config) = bundles.reload() {
+            self.replace(config);
+        }
+    }
+
     pub(super) fn with(config: ClientConfig) -> Self {
-        Self { current: RwLock::new(Arc::new(config)), complaints: LogThrottle::default() }
+        Self { current: RwLock::new(Arc::new(config)), bundles: None, complaints: LogThrottle::default() }
     }
 
     /// Starts TLS on `stream` with a server whose certificate must be valid for `name`.
@@ -42,6 +71,7 @@ impl Dialer {
         name: ServerName<'static>,
         stream: Box<dyn Connection>,
     ) -> io::Result<Box<dyn Connection>> {
+        self.reload_bundles();
         let connector = TlsConnector::from(self.current.read().clone());
         Ok(Box::new(connector.connect(name, stream).await?))
     }

@@ -11,6 +11,7 @@
 //! TLS 1.2 and 1.3 only. Certificates are validated against the clock seam; randomness comes from the crypto library.
 
 mod accept;
+mod bundles;
 mod der;
 mod derived;
 mod dial;

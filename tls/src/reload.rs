@@ -181,7 +181,7 @@ fn server_config(
 }
 
 /// A fingerprint that changes when any of the files changes or becomes unreadable.
-fn print(sources: &Sources, paths: &[&std::path::PathBuf]) -> u64 {
+pub(super) fn print(sources: &Sources, paths: &[&std::path::PathBuf]) -> u64 {
     let mut print = Xxh3::new();
     for path in paths {
         match file::read(&*sources.files, path) {

@@ -245,6 +245,36 @@ async fn rotated_files_are_taken_over_and_open_connections_go_on() {
     }
 }
 
+#[tokio::test]
+async fn a_rotated_ca_bundle_replaces_the_old_one_unless_it_is_unusable() {
+    let server = Ca::new();
+    let other = Ca::new();
+    let pair = server.issue("s3", "127.0.0.1", 2100, Vec::new());
+    let tls = Tls::load(&TlsConfig { server: Some(pair), ..TlsConfig::default() }, sources()).unwrap();
+    let (listener, address) = listen(tls.server(Port::S3).unwrap()).await;
+
+    let bundle = [other.path("bundle.pem")];
+    std::fs::copy(other.path("ca.crt"), &bundle[0]).unwrap();
+    let net = TlsNet { inner: Arc::new(TcpNet), dialer: Arc::new(Dialer::from_bundles(&sources(), &bundle).unwrap()) };
+
+    let rotations = [(server.path("ca.crt"), true), (server.path("s3.key"), true), (other.path("ca.crt"), false)];
+    for (content, is_trusted) in rotations {
+        std::fs::copy(&content, &bundle[0]).unwrap();
+        let serving = async {
+            let (mut stream, _) = listener.accept().await?;
+            stream.read_u8().await
+        };
+        let dialling = async {
+            let mut stream = net.connect(&address).await?;
+            stream.write_all(b"x").await?;
+            stream.flush().await?;
+            Ok::<_, io::Error>(stream)
+        };
+        let (_, connected) = tokio::join!(serving, dialling);
+        assert_eq!(connected.is_ok(), is_trusted, "{}", content.display());
+    }
+}
+
 const LOOKS: Duration = Duration::from_secs(5);
 
 #[test]

@@ -10,6 +10,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_gateway_protocol::secret::SigningSecret;
 use holdfast_gateway_store::remote::TlsClient;
 use holdfast_wire::seam::{Connection, Net};
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapResult, Scope, SearchEntry, SearchOptions, StdStream};
@@ -44,11 +45,16 @@ const INVALID_CREDENTIALS: u32 = 49;
 const BUSY: u32 = 51;
 const UNAVAILABLE: u32 = 52;
 
+/// Reads the service account's password from its file. `None` if the file is unusable at the moment.
+pub type PasswordReader = Arc<dyn Fn() -> Option<SigningSecret> + Send + Sync>;
+
 /// Connects to the servers of a directory.
 #[derive(Clone)]
 pub struct LdapClient {
     servers: Vec<LdapServer>,
-    account: Option<ServiceAccount>,
+    /// It has the password that was read last.
+    account: Arc<Mutex<Option<ServiceAccount>>>,
+    password_reader: Option<PasswordReader>,
     net: Arc<dyn Net>,
     /// `None` if no CA is known.
     tls: Option<Arc<dyn TlsClient>>,
@@ -77,13 +83,34 @@ impl LdapClient {
     pub fn new(config: &LdapConfig, net: Arc<dyn Net>, tls: Option<Arc<dyn TlsClient>>) -> Self {
         Self {
             servers: config.servers.clone(),
-            account: config.account.clone(),
+            account: Arc::new(Mutex::new(config.account.clone())),
+            password_reader: None,
             net,
             tls,
             failed: Arc::default(),
             demotion: DEMOTION_MIN.max(config.sync_interval * DEMOTION_ROUNDS),
             rejected: Arc::default(),
         }
+    }
+
+    /// Makes it read the password again before each connection.
+    pub fn with_password_reader(self, reader: PasswordReader) -> Self {
+        Self { password_reader: Some(reader), ..self }
+    }
+
+    /// The service account with its current password. A new password ends the pauses that the old one has caused.
+    fn current_account(&self) -> Option<ServiceAccount> {
+        let mut guard = self.account.lock();
+        let account = guard.as_mut()?;
+
+        if let Some(password) = self.password_reader.as_ref().and_then(|read| read())
+            && password.expose() != account.password.expose()
+        {
+            tracing::info!("reloaded the rotated password of ldap-bind-dn");
+            account.password = password;
+            self.rejected.lock().clear();
+        }
+        Some(account.clone())
     }
 
     fn has_failed(&self, server: &LdapServer) -> bool {
@@ -97,9 +124,10 @@ impl LdapClient {
     }
 
     async fn open_as_service(&self, server: &LdapServer) -> io::Result<ServerConnection> {
+        let account = self.current_account();
         self.check_pause(server)?;
         let connection = self.open(server).await?;
-        let Some(account) = &self.account else { return Ok(connection) };
+        let Some(account) = account else { return Ok(connection) };
         let result = connection.bind(&account.name, account.password.expose(), CONNECT_TIMEOUT).await?;
         if result.rc == SUCCESS {
             self.rejected.lock().remove(&server.address);
@@ -119,7 +147,7 @@ impl LdapClient {
         if tried.elapsed() < *pause {
             return Err(io::Error::other(format!(
                 "it rejected ldap-bind-dn or its password: {result}; to avoid locking the account, this gateway waits {} s \
-                 between attempts, or until it is restarted",
+                 between attempts, or until it gets another password",
                 pause.as_secs()
             )));
         }

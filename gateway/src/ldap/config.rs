@@ -1,6 +1,7 @@
 //! The settings of the directory.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_gateway_iam::ldap::Dn;
@@ -35,7 +36,10 @@ pub struct LdapConfig {
 pub struct ServiceAccount {
     /// A DN, or another name that the server accepts.
     pub name: String,
+    /// The password when the process started.
     pub password: SigningSecret,
+    /// The file that has the password, which may be rotated.
+    pub password_file: Option<PathBuf>,
 }
 
 /// One server of the directory.

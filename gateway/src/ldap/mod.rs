@@ -40,7 +40,7 @@ use tokio::sync::Semaphore;
 use self::admission::IdentityView;
 use self::attempts::Attempts;
 pub use self::check::{CheckedEntry, LdapCheck};
-pub use self::client::LdapClient;
+pub use self::client::{LdapClient, PasswordReader};
 pub use self::config::{LdapConfig, LdapSecurity, LdapServer, ServiceAccount};
 pub use self::directory::{Entry, LdapConnection, LdapDirectory, LdapError, Search, SearchOutcome, SearchScope};
 pub use self::enroll::{EnrollError, LdapSubject};

@@ -87,6 +87,21 @@ async fn a_rejected_password_of_the_service_account_is_sent_again_only_after_a_g
 }
 
 #[tokio::test]
+async fn a_rotated_password_is_sent_without_a_pause_and_an_unreadable_file_changes_nothing() {
+    let (rejecting, _task) = server(LdapSecurity::Plain, vec![result(1, 0x61, 49)]).await;
+    let file: Arc<Mutex<Option<&'static str>>> = Arc::default();
+    let shared = file.clone();
+    let client = LdapClient::new(&LdapConfig { servers: vec![rejecting], ..config() }, Arc::new(TcpNet), None)
+        .with_password_reader(Arc::new(move || shared.lock().map(SigningSecret::new)));
+
+    for (content, is_sent) in [(Some("old"), true), (Some("old"), false), (Some("new"), true), (None, false)] {
+        *file.lock() = content;
+        let error = client.connect().await.err().unwrap().to_string();
+        assert_eq!(!error.contains("between attempts"), is_sent, "{error}");
+    }
+}
+
+#[tokio::test]
 async fn a_server_that_binds_but_cannot_search_does_not_get_the_next_round() {
     let (busy, _first) = server(LdapSecurity::Plain, vec![result(1, 0x61, 0), result(2, 0x65, 51)]).await;
     let (working, _second) = server(LdapSecurity::Plain, vec![result(1, 0x61, 0), result(2, 0x65, 0)]).await;

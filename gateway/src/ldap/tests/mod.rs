@@ -50,7 +50,11 @@ fn person_dn(name: &str) -> String {
 fn config() -> LdapConfig {
     LdapConfig {
         servers: Vec::new(),
-        account: Some(ServiceAccount { name: person_dn("service"), password: SigningSecret::new("service") }),
+        account: Some(ServiceAccount {
+            name: person_dn("service"),
+            password: SigningSecret::new("service"),
+            password_file: None,
+        }),
         user_bases: vec![dn(PEOPLE)],
         user_filter: UserFilter::parse("(&(uid=%s)(employeeType=staff))").unwrap(),
         group_bases: vec![dn(GROUPS)],
