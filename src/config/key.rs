@@ -101,6 +101,16 @@ impl ConfigKey {
         }
     }
 
+    /// What separates the entries of a list; `None` if the key takes one value.
+    pub fn separator(&self) -> Option<&'static str> {
+        const OTHER_LISTS: [&str; 4] = ["cache", "encryption-keys", "log", "oidc-jwks"];
+
+        if self.value.ends_with(";…") {
+            return Some(";");
+        }
+        (self.value.ends_with(",…") || OTHER_LISTS.contains(&self.name)).then_some(",")
+    }
+
     /// The environment variable.
     pub fn variable(&self) -> String {
         format!("HOLDFAST_{}", self.name.to_uppercase().replace('-', "_"))

@@ -107,7 +107,7 @@ pub fn environment(variables: impl IntoIterator<Item = (String, String)>) -> Res
 ///
 /// # Errors
 /// Invalid TOML, an unknown key, or a value that is not a string, number, boolean or list of strings (`peers` may also
-/// be a table of names to addresses).
+/// be a table of names to addresses). A list of several values for a key that takes one.
 pub fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
     let table: toml::Table = text.parse().map_err(|error| ConfigError::Settings(text::toml(path, text, &error)))?;
     let wrong = |field: &str, what: String| {
@@ -126,6 +126,9 @@ pub fn file(path: &Path, text: &str) -> Result<Layer, ConfigError> {
         let unfit = || {
             wrong(&field, format!("`{field}` must be a string, a number or a list of strings, like {}", key.example()))
         };
+        if value.as_array().is_some_and(|values| values.len() > 1 && (in_file || !takes_list(key, values))) {
+            return Err(wrong(&field, format!("`{field}` takes one value, not a list, like {}", key.example())));
+        }
         let value = plain(key, &value).ok_or_else(unfit)?;
         insert(&mut layer, key, in_file, value, SettingSource::File)?;
     }
@@ -174,6 +177,12 @@ fn key_and_form(name: &str) -> Option<(&'static ConfigKey, bool)> {
         .or_else(|| Some((name.strip_suffix("-file").and_then(ConfigKey::of).filter(|key| key.secret)?, true)))
 }
 
+/// A single location of signing keys may contain commas, so those in a list must each name their issuer.
+fn takes_list(key: &ConfigKey, values: &[toml::Value]) -> bool {
+    let names_issuer = |value: &toml::Value| value.as_str().is_some_and(|text| text.contains('='));
+    key.separator().is_some() && (key.name != "oidc-jwks" || values.iter().all(names_issuer))
+}
+
 fn plain(key: &ConfigKey, value: &toml::Value) -> Option<String> {
     match value {
         toml::Value::String(text) => Some(text.clone()),
@@ -182,7 +191,7 @@ fn plain(key: &ConfigKey, value: &toml::Value) -> Option<String> {
         toml::Value::Datetime(date) => Some(date.to_string()),
         toml::Value::Array(values) => {
             let values: Option<Vec<_>> = values.iter().map(|value| value.as_str().map(str::to_owned)).collect();
-            Some(values?.join(","))
+            Some(values?.join(key.separator().unwrap_or_default()))
         }
         toml::Value::Table(entries) if key.name == "peers" => {
             let entries: Option<Vec<_>> =
@@ -345,5 +354,32 @@ mod tests {
         let layer = file("default_buckets = ['a', 'b']\n[peers]\nn1 = 'h1:1'\nn2 = 'h2:2'").unwrap();
         assert_eq!(text(&layer, "default-buckets").as_deref(), Some("a,b"));
         assert_eq!(text(&layer, "peers").as_deref(), Some("n1=h1:1,n2=h2:2"));
+    }
+
+    #[test]
+    fn a_list_is_never_joined_into_one_value() {
+        const WITH_SEMICOLONS: &str = "ldap-user-base ldap-group-base";
+        const WITH_COMMAS: &str = "cache default-buckets disks encryption-keys ldap-ca ldap-url log oidc-audience \
+            oidc-issuer oidc-jwks oidc-scopes peers s3-domains tls-plain trusted-proxies website-domains";
+
+        for key in KEYS.iter().filter(|key| key.name != "config") {
+            let is_in = |names: &str| names.split(' ').any(|name| name == key.name);
+            let field = key.field();
+            let several = file(&format!("{field} = ['a=1', 'b=2']"));
+            if is_in(WITH_SEMICOLONS) {
+                assert_eq!(text(&several.unwrap(), key.name).as_deref(), Some("a=1;b=2"));
+            } else if is_in(WITH_COMMAS) {
+                assert_eq!(text(&several.unwrap(), key.name).as_deref(), Some("a=1,b=2"));
+            } else {
+                let error = several.expect_err(key.name).to_string();
+                assert!(error.contains(&format!("`{field}` takes one value")), "{error}");
+            }
+
+            let single = file(&format!("{field} = ['a']")).unwrap();
+            assert_eq!(text(&single, key.name).as_deref(), Some("a"));
+        }
+
+        file("cache_file = ['/a', '/b']").unwrap_err();
+        file("oidc_jwks = ['https://a/keys', 'https://b/keys']").unwrap_err();
     }
 }
