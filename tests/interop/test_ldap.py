@@ -5,9 +5,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import minio.credentials
 import stores
-from directory import BUCKET, DENIED, UNAVAILABLE, DirectoryTest, SignIn, access
+from directory import BUCKET, DENIED, UNAVAILABLE, DirectoryTest, SignIn, access, policy
 from harness.ports import free_port
-from slapd import CONTRACTORS, create_certificate, group_dn, password_of, user_dn
+from slapd import CONTRACTORS, GROUPS, PEOPLE, SERVICE, SUFFIX, create_certificate, group_dn, password_of, user_dn
 
 
 class Ldap(DirectoryTest):
@@ -95,6 +95,85 @@ class Ldap(DirectoryTest):
         self.assertEqual(access(holdfast, SignIn(holdfast, "ann").credentials), "read write")
         syncs = lambda: [json.loads(line)["result"] for line in audit.read_text().splitlines() if '"ldap sync"' in line]
         stores.until(lambda: self.assertEqual(syncs(), ["done", "failed", "failed", "done"]))
+
+    def test_reorganizing_groups_never_widens_access(self):
+        slapd = self.slapd()
+        holdfast = self.with_directory(slapd)
+        holdfast.cli("policy", "set", "no-write", policy("s3:PutObject", effect="Deny"))
+        holdfast.cli("group", "set", "others", "--ldap", group_dn("others"), "--policies", "no-write")
+        slapd.join("writers", "bob")
+        ann, bob = (SignIn(holdfast, name).credentials for name in ("ann", "bob"))
+
+        def synchronize(expected, status=0):
+            output = holdfast.cli("ldap", "sync", status=status)
+            stores.until(lambda: self.assertEqual([access(holdfast, each) for each in (ann, bob)], expected))
+            return output
+
+        # The mapping follows the group, and not the next one with its name.
+        unit = slapd.add(f"ou=project,{GROUPS}", objectClass="organizationalUnit")
+        moved = f"cn=external,{unit}"
+        slapd.move(group_dn("others"), moved)
+        slapd.add_group("others", "bob")
+        synchronize(["read", "read write"])
+        self.assertIn(moved, holdfast.cli("group", "list", "-o", "json"))
+
+        slapd.restart(hidden=[moved])
+        self.assertIn("group others was not confirmed", synchronize(["read", "read write"], status=1))
+        self.assertIn('the mapped group "others"', holdfast.cli("cluster", "status", status=3))
+
+        # The lost group does not hold up Ann's other groups.
+        slapd.restart(hidden=[])
+        slapd.delete(moved)
+        slapd.delete(unit)
+        slapd.leave("readers", "ann")
+        synchronize(["", "read write"], status=1)
+        self.assertEqual(access(holdfast, SignIn(holdfast, "ann").credentials), "")
+
+        holdfast.cli("group", "set", "others", "--ldap", group_dn("others"))
+        synchronize(["write", "read"])
+        self.assertNotIn("LDAP", holdfast.cli("cluster", "status"))
+
+        outside = slapd.add(f"cn=outside,{SUFFIX}", objectClass="groupOfNames", member=user_dn("ann"))
+        for dn, reason in (group_dn("misspelled"), "does not exist"), (outside, "is outside"), (GROUPS, "cannot match"):
+            holdfast.cli("group", "set", "wrong", "--ldap", dn)
+            self.assertIn(reason, holdfast.cli("ldap", "sync", status=1))
+
+    def test_ended_accounts_lose_their_keys(self):
+        slapd = self.slapd()
+        holdfast = self.with_directory(slapd)
+        unit = slapd.add(f"ou=unit,{PEOPLE}", objectClass="organizationalUnit")
+        ends = {
+            "ended": lambda dn: slapd.set(dn, "pwdEndTime", "20200101000000Z"),
+            "locked": lambda dn: slapd.set(dn, "pwdAccountLockedTime", "00000101000000Z"),
+            "expired": lambda dn: slapd.set(dn, "shadowExpire", "1"),
+            "last": lambda dn: (slapd.delete(dn), slapd.delete(unit)),
+        }
+        for name, end in ends.items():
+            base = unit if name == "last" else PEOPLE
+            dn = slapd.add_user(name, base, objectClass=["inetOrgPerson", "shadowAccount"])
+            slapd.join("readers", name, base)
+            credentials = SignIn(holdfast, name).credentials, self.key(holdfast, name)
+            self.expect(holdfast, "read", *credentials)
+            end(dn)
+            holdfast.cli("ldap", "sync")
+            self.expect(holdfast, "", *credentials)
+
+    def test_rotated_files_are_read_again(self):
+        slapd = self.slapd(tls=True)
+        holdfast = self.with_directory(slapd, HOLDFAST_LDAP_CA=str(slapd.ca))
+        holdfast.cli("ldap", "sync")
+
+        slapd.set(SERVICE, "userPassword", "rotated")
+        self.assertIn("rejected ldap-bind-dn", holdfast.cli("ldap", "sync", status=1))
+        self.assertIn("LDAP synchronization failed", holdfast.cli("cluster", "status", status=3))
+        slapd.password_file.write_text("rotated\n")
+        holdfast.cli("ldap", "sync")
+
+        ca, certificate, key = create_certificate(slapd.folder, "next")
+        slapd.restart(certificate=certificate, key=key)
+        holdfast.cli("ldap", "sync", status=1)
+        slapd.ca.write_text(ca.read_text())
+        holdfast.cli("ldap", "sync")
 
     def test_tls_is_verified(self):
         slapd = self.slapd(tls=True)

@@ -49,10 +49,11 @@ class ActiveDirectory(DirectoryTest):
         samba.tool("user", "rename", "ann", "--samaccountname=alee")
         after("write", "group", "removemembers", "readers", "team")
 
-        # An empty unit looks like one that the service account may not list.
-        samba.tool("user", "delete", "alee")
-        self.assertIn("ann was not confirmed", holdfast.cli("ldap", "sync", status=1))
-        after("", "user", "move", "bob", "OU=Staff")
+        samba.tool("ou", "add", f"OU=Teams,{DOMAIN}")
+        after("write", "group", "move", "writers", "OU=Teams")
+
+        # Ann is the last person of her unit, and the server does not say that a unit is empty.
+        after("", "user", "delete", "alee")
 
         # Another objectGUID is another person.
         samba.tool("user", "create", "ann", PASSWORD, "--given-name=Ann", "--surname=Lee", "--userou=OU=Staff")

@@ -72,6 +72,7 @@ class Slapd:
 
     tls            offers StartTLS at `url` and LDAPS at `ldaps_url`, with a certificate of the CA in the file `ca`
     size_limit     truncates the service account's searches, paged or not, after this many entries
+    hidden         distinguished names of entries that the service account cannot see
     bind_anon_dn   reports success for a name with an empty password, as Active Directory does
 
     The options are attributes, which `restart` changes. Entries survive a restart.
@@ -79,6 +80,7 @@ class Slapd:
 
     def __init__(self, folder, tls=False, size_limit="unlimited", bind_anon_dn=False):
         self.folder, self.tls, self.size_limit, self.bind_anon_dn = Path(folder), tls, size_limit, bind_anon_dn
+        self.hidden = ()
         (self.folder / "data").mkdir(parents=True)
         self.port, self.ldaps_port, self.process = free_port(), free_port(), None
         self.url, self.ldaps_url = f"ldap://127.0.0.1:{self.port}", f"ldaps://127.0.0.1:{self.ldaps_port}"
@@ -101,12 +103,13 @@ class Slapd:
 
     def start(self):
         lines = [f"include {ROOT}/etc/ldap/schema/{name}.schema" for name in ("core", "cosine", "inetorgperson", "nis")]
-        lines += [f"modulepath {ROOT}/usr/lib/ldap", "moduleload back_mdb", f"sizelimit {self.size_limit}"]
+        lines += [f"modulepath {ROOT}/usr/lib/ldap", "moduleload back_mdb", "moduleload ppolicy", f"sizelimit {self.size_limit}"]
         lines += ["allow bind_anon_dn"] if self.bind_anon_dn else []
         lines += [f"TLSCertificateFile {self.certificate}", f"TLSCertificateKeyFile {self.key}"] if self.tls else []
         lines += ["database mdb", "dbnosync", f"directory {self.folder}/data", f"suffix {SUFFIX}"]
         lines += [f"rootdn {MANAGER}", f'rootpw "{password_of("manager")}"']
-        lines += ["access to attrs=userPassword by * auth", f"access to * by dn.exact={SERVICE} read by * none"]
+        lines += [f"access to dn.exact={dn} by * none" for dn in self.hidden]
+        lines += ["access to attrs=userPassword by * auth", f"access to * by dn.exact={SERVICE} read by * none", "overlay ppolicy"]
         (self.folder / "slapd.conf").write_text("\n".join(lines) + "\n")
         urls = f"{self.url} {self.ldaps_url}" if self.tls else self.url
         # With -d, it stays in the foreground. The level `stats` logs every bind and search.
@@ -137,14 +140,18 @@ class Slapd:
         command = ROOT / "usr/bin" / program, "-x", "-H", self.url, "-D", bind[0], "-w", bind[1], *arguments
         return subprocess.run(command, input=text, env=self.environment, capture_output=True, text=True, timeout=TIMEOUT)
 
-    def change(self, dn, changetype, *lines):
-        done = self.client("ldapmodify", text=ldif(("dn", dn), ("changetype", changetype), *lines))
+    def change(self, dn, changetype, *lines, options=()):
+        done = self.client("ldapmodify", *options, text=ldif(("dn", dn), ("changetype", changetype), *lines))
         assert done.returncode == 0, f"{changetype} {dn}: {done.stderr}"
 
     def add(self, dn, **attributes):
         listed = lambda values: [values] if isinstance(values, str) else values
         self.change(dn, "add", *((name, value) for name, values in attributes.items() for value in listed(values)))
         return dn
+
+    def set(self, dn, attribute, value):
+        """Replaces an attribute, even an operational one."""
+        self.change(dn, "modify", ("replace", attribute), (attribute, value), options=("-e", "relax"))
 
     def delete(self, dn):
         self.change(dn, "delete")
