@@ -7,5 +7,6 @@ pub mod policy;
 pub mod public_access;
 pub mod records;
 pub mod removal;
+pub mod root_only;
 
 pub use self::records::ldap;

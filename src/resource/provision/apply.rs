@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_gateway_iam::root_only;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use schemars::JsonSchema;
@@ -232,6 +234,11 @@ impl Provisioning<'_> {
         for (setting, change) in buckets::differences(admin, spec, &bucket)? {
             if replication::is_up_to_the_primary(&bucket, &change) {
                 self.note(format!("bucket {name} takes its {setting} from its primary, not from this file"));
+                continue;
+            }
+            // The file describes the primary's bucket, and this copy may have objects that were deleted there.
+            if matches!(change, BucketChange::Document(Document::Policy, _)) && root_only::is_released(&bucket) {
+                self.note(format!("bucket {name} is a released copy, and stays private until you replace its policy"));
                 continue;
             }
             if self.mode == ApplyMode::Apply {

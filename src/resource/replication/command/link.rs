@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_gateway_iam::root_only::RELEASED_SID;
 use holdfast_wire::replication::{ReplicationRefusal, SiteRole};
 
 use super::batch::{ReplicateReport, statuses};
@@ -157,6 +158,12 @@ pub async fn stop(
     }
     client.post(&report.path("stop"), &StopReplicationRequest { force }).await?;
     report.say(format!("Stopped the replication with {other}. Both buckets keep their objects."));
+    if status.with_site && status.role == SiteRole::Fenced.as_str() {
+        report.say(format!(
+            "Only the root key has access to this copy until you replace its policy, or remove the statement \
+             {RELEASED_SID} from it. Its other statements and its ACLs may be outdated."
+        ));
+    }
     Ok(())
 }
 

@@ -29,10 +29,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::RequestModes;
+use holdfast_gateway_iam::root_only;
 use holdfast_gateway_store::RemoteError;
 use holdfast_wire::bucket::{Bucket, ReadMode};
+use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{PassCause, ReplicationChange, ReplicationLink, ReplicationRefusal, SiteReport};
+use holdfast_wire::site::SiteMember;
 use tokio::time::timeout;
 
 pub use self::demote::{Demotion, DemotionOutcome, OnDivergence, SwitchBlocker};
@@ -51,7 +54,19 @@ const STRONG: RequestModes = RequestModes { ack: None, read: Some(ReadMode::Stro
 
 impl Replicator {
     /// Removes the link and gives up the backlog. It succeeds if the bucket is not replicated.
+    ///
+    /// A copy that its primary site no longer replicates stays private. Its policy and ACLs may have been tightened
+    /// there, and it may have objects that were deleted there.
     pub async fn stop(&self, bucket: &Bucket, force: bool) -> Result<(), ControlError> {
+        // The root group refuses this too, but the member could be detached before it decides.
+        if SiteMember::of(bucket).is_some() && self.router().site().await?.is_some() {
+            return Err(ReplicationRefusal::SiteMember.into());
+        }
+        if force && SiteMember::is_detached(bucket) {
+            let denial = BucketChange::Document(Document::Policy, Some(root_only::released_policy(bucket)));
+            self.router().change_bucket(bucket.name.clone(), denial).await?;
+        }
+
         match self.transition(bucket, ReplicationChange::Stop { force }).await {
             Ok(_) | Err(ControlError::Refused(ReplicationRefusal::NotReplicated)) => Ok(()),
             Err(error) => Err(error),

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::public_access::PublicAccess;
+use holdfast_gateway_iam::root_only;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::RootRefusal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::replication::control::ControlError;
 
@@ -49,7 +50,7 @@ pub async fn open(router: &Router, source: &Bucket, name: &BucketName) -> Result
     let documents = vec![
         (Document::OwnershipControls, Ownership::Enforced.as_str().to_owned()),
         (Document::PublicAccessBlock, closed.document()),
-        (Document::Policy, root_only(name).to_string()),
+        (Document::Policy, root_only::policy(name).to_string()),
     ];
     let (tags, lock) = (vec![(super::MARK.to_owned(), source.name.to_string())], source.configuration.lock.is_some());
     let created = router.create_bucket(name.clone(), source.owner.clone(), source.placement, tags, (lock, documents));
@@ -80,16 +81,9 @@ fn suitability(source: &Bucket, target: &Bucket) -> Result<(), UnsuitableBucket>
         (source.configuration.lock.is_some() && target.configuration.lock.is_none(), UnsuitableBucket::NoLock),
         (target.ack() == AckMode::Leader, UnsuitableBucket::NotDurable),
         (target.owner != source.owner || Ownership::of(target).lists_count(), UnsuitableBucket::Access),
-        (policy != Some(root_only(&target.name)), UnsuitableBucket::Policy),
+        (policy != Some(root_only::policy(&target.name)), UnsuitableBucket::Policy),
     ];
     faults.into_iter().find(|(applies, _)| *applies).map_or(Ok(()), |(_, why)| Err(why))
-}
-
-/// A policy that denies everything, even to the bucket's owner. Policies do not apply to the root key.
-fn root_only(name: &BucketName) -> Value {
-    let resources = [format!("arn:aws:s3:::{name}"), format!("arn:aws:s3:::{name}/*")];
-    let statement = json!({ "Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": resources });
-    json!({ "Version": "2012-10-17", "Statement": [statement] })
 }
 
 #[cfg(test)]
@@ -118,7 +112,7 @@ mod tests {
             configuration: Default::default(),
         };
         bucket.configuration.versioning = Versioning::Enabled;
-        bucket.configuration.documents.insert(Document::Policy, root_only(&bucket.name).to_string());
+        bucket.configuration.documents.insert(Document::Policy, root_only::policy(&bucket.name).to_string());
         bucket.configuration.documents.extend(documents.iter().map(|(kind, text)| (*kind, (*text).to_owned())));
         *bucket.configuration.relations = Relations::take_from(&mut bucket.configuration.documents).unwrap();
         bucket
@@ -154,7 +148,7 @@ mod tests {
 
     #[test]
     fn the_owner_can_neither_read_the_copies_nor_lift_the_policy() {
-        let policy = Policy::bucket(&root_only(&"kept".parse().unwrap()).to_string(), "kept").unwrap();
+        let policy = Policy::bucket(&root_only::policy(&"kept".parse().unwrap()).to_string(), "kept").unwrap();
         let policies = PolicySet { bucket: Some(&policy), owner: true, ..PolicySet::default() };
         for (action, resource) in [
             ("s3:GetObject", "arn:aws:s3:::kept/hr/salary"),
