@@ -19,7 +19,8 @@ impl Admin {
     }
 
     /// Applies the changes that `decide` computes from the current identities, and retries after a concurrent change.
-    /// Returns whether there were any. The original of a translated policy is removed together with the policy.
+    /// Returns whether there were any. The original of a translated policy is removed together with the policy, and
+    /// the removal of a key is recorded.
     pub async fn change_identities(
         &self,
         decide: impl Fn(&Identities) -> Result<Vec<IdentityChange>, AdminError>,
@@ -28,6 +29,7 @@ impl Admin {
         let decide = move |now: &Identities| -> Result<Vec<IdentityChange>, AdminError> {
             let mut changes = decide(now)?;
             changes.extend(records::remove_originals(now, &changes));
+            changes.extend(self.record_revocations(now, &changes));
             Ok(changes)
         };
         self.cluster.router().change_identities(decide).await.map_err(|error| match error {

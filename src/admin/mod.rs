@@ -8,6 +8,7 @@ mod context;
 mod error;
 mod identities;
 pub mod openapi;
+mod revocations;
 pub mod route;
 pub mod server;
 pub mod slow_json;

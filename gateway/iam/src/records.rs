@@ -14,6 +14,7 @@
 //! | `Accepted` | No finding is accepted. |
 //! | `Original` | `mc` shows the enforced policy, and cannot attach it to directory users. |
 //! | `Details` | The user or role has no access. Only the root key can use the IAM API on the entity. |
+//! | `RevokedKeys` | Provisioning sets no secret of the user's keys. The record is never overwritten. |
 //! | `LdapUser` | The user has no access, and its entry cannot get another user. |
 //! | `LdapGroup` | The directory users in the group have no access. |
 //! | `LdapGroupIndex` | The group is suspended, and the next round looks for its entry by the DN. |
@@ -23,6 +24,7 @@
 pub mod details;
 pub mod inline;
 pub mod ldap;
+pub mod revoked_keys;
 #[cfg(test)]
 mod tests;
 
@@ -154,7 +156,9 @@ pub fn unreadable(identities: &Identities) -> impl Iterator<Item = RecordName<'_
         RecordName::Removed(_) | RecordName::Ended(_) | RecordName::LdapValid => {
             read_json::<u64>(identities, name).is_err()
         }
-        RecordName::Accepted | RecordName::Original(_) => read_text(identities, name).is_err(),
+        RecordName::Accepted | RecordName::Original(_) | RecordName::RevokedKeys(_) => {
+            read_text(identities, name).is_err()
+        }
         RecordName::Details { .. } => read_json::<Details>(identities, name).is_err(),
         RecordName::LdapUser(_) => read_json::<ldap::LdapUser>(identities, name).is_err(),
         RecordName::LdapGroup(_) => read_json::<ldap::Dn>(identities, name).is_err(),

@@ -97,6 +97,9 @@ fn unreadable_records(now: &Identities) -> Vec<PolicyFinding> {
                 "a user or role has no access, and its path, tags and versions cannot be changed",
                 "Remove the entity, and create it again.",
             ),
+            RecordName::RevokedKeys(_) => {
+                ("provisioning creates no keys for that user", "Create them with `holdfast key create`.")
+            }
             RecordName::Accepted => ("no finding is accepted", "Accept the findings again."),
             _ => ("the last LDAP synchronization does not count", "The next synchronization replaces it."),
         };

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_gateway_iam::records::revoked_keys::RevokedKeys;
 use holdfast_gateway_iam::root_only;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
@@ -165,13 +166,22 @@ impl Provisioning<'_> {
 
     async fn identities(&mut self, spec: &Provision) -> Result<(), AdminError> {
         let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
+        let skipped_keys = parking_lot::Mutex::new(Vec::<&KeyEntry>::new());
         let decide = |now: &Identities| {
-            let changes = identity_changes(admin, now, spec)?;
+            let revoked = revoked_keys(admin, now, &spec.keys);
+            let changes = identity_changes(admin, now, spec, &revoked)?;
+            *skipped_keys.lock() = revoked;
             *described.lock() = changes.iter().filter_map(describe).collect();
             Ok(if mode == ApplyMode::Apply { changes } else { Vec::new() })
         };
         admin.change_identities(decide).await?;
         self.result.changed.extend(described.into_inner());
+
+        for KeyEntry { access_key, .. } in skipped_keys.into_inner() {
+            self.note(format!(
+                "key {access_key} was revoked, and is not created again; remove it from the file, or give it a new secret"
+            ));
+        }
         Ok(())
     }
 
@@ -260,7 +270,26 @@ async fn with_current_users(admin: &Admin, name: &str, mut spec: TargetSpec) -> 
     Ok(spec)
 }
 
-fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result<Vec<IdentityChange>, AdminError> {
+/// The entries that would undo a revocation.
+fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) -> Vec<&'e KeyEntry> {
+    if entries.is_empty() {
+        return Vec::new();
+    }
+
+    let revoked = RevokedKeys::of(now);
+    let is_revoked = |entry: &&KeyEntry| {
+        let secret = entry.secret_key.as_deref();
+        secret.is_some_and(|secret| admin.would_revive(now, &revoked, &entry.user, &entry.access_key, secret))
+    };
+    entries.iter().filter(is_revoked).collect()
+}
+
+fn identity_changes(
+    admin: &Admin,
+    now: &Identities,
+    spec: &Provision,
+    revoked: &[&KeyEntry],
+) -> Result<Vec<IdentityChange>, AdminError> {
     let mut changes = Vec::new();
     for PolicyEntry { name, document, document_file } in &spec.policies {
         let missing = || ProvisionError::Incomplete { what: "policy", name: name.clone(), element: "document" };
@@ -292,7 +321,7 @@ fn identity_changes(admin: &Admin, now: &Identities, spec: &Provision) -> Result
         let role = RoleSpec { trust: trust.clone(), policies: policies.clone(), session_max_s: *session_max_s };
         changes.extend(role::changes(now, name, &role).map_err(|error| named(error, trust_file.as_ref()))?);
     }
-    for key in &spec.keys {
+    for key in spec.keys.iter().filter(|key| !revoked.contains(key)) {
         changes.extend(key_change(admin, now, key)?);
     }
     Ok(changes)

@@ -1,6 +1,7 @@
 //! Declarative provisioning of policies, identities, remotes, buckets and a second site from `provision.toml`.
 //!
-//! Applying a file creates what is missing and updates what differs. It is idempotent, and deletes nothing.
+//! Applying a file creates what is missing and updates what differs. It is idempotent, deletes nothing, and never
+//! creates a key that was revoked.
 
 pub mod apply;
 mod buckets;

@@ -7,6 +7,9 @@ use std::fmt;
 
 use super::{EntityKind, Identities, IdentityChange};
 
+/// Follows the user in the name of [`RecordName::RevokedKeys`].
+const REVOKED_KEYS: &str = ",revoked-keys";
+
 /// The name of a record. An *owner* is the name of a user, or `role/NAME`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordName<'a> {
@@ -24,6 +27,9 @@ pub enum RecordName<'a> {
     Original(&'a str),
     /// The path, tags and other details that the IAM API has set.
     Details { kind: EntityKind, name: &'a str },
+    /// The keys that were removed from the users of this name. It is named like their details, so that release 0.2.0
+    /// finds the same subject.
+    RevokedKeys(&'a str),
     /// The link of this user to its entry in the LDAP directory.
     LdapUser(&'a str),
     /// Finds a user by the ID or the DN of its entry. Commas in `key` are escaped.
@@ -68,7 +74,13 @@ impl<'a> RecordName<'a> {
             Some(("removed", owner)) => Self::Removed(owner),
             Some(("ended", owner)) => Self::Ended(owner),
             Some(("original", policy)) => Self::Original(policy),
-            Some(("details", rest)) => split_kind(rest).map(|(kind, name)| Self::Details { kind, name })?,
+            Some(("details", rest)) => {
+                let (kind, name) = split_kind(rest)?;
+                match name.strip_suffix(REVOKED_KEYS) {
+                    Some(user) if kind == EntityKind::User => Self::RevokedKeys(user),
+                    _ => Self::Details { kind, name },
+                }
+            }
             Some(("ldap-user", rest)) => match rest.rsplit_once(',') {
                 Some((key, name)) => Self::LdapUserIndex { key, name },
                 None => Self::LdapUser(rest),
@@ -96,7 +108,9 @@ impl<'a> RecordName<'a> {
                 Some(key @ Self::KeyPolicy(_)) => key.subject(),
                 _ => RecordSubject::Entity(EntityKind::Policy, policy),
             },
-            Self::LdapUser(name) | Self::LdapUserIndex { name, .. } => RecordSubject::Entity(EntityKind::User, name),
+            Self::RevokedKeys(name) | Self::LdapUser(name) | Self::LdapUserIndex { name, .. } => {
+                RecordSubject::Entity(EntityKind::User, name)
+            }
             Self::LdapGroup(name) | Self::LdapGroupIndex { name, .. } => RecordSubject::Entity(EntityKind::Group, name),
             Self::Ended(_) | Self::LdapRound => RecordSubject::Cluster,
             Self::Accepted | Self::LdapValid | Self::Unknown(_) => RecordSubject::AllIdentities,
@@ -126,6 +140,7 @@ impl fmt::Display for RecordName<'_> {
             Self::Accepted => f.write_str("holdfast,accepted"),
             Self::Original(policy) => write!(f, "holdfast,original,{policy}"),
             Self::Details { kind, name } => write!(f, "holdfast,details,{},{name}", kind.as_str()),
+            Self::RevokedKeys(user) => write!(f, "holdfast,details,user,{user}{REVOKED_KEYS}"),
             Self::LdapUser(name) => write!(f, "holdfast,ldap-user,{name}"),
             Self::LdapUserIndex { key, name } => write!(f, "holdfast,ldap-user,{key},{name}"),
             Self::LdapGroup(name) => write!(f, "holdfast,ldap-group,{name}"),
@@ -243,6 +258,7 @@ mod tests {
             ("holdfast,original,p", Name::Original("p"), Entity(Policy, "p")),
             ("holdfast,original,holdfast,key,AK", Name::Original("holdfast,key,AK"), Entity(Key, "AK")),
             ("holdfast,details,policy,p", Name::Details { kind: Policy, name: "p" }, Entity(Policy, "p")),
+            ("holdfast,details,user,ann,revoked-keys", Name::RevokedKeys("ann"), Entity(User, "ann")),
             ("holdfast,ldap-user,ann", Name::LdapUser("ann"), Entity(User, "ann")),
             ("holdfast,ldap-user,cn=a%2Cdc=org,ann", Name::LdapUserIndex { key, name: "ann" }, Entity(User, "ann")),
             ("holdfast,ldap-group,ops", Name::LdapGroup("ops"), Entity(Group, "ops")),

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{AccessSettings, SiteAdoption, SiteBucket, SiteMember, SiteScope, SiteSettings, SiteSnapshot};
 use crate::bucket::Bucket;
 use crate::id::{BucketName, ClusterId};
-use crate::identity::{AccessKey, EntityKind, Identities, RecordSubject};
+use crate::identity::{AccessKey, EntityKind, Identities, RecordName, RecordSubject};
 use crate::planted::PlantedBug;
 use crate::replication::{Era, ReplicationLink, SharedSettings, SiteId, SiteRole};
 
@@ -134,6 +134,10 @@ impl AdoptionPlan {
         self.adoption.identities = replaced.changes_to(&wanted);
         for change in self.adoption.identities.clone() {
             let (kind, name) = match change.entity() {
+                // No command could make these records equal, and a key that only one site has is a difference itself.
+                (EntityKind::Policy, name) if matches!(RecordName::parse(name), Some(RecordName::RevokedKeys(_))) => {
+                    continue;
+                }
                 (EntityKind::Policy, name) => match RecordSubject::entity_of(name) {
                     Some(entity) => entity,
                     None => continue,

@@ -1,9 +1,10 @@
 //! A pair that two provision files declare.
 
 use holdfast_tests::client::sign::Keys;
+use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::Site;
 
-use super::{BUCKET, in_sync, list, on_sites, says, switch};
+use super::{BUCKET, comes_to, in_sync, is_revoked, list, on_sites, says, switch};
 use crate::remote::{Test, done, must, refused};
 use crate::replication::{get, put, reads, small};
 
@@ -18,6 +19,15 @@ fn declare(site: &Site, begins_as: &str, other: &Site) -> std::io::Result<()> {
          [[buckets]]\nname = '{BUCKET}'\nowner = 'ann'\nversioning = true\n"
     );
     std::fs::write(site.cluster.dir().join("provision.toml"), text)
+}
+
+/// Applies a file with only the user `ann`, who has these further `fields`, and her key.
+async fn provision_key(site: &Site, fields: &str, secret: &str) -> Result<String, Failure> {
+    let text = format!(
+        "[[users]]\nname = 'ann'\n{fields}\n[[keys]]\nuser = 'ann'\naccess_key = 'ANN'\nsecret_key = '{secret}'\n"
+    );
+    std::fs::write(site.cluster.dir().join("provision.toml"), text)?;
+    site.run(PROVISION).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,6 +58,40 @@ async fn the_same_files_apply_in_either_order_after_a_failover_and_at_a_rebuilt_
         says(west, PROVISION, 0, &["credentials of site east"]).await?;
         east.run("site status --wait 2m").await?;
         reads(&mut east.client_with(&ann), get(BUCKET, "k"), "data").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn neither_site_provisions_a_revoked_key_again() {
+    on_sites(small(), small(), async |sites| -> Test {
+        let ann = Keys { access: "ANN".to_owned(), secret: "the-secret-of-ann".to_owned() };
+        let east = &sites.east;
+        let west = &sites.west;
+        declare(east, "primary", west)?;
+        declare(west, "standby", east)?;
+        west.run(PROVISION).await?;
+        east.run(&format!("{PROVISION} --wait")).await?;
+
+        east.run("key remove ANN").await?;
+        says(east, PROVISION, 0, &["key ANN was revoked"]).await?;
+        is_revoked(east, &ann).await?;
+        switch(east, west).await?;
+        says(west, PROVISION, 0, &["key ANN was revoked"]).await?;
+        is_revoked(west, &ann).await?;
+
+        let renewed = Keys { access: "ANN".to_owned(), secret: "the-new-secret-of-ann".to_owned() };
+        provision_key(west, "", &renewed.secret).await?;
+        let output = provision_key(west, "", &ann.secret).await?;
+        must(output.contains("key ANN was revoked"), output)?;
+        comes_to(&mut west.client_with(&renewed), list(BUCKET), 200, "").await?;
+
+        // The key must not pass to the next person at a DN either.
+        west.run("user remove ann").await?;
+        let output = provision_key(west, "ldap = 'uid=ann,dc=example'", &renewed.secret).await?;
+        must(output.contains("key ANN was revoked"), output)?;
+        let keys = west.run("key list").await?;
+        must(!keys.contains("ANN"), keys)
     })
     .await;
 }
