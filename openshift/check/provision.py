@@ -101,6 +101,8 @@ def erasure():
     on, buckets = {"cluster": {"erasureCoding": True}}, {"buckets": [{"name": "photos"}]}
     must(("Job", "shop-provision") in render(on) and applied(on) == {"erasure": True}, "turn erasure coding on in the Job")
     must(applied(on | {"provision": buckets}) == {"erasure": True} | buckets, "put the switch before the first table")
+    shared = {"cluster": {"erasureCoding": True, "allowSharedZones": True}}
+    must(applied(shared) == {"erasure": True, "allow_shared_zones": True}, "accept shared zones only on request")
     must(applied({"provision": buckets}) == buckets, "never turn erasure coding off")
     for value, wanted in (("", None), ("2h", "2h"), ("0", "0"), (0, "0")):
         pod = render({"cluster": {"replaceAfter": value}})["StatefulSet", "shop"]["spec"]["template"]["spec"]

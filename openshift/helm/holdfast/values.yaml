@@ -58,6 +58,8 @@ cluster:
   # `true` turns erasure coding on, in the provisioning Job. Read docs/erasure.md first. `false` leaves it as it is: only
   # `holdfast cluster erasure off` turns it off.
   erasureCoding: false
+  # Whether `erasureCoding` applies even if the loss of one zone or machine would then destroy objects.
+  allowSharedZones: false
   # The data format to which a Job finalizes the cluster after the rollout, such as 5 for release 0.3.0. Until you set it,
   # `helm rollback` can return to the previous release (docs/upgrade.md). A new cluster needs no value.
   format: ""

@@ -116,16 +116,30 @@ impl Provisioning<'_> {
                 self.set_target(&remote.name, &target).await?;
             }
         }
-        // A file has no way to confirm, and a refusal would keep the node from starting. The status reports shared zones.
-        if let Some(enabled) = spec.erasure
-            && erasure::switch(&self.admin.cluster, enabled, SharedZones::Allowed, self.mode == ApplyMode::DryRun)
-                .await?
-        {
-            self.result.changed.push(format!("erasure coding {}", if enabled { "on" } else { "off" }));
-        }
+        // A refusal must not keep replication from starting.
+        let switched = self.erasure(spec).await;
         // This comes last, so that a destination that is down delays nothing else.
         let started = self.replication(&buckets).await;
-        refusal.map_or(started, Err).and(unfinished.map_or(Ok(()), Err))
+        refusal.map_or(started, Err).and(unfinished.map_or(Ok(()), Err)).and(switched)
+    }
+
+    async fn erasure(&mut self, spec: &Provision) -> Result<(), AdminError> {
+        let Some(enabled) = spec.erasure else { return Ok(()) };
+        let shared_zones = SharedZones::allowed_if(spec.allow_shared_zones);
+        let is_dry_run = self.mode == ApplyMode::DryRun;
+
+        match erasure::switch(&self.admin.cluster, enabled, shared_zones, is_dry_run).await {
+            Ok(false) => {}
+            Ok(true) => self.result.changed.push(format!("erasure coding {}", if enabled { "on" } else { "off" })),
+            Err(error) if error.to_string().contains("--allow-shared-zones") => {
+                return Err(AdminError::conflict(format!(
+                    "erasure coding stays off: {error} (in a provision file, `allow_shared_zones = true`; in the Helm \
+                     chart, `cluster.allowSharedZones`)"
+                )));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     pub(super) fn note(&mut self, text: String) {

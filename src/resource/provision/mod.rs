@@ -37,6 +37,9 @@ pub struct Provision {
     /// Turns erasure coding on or off for the whole cluster. If it is omitted, erasure coding stays as it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erasure: Option<bool>,
+    /// Turns erasure coding on even if the loss of one zone or machine would then destroy objects.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_shared_zones: bool,
     /// Pairs this cluster with a second site. It does not change the role of a site that is paired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<SiteEntry>,

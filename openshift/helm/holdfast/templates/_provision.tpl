@@ -44,6 +44,9 @@
 {{- fail "cluster.erasureCoding needs at least three replicas." }}
 {{- end }}
 erasure = true
+{{- if .Values.cluster.allowSharedZones }}
+allow_shared_zones = true
+{{- end }}
 {{ end }}
 {{- $tables := pick $provision "policies" "buckets" }}
 {{- /* Without a list, `provision` would keep the policies and members that were removed from the values. */}}
