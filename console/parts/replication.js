@@ -9,7 +9,7 @@ import { showSite } from "./site.js";
 
 /** The counts are null for a standby, and while a shard does not respond. Only administrators get `remote` and `error`.
  * @typedef {{role: string, destination: string, lag_seconds: number, backlog: number | null, parked: number | null, complete: boolean,
- *   remote?: string, error?: string | null, failing?: boolean}} State */
+ *   skipped_objects?: number | null, dropped_deletes?: number | null, remote?: string, error?: string | null, failing?: boolean}} State */
 
 /** @type {Record<string, string | undefined>} */
 const READ_ONLY = {
@@ -40,6 +40,8 @@ export async function replication(box, bucket, own) {
   const state = (me().may_read_cluster && (await all()).replication?.find((one) => one.bucket === bucket)) || summary;
   const standby = state.role === "standby";
   const facts = [`Lag: ${lag(state)}`, ...(standby ? [] : [`Backlog: ${known(state, state.backlog)}`, `Parked: ${known(state, state.parked)}`])];
+  if (state.skipped_objects) facts.push(`Skipped SSE-KMS objects: at least ${count(state.skipped_objects)}`);
+  if (state.dropped_deletes) facts.push(`Dropped deletes: up to ${count(state.dropped_deletes)}`);
   const wrong = el("div", {});
   const refresh = el("button", { type: "button", onclick: () => attempt(wrong, () => replication(box, bucket, own)) }, "Refresh");
   replace(box, el("header", {}, el("h2", {}, "Replication"), refresh), wrong, el("section", { class: "stack", "aria-label": "Replication" },

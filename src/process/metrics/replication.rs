@@ -32,6 +32,16 @@ const COUNTS: &[Gauge<u64>] = &[
         "Differences that the last pass found, if it was weekly or requested.",
         |observed| Some(observed.unexpected_differences()),
     ),
+    (
+        "holdfast_replication_skipped_objects",
+        "Lower bound on the SSE-KMS objects that the rules do not send to an ordinary bucket.",
+        ObservedReplication::skipped_objects,
+    ),
+    (
+        "holdfast_replication_dropped_deletes",
+        "Upper bound on the deletes that gaps have kept from an ordinary bucket since replication started.",
+        ObservedReplication::dropped_deletes,
+    ),
     ("holdfast_replication_era", "The bucket's era, which rises with every promotion.", |observed| {
         Some(Era::of(&observed.bucket).0.into())
     }),

@@ -25,6 +25,10 @@ pub struct ReplicationSummary {
     pub backlog: Option<u64>,
     /// The number of changes that were set aside after failures or for a long transfer; `null` like `backlog`.
     pub parked: Option<u64>,
+    /// At least this many SSE-KMS objects are left out by the rules; `null` unless the destination is an ordinary bucket.
+    pub skipped_objects: Option<u64>,
+    /// Up to this many deletes were dropped by gaps; `null` like `skipped_objects`, or if a shard does not respond.
+    pub dropped_deletes: Option<u64>,
     /// Whether a pass has ended since the start or the last gap.
     pub complete: bool,
     /// Whether replication currently fails. Only administrators can see why.
@@ -40,8 +44,16 @@ pub async fn summary(admin: &Admin, name: &str) -> Result<Option<ReplicationSumm
         Err(RouteError::NoSuchBucket) => return Err(missing()),
         Err(error) => return Err(OperationError::Unanswered(error.to_string()).into()),
     };
-    Ok(found.map(|ReplicationStatus { role, destination, lag_seconds, backlog, parked, complete, error, .. }| {
-        ReplicationSummary { role, destination, lag_seconds, backlog, parked, complete, failing: error.is_some() }
+    Ok(found.map(|status| ReplicationSummary {
+        role: status.role,
+        destination: status.destination,
+        lag_seconds: status.lag_seconds,
+        backlog: status.backlog,
+        parked: status.parked,
+        skipped_objects: status.skipped_objects,
+        dropped_deletes: status.dropped_deletes,
+        complete: status.complete,
+        failing: status.error.is_some(),
     }))
 }
 

@@ -7,6 +7,9 @@ use crate::bucket::Bucket;
 use crate::id::{BucketId, BucketName, Seq};
 use crate::migration::MigrationFindings;
 
+/// Follows the stored number of [skipped](ReplicationPass::skipped) objects.
+const SKIPPED: &str = " or more SSE-KMS objects are not replicated";
+
 /// The progress of one bucket's replication. All times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicationProgress {
@@ -75,6 +78,11 @@ impl ReplicationProgress {
     /// Raises [`vouched_ms`](Self::vouched_ms) or [`named_until_ms`](Self::named_until_ms).
     pub fn vouch_until(&mut self, time_ms: u64) {
         self.heard_revision = self.heard_revision.max(time_ms);
+    }
+
+    /// A lower bound on the SSE-KMS objects that the rules leave out, from the last pass and the running one.
+    pub fn skipped(&self) -> u64 {
+        self.pass.iter().chain(&self.last_pass).map(ReplicationPass::skipped).max().unwrap_or(0)
     }
 
     /// Whether a worker holds the job only for a report. One of an older release announces before it saves.
@@ -156,6 +164,31 @@ impl ReplicationPass {
             bytes_read: 0,
             differences: MigrationFindings::default(),
         }
+    }
+
+    /// The keys that the pass has named, each with its difference.
+    pub fn named_differences(&self) -> impl Iterator<Item = &(String, String)> {
+        self.differences.named.iter().filter(|(key, _)| !key.is_empty())
+    }
+
+    /// A lower bound on the SSE-KMS objects that the rules leave out.
+    pub fn skipped(&self) -> u64 {
+        self.counted_skipped().map_or(0, |count| count.max(1))
+    }
+
+    /// Adds to the objects that the pass has found to be left out. A count of 0 records that the sender has left one
+    /// out, which the pass may yet count.
+    ///
+    /// The sum is stored as the difference of the empty key, which no object has, so that release 0.2.0 can read it.
+    pub fn add_skipped(&mut self, count: u64) {
+        let total = self.counted_skipped().unwrap_or(0) + count;
+        self.differences.named.retain(|(key, _)| !key.is_empty());
+        self.differences.named.push((String::new(), format!("{total}{SKIPPED}")));
+    }
+
+    fn counted_skipped(&self) -> Option<u64> {
+        let (_, text) = self.differences.named.iter().find(|(key, _)| key.is_empty())?;
+        text.strip_suffix(SKIPPED)?.parse().ok()
     }
 }
 

@@ -51,6 +51,7 @@ impl ClusterStatus {
             SiteRole::Source | SiteRole::Primary | SiteRole::Demoting => {
                 self.diagnose_partner(observed);
                 self.diagnose_backlog(observed);
+                self.diagnose_omissions(observed);
                 self.diagnose_parked(observed);
                 self.diagnose_passes(observed);
             }
@@ -116,6 +117,31 @@ impl ClusterStatus {
         if observed.error().is_some() && observed.lag_ms() <= LAG_MAX_MS {
             self.doing(format!(
                 "{subject} is failing and being retried; `holdfast replicate status {bucket}` says why"
+            ));
+        }
+    }
+
+    /// Reports what an ordinary bucket lacks although the lag may be zero.
+    fn diagnose_omissions(&mut self, observed: &ObservedReplication) {
+        let bucket = &observed.bucket.name;
+        let other = &observed.link.other;
+        let subject = format!("replication of bucket {bucket} to {other}");
+
+        if let Some(count @ 1..) = observed.skipped_objects() {
+            self.problem(Health::Degraded, format!("{subject} has skipped at least {count} SSE-KMS objects"));
+            self.todo(format!(
+                "enable SseKmsEncryptedObjects in the replication rules of {bucket}, or narrow their filters; \
+                 `holdfast replicate verify {bucket}` names the objects"
+            ));
+        }
+
+        // Nothing shows that an operator has removed the objects, so the problem ends with the next pass.
+        let follows_gap = observed.progress.last_pass.as_ref().is_some_and(|pass| pass.cause == PassCause::Gap);
+        if let Some(count @ 1..) = observed.dropped_deletes().filter(|_| follows_gap) {
+            self.problem(Health::Degraded, format!("{subject} has dropped up to {count} deletes in gaps"));
+            self.todo(format!(
+                "remove from {other} what was deleted from {bucket} during the gap, then run `holdfast replicate verify \
+                 {bucket}`; `holdfast remote add --strict` prevents gaps from a full backlog"
             ));
         }
     }

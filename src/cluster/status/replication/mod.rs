@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
+use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::BucketName;
@@ -76,6 +77,8 @@ pub struct ObservedReplication {
     pub backlog: Option<ReplicationBacklog>,
     /// How long there have continuously been parked changes, in milliseconds.
     pub parked_for_ms: u64,
+    /// The number of changes that gaps have dropped since the start, in the shards that have responded.
+    pub lost_changes: u64,
     /// When the shards were asked, in Unix milliseconds.
     pub asked_ms: u64,
 }
@@ -103,6 +106,7 @@ impl ObservedReplication {
                 },
                 link,
                 backlog: ReplicationBacklog::of(bucket, shards),
+                lost_changes: readers.clone().map(|reader| reader.lost).sum(),
                 parked_for_ms: readers.map(|reader| reader.parked_for_ms).max().unwrap_or(0),
                 asked_ms,
             })
@@ -131,6 +135,25 @@ impl ObservedReplication {
     pub fn unexpected_differences(&self) -> u64 {
         let pass = self.progress.last_pass.as_ref().filter(|pass| !pass.cause.is_repair());
         pass.map_or(0, |pass| pass.differences.count)
+    }
+
+    /// A lower bound on the SSE-KMS objects that the rules leave out; `None` unless the destination is an ordinary bucket.
+    pub fn skipped_objects(&self) -> Option<u64> {
+        (!self.link.role.is_paired()).then(|| self.progress.skipped())
+    }
+
+    /// An upper bound on the deletes that an ordinary bucket will never get, because gaps have dropped them and a pass
+    /// never deletes there. It is `None` for a pair, and unless every shard has responded.
+    pub fn dropped_deletes(&self) -> Option<u64> {
+        if self.link.role.is_paired() || self.backlog.is_none() {
+            return None;
+        }
+        if self.lost_changes == 0 {
+            return Some(0);
+        }
+
+        let rules = ReplicationRules::of(&self.bucket).ok().flatten();
+        Some(if rules.is_none_or(|rules| rules.sends_deletes()) { self.lost_changes } else { 0 })
     }
 
     /// Whether the bucket was fenced because its standby has a later state of it.

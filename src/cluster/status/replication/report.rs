@@ -34,6 +34,12 @@ pub struct ReplicationStatus {
     pub backlog: Option<u64>,
     /// The number of changes that were set aside after failures or for a long transfer; `null` like `backlog`.
     pub parked: Option<u64>,
+    /// At least this many SSE-KMS objects are left out by the rules, and not covered by the lag. A pass counts them all.
+    /// It is `null` unless the destination is an ordinary bucket.
+    pub skipped_objects: Option<u64>,
+    /// Up to this many deletes were dropped by gaps since the start. They never arrive, and are not covered by the lag.
+    /// It is `null` unless the destination is an ordinary bucket and every shard has responded.
+    pub dropped_deletes: Option<u64>,
     /// Whether a pass has ended since the start or the last gap. For a standby: whether it has been complete once.
     pub complete: bool,
     /// The last successful announcement between the two sites, in RFC 3339.
@@ -90,6 +96,8 @@ impl ReplicationStatus {
             complete_until: complete_ms.map(timestamp::format),
             backlog: backlog.as_ref().map(|backlog| backlog.changes),
             parked: backlog.as_ref().map(|backlog| backlog.parked),
+            skipped_objects: observed.skipped_objects(),
+            dropped_deletes: observed.dropped_deletes(),
             complete: match link.role {
                 SiteRole::Standby => complete_ms.is_some(),
                 _ => link.complete && !backlog.as_ref().is_some_and(|backlog| backlog.gap),
@@ -114,6 +122,8 @@ impl fmt::Display for ReplicationStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_standby = self.role == SiteRole::Standby.as_str();
         let until = self.complete_until.as_deref().unwrap_or("never: the first pass has not ended");
+        let skipped = self.skipped_objects.filter(|count| *count > 0);
+        let dropped = self.dropped_deletes.filter(|count| *count > 0);
         let lines = [
             ("bucket", Some(self.bucket.clone())),
             ("role", Some(format!("{} (era {})", self.role, self.era))),
@@ -123,6 +133,8 @@ impl fmt::Display for ReplicationStatus {
             ("complete until", Some(until.to_owned())),
             ("backlog", (!is_standby).then(|| self.count_text(self.backlog))),
             ("parked", (!is_standby).then(|| self.count_text(self.parked))),
+            ("skipped", skipped.map(|count| format!("at least {count} SSE-KMS objects, which the lag omits"))),
+            ("dropped", dropped.map(|count| format!("up to {count} deletes, which the lag omits"))),
             ("last contact", self.last_contact.clone()),
             ("running pass", self.pass.as_ref().map(PassStatus::to_string)),
             ("last pass", self.last_pass.as_ref().map(PassStatus::to_string)),
@@ -139,7 +151,7 @@ impl fmt::Display for ReplicationStatus {
 
 impl PassStatus {
     pub fn of(pass: &ReplicationPass) -> Self {
-        let named = pass.differences.named.iter().cloned().map(|(key, what)| NamedDifference { key, what });
+        let named = pass.named_differences().cloned().map(|(key, what)| NamedDifference { key, what });
         Self {
             cause: pass.cause.as_str().to_owned(),
             began: timestamp::format(pass.began_ms),

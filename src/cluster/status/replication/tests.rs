@@ -157,6 +157,39 @@ fn a_gap_is_a_problem_until_its_pass_has_ended() {
 }
 
 #[test]
+fn skipped_objects_show_although_the_lag_is_zero() {
+    let mut counted = pass(PassCause::Start);
+    counted.add_skipped(0);
+    assert_eq!(counted.skipped(), 1);
+    counted.add_skipped(2);
+    counted.add_skipped(3);
+    let observed = with_progress(SiteRole::Source, |progress| progress.last_pass = Some(counted));
+
+    let status = ReplicationStatus::of(&observed);
+    assert_eq!((status.lag_seconds, status.skipped_objects), (0.0, Some(5)));
+    assert_eq!(status.last_pass.unwrap().named.len(), 1);
+    assert!(diagnosed(&observed).problems[0].contains("has skipped at least 5 SSE-KMS objects"));
+}
+
+#[test]
+fn dropped_deletes_show_after_the_pass_that_has_repaired_the_gap() {
+    let after = |role, cause| {
+        let mut observed = observed_in(role, &[shard(1, ReaderStatus { lost: 4, ..sender() })]);
+        observed.progress.last_pass = Some(ReplicationPass::new(cause, 0, 0, 0));
+        observed
+    };
+
+    let repaired = after(SiteRole::Source, PassCause::Gap);
+    assert!(ReplicationStatus::of(&repaired).to_string().contains("up to 4 deletes"));
+    assert!(diagnosed(&repaired).problems[0].contains("has dropped up to 4 deletes"));
+
+    let verified = after(SiteRole::Source, PassCause::Verify);
+    assert_eq!((verified.dropped_deletes(), diagnosed(&verified).health), (Some(4), Health::Ok));
+    let paired = after(SiteRole::Primary, PassCause::Gap);
+    assert_eq!((paired.dropped_deletes(), diagnosed(&paired).health), (None, Health::Ok));
+}
+
+#[test]
 fn the_reader_of_replication_is_not_a_target() {
     let reader = ReaderStatus { strict: true, lag_ms: 16 * MINUTE_MS, backlog_bytes: 500, ..sender() };
     let mut reports = FeedReports { shards: vec![shard(1, reader)], unknown: Vec::new() };

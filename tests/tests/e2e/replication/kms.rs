@@ -6,7 +6,8 @@ use holdfast_tests::sites::{PARTNER_USER, Sites};
 use serde_json::json;
 
 use super::{
-    PRIMARY, STANDBY, configuration, create_versioned, get, on_sites, put, reads, replication_status, rule, under,
+    PRIMARY, STANDBY, configuration, create_versioned, delete, get, on_sites, put, reads, replication_status, rule,
+    under,
 };
 use crate::events::single;
 use crate::remote::{Test, done, must, refused};
@@ -88,7 +89,7 @@ async fn to_an_ordinary_bucket(sites: &Sites) -> Test {
         rule(1, "docs", &under("skipped/")),
     ];
     done(&mut east, configuration("docs", &rules.concat())).await?;
-    sites.east.drained("docs").await?;
+    assert_eq!(sites.east.drained("docs").await?["skipped_objects"], 1);
     is_encrypted(&mut west, get("docs", "mapped/k"), "secret", "aws:kms copies").await?;
     is_encrypted(&mut west, get("docs", "same/k"), "secret", "aws:kms hr").await?;
     reads(&mut west, get("docs", "skipped/plain"), "data").await?;
@@ -97,5 +98,12 @@ async fn to_an_ordinary_bucket(sites: &Sites) -> Test {
         assert_eq!(replication_status(&mut east, get("docs", key)).await?, status, "{key}");
     }
     let (code, output) = sites.east.attempt("replicate verify docs").await?;
-    must(code == Some(1) && output.contains("skipped/k") && !output.contains("same/k"), output)
+    must(code == Some(1) && output.contains("skipped/k") && !output.contains("same/k"), output)?;
+
+    // An object that is written between two passes shows too.
+    done(&mut east, delete("docs", "skipped/k")).await?;
+    sites.east.run("replicate verify docs").await?;
+    assert_eq!(sites.east.drained("docs").await?["skipped_objects"], 0);
+    done(&mut east, under_key(put("docs", "skipped/later", "secret"), "hr")).await?;
+    sites.east.until("docs", "a skipped object", |status| status["skipped_objects"] == 1).await.map(drop)
 }

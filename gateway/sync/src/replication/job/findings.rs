@@ -15,6 +15,10 @@ const MILLION: u64 = 1_000_000;
 /// About how many objects are read for one page, all of which are read again if the page is repeated.
 const READS_PER_PAGE: u64 = 100;
 
+/// The predicate for an object that its rule leaves out.
+pub(super) const SKIPPED: &str =
+    "is not replicated: it uses SSE-KMS, and its rule does not enable SseKmsEncryptedObjects";
+
 /// Something that is wrong with one version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct PassFinding {
@@ -78,6 +82,10 @@ impl PassPage {
                 true => pass.differences.count += 1,
                 false => pass.differences.add(finding.key.as_str(), &finding.what),
             }
+        }
+        let skipped = self.findings.iter().filter(|finding| finding.what.ends_with(SKIPPED)).count();
+        if skipped > 0 {
+            pass.add_skipped(skipped as u64);
         }
         pass.versions += self.versions;
         pass.bytes_read += self.bytes_read;

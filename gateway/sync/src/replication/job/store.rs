@@ -109,8 +109,7 @@ fn finding_of(object: &ListedRecord, comparison: Result<StoreComparison, Replica
     let (difference, what) = match comparison {
         Ok(StoreComparison::NotWanted | StoreComparison::Equal) => return None,
         Ok(StoreComparison::Skipped) => {
-            let predicate = "is not replicated: it uses SSE-KMS, and its rule does not enable SseKmsEncryptedObjects";
-            return Some(PassFinding { difference: None, ..PassFinding::new(object, predicate) });
+            return Some(PassFinding { difference: None, ..PassFinding::new(object, findings::SKIPPED) });
         }
         Ok(StoreComparison::Lacks(header)) => {
             let predicate = format!("has the header {header}, which the destination has not kept");

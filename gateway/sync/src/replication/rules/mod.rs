@@ -98,6 +98,11 @@ impl ReplicationRules {
         enabled.clone().all(sends_all) && enabled.any(|rule| rule.prefix.is_empty() && rule.tags.is_empty())
     }
 
+    /// Whether any rule sends deletes, or removals of versions.
+    pub fn sends_deletes(&self) -> bool {
+        self.rules.iter().any(|rule| rule.enabled && (rule.delete_markers == Some(true) || rule.delete_versions))
+    }
+
     /// Whether a change may concern an ordinary destination, judging by its kind and key alone.
     pub fn may_take(&self, change: &Change) -> bool {
         let key = change.key.as_str();

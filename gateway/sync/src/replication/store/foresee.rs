@@ -83,7 +83,7 @@ impl Replicator {
         let (key, proof) = (&change.key, Some(Proof::Change(change)));
         let Some(step) = plan::step(change, view, rules, link) else { return Ok(None) };
         Ok(match (step, self.current_in_store(link, key).await?) {
-            (StoreStep::Delete, None) => None,
+            (StoreStep::Skip, _) | (StoreStep::Delete, None) => None,
             (StoreStep::Delete, Some(there)) => {
                 Some(self.replaced(bucket, key, &there, proof, "is deleted by a change that has not been sent yet")?)
             }

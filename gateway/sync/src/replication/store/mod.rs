@@ -14,6 +14,7 @@ mod foresee;
 mod mark;
 mod plan;
 mod removal;
+mod skipped;
 mod source;
 
 use holdfast_gateway_store::remote::request::has_dot_segments;
@@ -82,6 +83,10 @@ impl Replicator {
         loop {
             let sent = match plan::step(change, &view, rules, link) {
                 None => return Ok(None),
+                Some(StoreStep::Skip) => {
+                    Box::pin(self.record_skipped(bucket)).await?;
+                    return Ok(None);
+                }
                 Some(StoreStep::Delete) => {
                     return self.delete_in_store(bucket, &link.other, change).await.map(|()| Some(0));
                 }

@@ -12,6 +12,8 @@ use crate::replication::rules::{ReplicationRules, SelectionRule};
 pub enum StoreStep<'a> {
     /// Deletes the key, without naming a version.
     Delete,
+    /// Records that the rule leaves the version out, because it uses SSE-KMS.
+    Skip,
     /// Uploads a version, or updates its tags and locks if it is the destination's current object.
     Version { object: &'a Object, rule: &'a SelectionRule, upload: UploadPolicy },
 }
@@ -75,7 +77,7 @@ pub fn step<'a>(
     let is_written = matches!(change.kind, ChangeKind::Put | ChangeKind::Copied | ChangeKind::Completed);
     let is_selected = is_written || rule.reaches_back_to(object.summary.modified_ms, link);
     if rule.skips(object) {
-        return None;
+        return (is_selected && is_newest).then_some(StoreStep::Skip);
     }
     Some(StoreStep::Version { object, rule, upload: if is_selected { upload } else { UploadPolicy::Never } })
 }
@@ -151,6 +153,7 @@ mod tests {
         match step(&change(kind, "k", 50, version), &view, &rules, &link()) {
             None => "nothing".to_owned(),
             Some(StoreStep::Delete) => "delete".to_owned(),
+            Some(StoreStep::Skip) => "skip".to_owned(),
             Some(StoreStep::Version { object, upload, .. }) => format!("{} {upload:?}", object.summary.seq.index),
         }
     }
