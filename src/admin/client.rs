@@ -96,8 +96,18 @@ impl AdminClient {
 
     /// Posts `body` to `path` and parses the response.
     pub async fn request<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, ClientError> {
+        self.request_within(TIMEOUT, path, body).await
+    }
+
+    /// Like [`request`](Self::request), for a change that may take as long as `limit`.
+    pub async fn request_within<T: DeserializeOwned>(
+        &self,
+        limit: Duration,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, ClientError> {
         let body = serde_json::to_vec(body).expect("requests are always serializable");
-        let reply = self.call(Method::POST, path, body.into()).await?;
+        let reply = self.call_within(limit, Method::POST, path, body.into()).await?;
         serde_json::from_slice(&reply).map_err(|_| self.unexpected_response())
     }
 
@@ -117,7 +127,17 @@ impl AdminClient {
     }
 
     async fn call(&self, method: Method, path: &str, body: Bytes) -> Result<Bytes, ClientError> {
-        let (status, reply) = timeout(TIMEOUT, self.exchange(method, path, body))
+        self.call_within(TIMEOUT, method, path, body).await
+    }
+
+    async fn call_within(
+        &self,
+        limit: Duration,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Bytes, ClientError> {
+        let (status, reply) = timeout(limit, self.exchange(method, path, body))
             .await
             .map_err(|_| self.unreachable("the request timed out"))??;
         if status == StatusCode::OK {

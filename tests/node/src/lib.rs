@@ -104,6 +104,11 @@ impl TestNode {
         self.recorder.stall_blob_drops();
     }
 
+    /// From now on, a request to start a pair of sites is applied, but gets no response.
+    pub fn stall_site_starts(&self) {
+        self.recorder.stall_site_starts();
+    }
+
     /// The number of blob files, whether or not an object references them.
     pub fn blobs(&self) -> usize {
         count_files(&self.files, &Path::new(DATA).join("blobs"))

@@ -9,6 +9,7 @@ use holdfast_wire::feed::Actor;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::request::{Request, RootRequest};
 use holdfast_wire::service::{Body, Service, ServiceResponse};
+use holdfast_wire::site::SiteChange;
 use parking_lot::Mutex;
 
 /// Requests count even if the node rejects them.
@@ -53,11 +54,17 @@ pub(crate) struct Recorder {
     node: Arc<dyn Service>,
     requests: Mutex<RecordedRequests>,
     stalls_blob_drops: AtomicBool,
+    stalls_site_starts: AtomicBool,
 }
 
 impl Recorder {
     pub fn new(node: Arc<dyn Service>) -> Self {
-        Self { node, requests: Mutex::default(), stalls_blob_drops: AtomicBool::new(false) }
+        Self {
+            node,
+            requests: Mutex::default(),
+            stalls_blob_drops: AtomicBool::new(false),
+            stalls_site_starts: AtomicBool::new(false),
+        }
     }
 
     pub fn requests(&self) -> RecordedRequests {
@@ -67,6 +74,10 @@ impl Recorder {
     pub fn stall_blob_drops(&self) {
         self.stalls_blob_drops.store(true, Ordering::Relaxed);
     }
+
+    pub fn stall_site_starts(&self) {
+        self.stalls_site_starts.store(true, Ordering::Relaxed);
+    }
 }
 
 impl Service for Recorder {
@@ -75,7 +86,17 @@ impl Service for Recorder {
         if matches!(request, Request::DropBlob { .. }) && self.stalls_blob_drops.load(Ordering::Relaxed) {
             return Box::pin(pending());
         }
-        self.node.call(request, body)
+
+        let is_start =
+            matches!(request, Request::Root(RootRequest::ChangeSite { change: SiteChange::Start { .. }, .. }));
+        let response = self.node.call(request, body);
+        if is_start && self.stalls_site_starts.load(Ordering::Relaxed) {
+            return Box::pin(async move {
+                drop(response.await);
+                pending::<ServiceResponse>().await
+            });
+        }
+        response
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {

@@ -168,6 +168,16 @@ async fn a_conflict_changes_nothing_and_only_the_site_key_may_call() {
 }
 
 #[tokio::test]
+async fn a_start_that_outlasts_its_request_to_the_root_group_succeeds() {
+    let (east, west) = accepted().await;
+    east.node.stall_site_starts();
+
+    let started = east.control.start(&start_request(&[BUCKET])).await.unwrap();
+    assert_eq!((started.outcome, started.warning), (ScopeOutcome::Done, None));
+    assert!(!west.link().await.is_waiting());
+}
+
+#[tokio::test]
 async fn after_the_first_snapshot_only_changes_travel_unless_they_meet_a_local_key() {
     let (east, west) = paired().await;
     let user = |name: &str| {

@@ -1,5 +1,6 @@
 //! Pairs two sites, changes what they share, and ends the pairing.
 
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
@@ -101,7 +102,9 @@ impl SiteReplicator {
         if change.outcome == ScopeOutcome::Refused || dry_run {
             return Ok(change);
         }
-        self.transition(SiteChange::Start { remote, key, scope, standby }).await?;
+        let standby_cluster = standby.cluster;
+        let has_begun = move |link: &SiteLink| link.role == SiteRole::Primary && link.partner == Some(standby_cluster);
+        self.change_buckets(SiteChange::Start { remote, key, scope, standby }, has_begun).await?;
         tracing::info!(remote = request.remote, "paired this site with a standby");
         Ok(ScopeChange { outcome: ScopeOutcome::Done, warning: self.send_or_warn().await, ..change })
     }
@@ -156,9 +159,9 @@ impl SiteReplicator {
         }
         let (outcome, transition) = match scope == link.scope {
             true => (ScopeOutcome::Already, SiteChange::Sync),
-            false => (ScopeOutcome::Done, SiteChange::SetScope(scope)),
+            false => (ScopeOutcome::Done, SiteChange::SetScope(scope.clone())),
         };
-        self.transition(transition).await?;
+        self.change_buckets(transition, move |link: &SiteLink| link.scope == scope).await?;
         Ok(ScopeChange { outcome, warning: self.send_or_warn().await, ..change })
     }
 
@@ -168,6 +171,21 @@ impl SiteReplicator {
             Ok(_) | Err(SiteError::NotPaired) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// Makes a change that concerns many buckets. The request can time out while the shards install them, which the
+    /// root group completes in any case, so the link then decides whether the change `is_applied`.
+    async fn change_buckets(
+        &self,
+        change: SiteChange,
+        is_applied: impl FnOnce(&SiteLink) -> bool,
+    ) -> Result<(), SiteError> {
+        let error = match self.transition(change).await {
+            Err(error @ SiteError::Route(RouteError::Unknown(_) | RouteError::SlowDown(_))) => error,
+            result => return result.map(drop),
+        };
+        let link = self.router().site().await.ok().flatten();
+        if link.as_ref().is_some_and(is_applied) { Ok(()) } else { Err(error) }
     }
 
     /// Finds the conflicts of `scope` at this site, and at the `standby` if there is one to ask.

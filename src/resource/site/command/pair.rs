@@ -17,7 +17,7 @@ use crate::command::{CommandError, CommandResult, failed, input, usage_error};
 use crate::host;
 use crate::resource::site::pairing::{AcceptSiteRequest, AcceptedSite, StartSiteRequest, StopSiteRequest};
 use crate::resource::site::partner::PartnerSpec;
-use crate::resource::site::scope::{ScopeResult, ScopeView};
+use crate::resource::site::scope::ScopeResult;
 use crate::text::{pem, printable, secret};
 
 #[derive(Debug, Args)]
@@ -130,7 +130,7 @@ impl StartArgs {
         let Self { to, partner, exclude, local, adopt, dry_run } = self;
         let [exclude, local] = [exclude, local].map(|list| input::names(Some(list)).unwrap_or_default());
         let request = StartSiteRequest { partner: partner.spec(to)?, exclude, local, adopt, dry_run };
-        let view: ScopeView = client.request("/v1/site/start", &request).await?;
+        let view = scope::request_with_progress(client, "/v1/site/start", &request).await?;
         let to = printable(&request.partner.name);
         let conclusion = match view.outcome {
             ScopeResult::Already => {

@@ -1,16 +1,26 @@
 //! `holdfast site exclude`, `include`, `local` and `share`.
 
+use std::pin::pin;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Args;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
 
 use super::warning;
 use crate::admin::client::{AdminClient, ClientError};
+use crate::cluster::status::site::SiteView;
 use crate::command::confirm::confirm;
 use crate::command::output::OutputArgs;
+use crate::command::print::Stream::Stderr;
 use crate::command::{CommandResult, failed};
 use crate::resource::site::scope::{ScopeEdit, ScopeRequest, ScopeResult, ScopeView};
 use crate::text::{abridged, printable};
+
+/// How long a change of the replicated buckets may take. Both sites commit it in every shard.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
 pub struct WithdrawArgs {
@@ -66,7 +76,39 @@ impl RestoreArgs {
 }
 
 async fn send(client: &AdminClient, edit: ScopeEdit, request: &ScopeRequest) -> Result<ScopeView, ClientError> {
-    client.request(&format!("/v1/site/{}", edit.as_str()), request).await
+    request_with_progress(client, &format!("/v1/site/{}", edit.as_str()), request).await
+}
+
+/// Sends a request that pairs or unpairs buckets, and reports the state of the site until the response arrives.
+pub async fn request_with_progress(
+    client: &AdminClient,
+    path: &str,
+    request: &impl Serialize,
+) -> Result<ScopeView, ClientError> {
+    let began = Instant::now();
+    let mut response = pin!(client.request_within::<ScopeView>(CHANGE_TIMEOUT, path, request));
+    loop {
+        tokio::select! {
+            biased;
+            result = &mut response => return result,
+            state = next_state(client) => {
+                Stderr.line(format!("Waiting for {} s: {}.", began.elapsed().as_secs(), printable(&state)));
+            }
+        }
+    }
+}
+
+/// Describes the site after a pause.
+async fn next_state(client: &AdminClient) -> String {
+    sleep(PROGRESS_INTERVAL).await;
+    match client.get::<Option<SiteView>>("/v1/site").await {
+        Ok(None) => "the sites are being compared".to_owned(),
+        Ok(Some(site)) => {
+            let lacking = site.shortfall().map(|lacking| format!("; {lacking}")).unwrap_or_default();
+            format!("this site is paired with {}{lacking}", site.partner)
+        }
+        Err(error) => format!("the state of the site is unknown: {error}"),
+    }
 }
 
 /// Prints the result, which ends with `conclusion` if the request is in effect. Conflicts make the command fail.
@@ -97,7 +139,40 @@ fn text(view: &ScopeView, conclusion: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use holdfast_replica::file::RealFiles;
+    use holdfast_wire::seam::{MemoryNet, SystemClock};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
     use super::*;
+    use crate::config::ClientConfig;
+    use crate::tls::Sources;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_start_may_take_minutes() {
+        let net = MemoryNet::default();
+        let server_net = net.host("admin");
+        let listener = server_net.listen("admin:9001").await.unwrap();
+        let config = ClientConfig { admin: "http://admin:9001".to_owned(), token: None, ca: None, name: None };
+        let sources = Sources { files: Arc::new(RealFiles), clock: Arc::new(SystemClock) };
+        let client = AdminClient::new(net.host("operator"), config, &sources).unwrap();
+
+        let respond = async {
+            let (mut connection, _) = listener.accept().await.unwrap();
+            connection.read_u8().await.unwrap();
+            sleep(Duration::from_secs(120)).await;
+            let body =
+                serde_json::to_string(&ScopeView { outcome: ScopeResult::Done, ..ScopeView::default() }).unwrap();
+            let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            connection.write_all(response.as_bytes()).await.unwrap();
+            connection
+        };
+        let request = serde_json::json!({});
+        let (view, _connection) = tokio::join!(request_with_progress(&client, "/v1/site/start", &request), respond);
+
+        assert_eq!(view.unwrap().outcome, ScopeResult::Done);
+    }
 
     #[test]
     fn every_conflict_is_listed_and_nothing_is_called_replicated() {
