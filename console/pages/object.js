@@ -13,6 +13,8 @@ import { empty, page, to, trail, waiting } from "../parts/frame.js";
 const TEXT = 256 << 10;
 const SSE = "x-amz-server-side-encryption";
 const KMS_KEY = `${SSE}-aws-kms-key-id`;
+/** The other settings of an SSE-KMS object, which a copy gets only if its request names them. */
+const KMS_SETTINGS = [`${SSE}-context`, `${SSE}-bucket-key-enabled`];
 const WRITTEN = /\.(txt|md|csv|tsv|log|json|jsonl|ndjson|xml|html?|svg|css|m?js|ts|py|rs|go|java|c|h|cpp|sh|ya?ml|toml|ini|conf|sql|rb|php)$/i;
 
 /** @param {string} bucket @param {string} key @param {AbortSignal} left */
@@ -102,8 +104,14 @@ async function past(into, bucket, key, there) {
   const revive = (/** @type {string} */ id) => attempt(wrong, async () => {
     const path = [bucket, ...key.split("/")].map(encodeURIComponent).join("/");
     // A copy would otherwise get the bucket's default encryption.
-    const master = (await s3("HEAD", { bucket, key, versionId: id })).header(KMS_KEY);
+    const head = await s3("HEAD", { bucket, key, versionId: id }, { headers: { "x-holdfast-show-context": "true" } });
+    const master = head.header(KMS_KEY);
+    /** @type {Record<string, string>} */
     const headers = { "x-amz-copy-source": `/${path}?versionId=${encodeURIComponent(id)}` };
+    for (const setting of KMS_SETTINGS) {
+      const value = head.header(setting);
+      if (value) headers[setting] = value;
+    }
     const copy = (/** @type {string | null} */ under) => s3("PUT", { bucket, key }, { headers: under ? { ...headers, [SSE]: "aws:kms", [KMS_KEY]: under } : headers });
     try {
       await copy(master);

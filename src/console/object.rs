@@ -15,7 +15,7 @@ const BYTES: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const KIND: HeaderName = HeaderName::from_static("x-holdfast-content-type");
 
 /// Request headers forwarded to S3, besides those that begin with `x-amz-`.
-const REQUEST_HEADERS: [HeaderName; 14] = [
+const REQUEST_HEADERS: [HeaderName; 15] = [
     header::CONTENT_TYPE,
     header::CONTENT_LENGTH,
     header::TRANSFER_ENCODING,
@@ -30,6 +30,7 @@ const REQUEST_HEADERS: [HeaderName; 14] = [
     header::IF_UNMODIFIED_SINCE,
     header::RANGE,
     header::USER_AGENT,
+    HeaderName::from_static(holdfast_gateway_protocol::header::SHOW_CONTEXT),
 ];
 
 /// Response headers returned to the browser, besides those that begin with `x-amz-`.

@@ -227,13 +227,17 @@ def actions_on_all_reach_beyond_the_first_page(world):
     assert "Uploads" not in world.s3.list_multipart_uploads(Bucket=bucket)
 
 
-def a_restored_version_keeps_its_kms_key(world):
+def a_restored_version_keeps_its_kms_key_and_context(world):
     bucket, page = world.bucket("kms"), world.root()
     world.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
-    key = world.s3.put_object(Bucket=bucket, Key="a.txt", Body=b"old", ServerSideEncryption="aws:kms")["SSEKMSKeyId"]
+    context = "eyJ0ZWFtIjoiYSJ9"  # {"team":"a"}
+    encryption = {"ServerSideEncryption": "aws:kms", "SSEKMSEncryptionContext": context}
+    key = world.s3.put_object(Bucket=bucket, Key="a.txt", Body=b"old", **encryption)["SSEKMSKeyId"]
     world.s3.put_object(Bucket=bucket, Key="a.txt", Body=b"new")
     world.open(page, "object", bucket, "a.txt")
-    named(page, "button", "Make current").click()
+    with page.expect_response(lambda response: response.request.method == "PUT") as copy:
+        named(page, "button", "Make current").click()
+    assert copy.value.headers.get("x-amz-server-side-encryption-context") == context
     expect(page.locator(".facts")).to_contain_text(f"Encryptionaws:kmsKMS key{key}")
     expect(page.locator("pre")).to_have_text("old")
 
@@ -462,7 +466,7 @@ CHECKS = [
     a_page_of_html_is_shown_as_text,
     a_delete_is_undone,
     actions_on_all_reach_beyond_the_first_page,
-    a_restored_version_keeps_its_kms_key,
+    a_restored_version_keeps_its_kms_key_and_context,
     a_link_needs_no_session,
     who_may_see_one_bucket_sees_that_one,
     inline_policies_are_shown,

@@ -12,6 +12,8 @@ pub const READ: &str = "x-holdfast-read";
 pub const SEQ: &str = "x-holdfast-seq";
 /// Request header of CreateBucket that selects which part of a key is hashed for placement.
 pub const PLACEMENT: &str = "x-holdfast-placement";
+/// Request header of HeadObject that asks for an SSE-KMS object's encryption context, which S3 never returns.
+pub const SHOW_CONTEXT: &str = "x-holdfast-show-context";
 
 /// Response header with the time, in Unix milliseconds, at which a version became noncurrent. A migration needs it,
 /// because the version that replaced it may have an older timestamp after a rename.

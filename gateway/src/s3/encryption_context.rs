@@ -1,11 +1,15 @@
-//! Parses `x-amz-server-side-encryption-context`: a JSON object of strings, in Base64.
+//! Parses and formats `x-amz-server-side-encryption-context`: a JSON object of strings, in Base64.
 
 use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_gateway_protocol::document_limits::ENCRYPTION_CONTEXT_BYTES;
+use holdfast_wire::object::Object;
+use http::HeaderValue;
 use s3s::{S3Result, s3_error};
+
+pub const HEADER: &str = "x-amz-server-side-encryption-context";
 
 /// The pair that S3 adds to every context.
 const ARN: &str = "aws:s3:arn";
@@ -37,6 +41,13 @@ pub fn parse(header: &str, bucket: &str, key: &str) -> S3Result<BTreeMap<String,
         return Err(s3_error!(InvalidArgument, "The encryption context has an empty or reserved key"));
     }
     Ok(context)
+}
+
+/// The value with which a copy gets the context of `object`, if that has one.
+pub fn header_value(object: &Object) -> Option<HeaderValue> {
+    let choice = object.detail.seal.as_ref()?.by.kms().filter(|choice| !choice.context.is_empty())?;
+    let json = serde_json::to_vec(&choice.context).ok()?;
+    HeaderValue::try_from(STANDARD.encode(json)).ok()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! GetObject, HeadObject.
 
 use holdfast_gateway_protocol::document::lock;
-use holdfast_gateway_protocol::header::{NONCURRENT_SINCE, http_date};
+use holdfast_gateway_protocol::header::{NONCURRENT_SINCE, SHOW_CONTEXT, http_date};
 use holdfast_gateway_store::DEFAULT_CONTENT_TYPE;
 use holdfast_gateway_store::encryption;
 use holdfast_gateway_store::local::open_with_customer_key;
@@ -20,7 +20,7 @@ use super::answer::{etag, int, kind, read, set_checksum, set_checksum_and_kind, 
 use super::encryption::{customer, encryption_headers};
 use super::read::{ObjectBody, as_authorized};
 use super::request::{key, modes, part_number, version};
-use super::{ResponseStatus, S3Service, condition, lifecycle};
+use super::{ResponseStatus, S3Service, condition, encryption_context, lifecycle};
 use crate::auth::key_use::key_user;
 use crate::call::{Call, CallerIdentity};
 
@@ -246,6 +246,11 @@ pub async fn head(s3: &S3Service, mut req: S3Request<HeadObjectInput>) -> S3Resu
     let mut response = with_noncurrent_time(read(output, got.seen), got.object.detail.noncurrent_ms);
     if partial {
         response.extensions.insert(ResponseStatus(StatusCode::PARTIAL_CONTENT));
+    }
+    if req.headers.contains_key(SHOW_CONTEXT)
+        && let Some(context) = encryption_context::header_value(&got.object)
+    {
+        response.headers.insert(encryption_context::HEADER, context);
     }
     response.headers.extend(overrides);
     Ok(response)

@@ -92,6 +92,9 @@ async fn objects_are_encrypted_and_report_their_key() {
     let get = gateway.as_root("GET", "/bucket/d/k", &[], "").await;
     assert_eq!((reported(&get), get.header(CONTEXT.0)), (expected, ""));
     assert!(get.body == body);
+    for (headers, context) in [(&[][..], ""), (&[("x-holdfast-show-context", "true")][..], CONTEXT.1)] {
+        assert_eq!(gateway.as_root("HEAD", "/bucket/d/k", headers, "").await.header(CONTEXT.0), context);
+    }
 
     let source = [("x-amz-rename-source", "/bucket/d/k")];
     assert_eq!(gateway.put("d/renamed?renameObject", &source, "").await.status, StatusCode::FORBIDDEN);
