@@ -95,6 +95,11 @@ pub enum Document {
     KeyMap,
     /// The bucket's part in a pair of sites: [`SiteMember`](crate::site::SiteMember). Requires format 4.
     Site,
+    /// Present once a client has stated that MFA delete is disabled. It is only returned. Requires format 5.
+    MfaDelete,
+    /// The IDs of the lifecycle rules that set `ExpiredObjectDeleteMarker` to false, as a JSON list. They are only
+    /// returned. Requires format 5.
+    KeptMarkers,
 }
 
 /// A change of one bucket.

@@ -69,3 +69,6 @@ pub const EXTENDED_FEED_FORMAT: u8 = 4;
 pub const SITE_FORMAT: u8 = 4;
 /// Each identity has a row of its own. It is used only once the identities are too large for one record.
 pub const IDENTITY_ROWS_FORMAT: u8 = 4;
+
+/// A bucket keeps the defaults that a client has spelled out in its versioning and lifecycle configurations.
+pub const STATED_DEFAULTS_FORMAT: u8 = 5;

@@ -8,6 +8,7 @@ use holdfast_gateway_protocol::xml::too_many;
 use holdfast_gateway_store::local::Wrapping;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::format::STATED_DEFAULTS_FORMAT;
 use s3s::dto::{
     CORSConfiguration, DeleteBucketCorsInput, DeleteBucketCorsOutput, DeleteBucketEncryptionInput,
     DeleteBucketEncryptionOutput, GetBucketCorsInput, GetBucketCorsOutput, GetBucketEncryptionInput,
@@ -35,6 +36,24 @@ impl S3Service {
     pub(super) async fn store_document(&self, bucket: &Bucket, kind: Document, text: Option<String>) -> S3Result<()> {
         let change = (bucket.document(kind) != text.as_deref()).then_some(BucketChange::Document(kind, text));
         self.router.ensure_bucket(&bucket.name, change).await.map_err(of_route)
+    }
+
+    /// Stores a default that a request has spelled out, because tools compare what they read with what they wrote. It has
+    /// no effect, so the request succeeds without it until the cluster is finalized.
+    pub(super) async fn store_stated_default(
+        &self,
+        bucket: &Bucket,
+        kind: Document,
+        text: Option<String>,
+    ) -> S3Result<()> {
+        if bucket.document(kind) == text.as_deref() {
+            return Ok(());
+        }
+
+        let is_finalized = self.router.view().is_some_and(|view| {
+            view.heartbeats.iter().any(|(heartbeat, _)| heartbeat.cluster_format >= Some(STATED_DEFAULTS_FORMAT))
+        });
+        if is_finalized { self.store_document(bucket, kind, text).await } else { Ok(()) }
     }
 
     pub(super) async fn document<T: for<'xml> Deserialize<'xml>>(

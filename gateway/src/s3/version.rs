@@ -1,10 +1,10 @@
 //! PutBucketVersioning, GetBucketVersioning.
 
 use holdfast_gateway_protocol::error::{not_implemented, of_route};
-use holdfast_wire::configuration::{BucketChange, Versioning};
+use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use s3s::dto::{
-    BucketVersioningStatus, GetBucketVersioningInput, GetBucketVersioningOutput, MFADelete, PutBucketVersioningInput,
-    PutBucketVersioningOutput,
+    BucketVersioningStatus, GetBucketVersioningInput, GetBucketVersioningOutput, MFADelete, MFADeleteStatus,
+    PutBucketVersioningInput, PutBucketVersioningOutput,
 };
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
@@ -21,7 +21,9 @@ pub async fn of_bucket(
         Versioning::Enabled => Some(BucketVersioningStatus::from_static(BucketVersioningStatus::ENABLED)),
         Versioning::Suspended => Some(BucketVersioningStatus::from_static(BucketVersioningStatus::SUSPENDED)),
     };
-    Ok(S3Response::new(GetBucketVersioningOutput { status, ..Default::default() }))
+    let mfa_delete =
+        bucket.document(Document::MfaDelete).map(|_| MFADeleteStatus::from_static(MFADeleteStatus::DISABLED));
+    Ok(S3Response::new(GetBucketVersioningOutput { mfa_delete, status }))
 }
 
 pub async fn put_bucket(
@@ -40,5 +42,8 @@ pub async fn put_bucket(
     };
     let bucket = s3.bucket_now(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     s3.router.change_bucket(bucket.name.clone(), BucketChange::Versioning(versioning)).await.map_err(of_route)?;
+    if asked.mfa_delete.is_some() {
+        s3.store_stated_default(&bucket, Document::MfaDelete, Some(MFADelete::DISABLED.to_owned())).await?;
+    }
     Ok(S3Response::new(PutBucketVersioningOutput {}))
 }

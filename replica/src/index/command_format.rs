@@ -10,7 +10,7 @@ use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
     EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT,
-    PIN_FORMAT, SITE_FORMAT, VOTER_BATCH_FORMAT,
+    PIN_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
@@ -189,6 +189,7 @@ fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
         Document::Link => [3, 1, 1],
         Document::KeyMap => [1, 3, 3],
         Document::Site => [SITE_FORMAT; 3],
+        Document::MfaDelete | Document::KeptMarkers => [STATED_DEFAULTS_FORMAT; 3],
     };
     DocumentFormats { created, changed, installed }
 }

@@ -7,7 +7,8 @@ resource "aws_s3_bucket" "data" {
 resource "aws_s3_bucket_versioning" "data" {
   bucket = aws_s3_bucket.data.id
   versioning_configuration {
-    status = var.changed ? "Suspended" : "Enabled"
+    status     = var.changed ? "Suspended" : "Enabled"
+    mfa_delete = "Disabled"
   }
 }
 
@@ -36,6 +37,19 @@ resource "aws_s3_bucket_lifecycle_configuration" "data" {
     noncurrent_version_expiration {
       noncurrent_days           = 7
       newer_noncurrent_versions = 3
+    }
+  }
+  rule {
+    id     = "kept-markers"
+    status = "Enabled"
+    filter {
+      prefix = "kept/"
+    }
+    expiration {
+      expired_object_delete_marker = false
+    }
+    noncurrent_version_expiration {
+      noncurrent_days = 7
     }
   }
   rule {

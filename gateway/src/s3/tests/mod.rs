@@ -8,6 +8,7 @@ mod notification;
 mod operations;
 mod replication;
 mod sse;
+mod stated_defaults;
 mod versions;
 
 use std::sync::Arc;
