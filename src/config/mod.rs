@@ -34,7 +34,7 @@ use std::time::Duration;
 
 pub use cache::{CacheConfigError, CacheTier};
 pub use claims::ClaimsConfig;
-pub use client::{ClientConfig, ImportConfig, ProbeAddress, ops};
+pub use client::{ClientConfig, ImportConfig, ProbeAddress, WatchConfig, ops};
 pub use console::{ConsoleConfig, WebAddress};
 pub use disks::{Disk, DiskCheck, DiskListError, DisksConfig, check_apart};
 pub use error::ConfigError;

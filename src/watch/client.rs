@@ -19,7 +19,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::command::AnyError;
-use crate::config::ImportConfig;
+use crate::config::{Secret, WatchConfig};
 use crate::host;
 use crate::tls::ExternalNets;
 
@@ -53,16 +53,17 @@ pub struct ChangesClient {
 }
 
 impl ChangesClient {
-    pub fn new(url: &str, config: ImportConfig, bucket: &BucketName, prefix: &str) -> Result<Self, AnyError> {
-        let endpoint: Endpoint = url.parse()?;
+    pub fn new(config: WatchConfig, bucket: &BucketName, prefix: &str) -> Result<Self, AnyError> {
+        let endpoint: Endpoint = config.endpoint.parse()?;
         let proxy = ProxySettings::of(&host::variable);
         let nets = ExternalNets { net: Arc::new(OutsideNet), sources: host::sources(), proxy };
         let ca = config.ca.as_deref().map(String::from_utf8_lossy);
         let net = if endpoint.secure { nets.secure(ca.as_deref())? } else { nets.plain() };
-        let secret = RemoteSecret::parse(config.key.secret.reveal()).ok_or("the secret key is not valid")?;
+        let secret = RemoteSecret::join(config.secret_key.reveal(), config.session_token.as_ref().map(Secret::reveal));
+        let secret = RemoteSecret::parse(&secret).ok_or("the secret key or the session token is not valid")?;
         let request = OutgoingRequest::new(Method::POST, bucket.as_str(), "").with("changes", "");
         let request = request.with("prefix", prefix).with("wait", &WAIT_MAX.as_secs().to_string());
-        let signer = RemoteSigner::new(config.key.access, secret, config.region);
+        let signer = RemoteSigner::new(config.access_key, secret, config.region);
         Ok(Self { http: HttpClient::new(net), endpoint, signer, request })
     }
 

@@ -22,7 +22,7 @@ use self::cursor_file::CursorFile;
 use crate::command::flags::{self, Flags};
 use crate::command::print::Stream::{Stderr, Stdout};
 use crate::command::{CommandError, CommandResult, Program, Run, examples, failed, on_one_thread, usage_error};
-use crate::config::ImportConfig;
+use crate::config::WatchConfig;
 use crate::host;
 
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
@@ -46,19 +46,21 @@ pub struct WatchCommand {
     /// Resume from the cursor in this file, and keep it up to date; without a cursor, start now
     #[arg(long, value_name = "FILE")]
     cursor_file: Option<PathBuf>,
-    /// S3 endpoint of a Holdfast gateway; root-access-key and root-secret-key may be any user's credentials
-    #[arg(long, visible_alias = "endpoint-url", value_name = "URL", default_value = "http://127.0.0.1:9000")]
-    endpoint: String,
+    /// S3 endpoint of a Holdfast gateway; credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, unless
+    /// root-access-key is set [default: AWS_ENDPOINT_URL with those credentials, or http://127.0.0.1:9000]
+    #[arg(long, visible_alias = "endpoint-url", value_name = "URL")]
+    endpoint: Option<String>,
     #[command(flatten)]
     flags: Flags,
 }
 
 impl Run for WatchCommand {
     fn run(self, _: &Program) -> CommandResult {
-        let config = ImportConfig::new(&self.flags.load().map_err(usage_error)?, &host::read).map_err(usage_error)?;
+        let settings = self.flags.load().map_err(usage_error)?;
+        let config = WatchConfig::new(&settings, self.endpoint, &host::read, &host::variable).map_err(usage_error)?;
         let file = self.cursor_file.as_deref().map(CursorFile::new).transpose().map_err(usage_error)?;
         on_one_thread(async {
-            let client = ChangesClient::new(&self.endpoint, config, &self.bucket, &self.prefix).map_err(usage_error)?;
+            let client = ChangesClient::new(config, &self.bucket, &self.prefix).map_err(usage_error)?;
             let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
             let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
             tokio::select! {

@@ -85,7 +85,12 @@ impl Watcher {
         let (cursor, keys) = (cluster.dir().join("cursor"), cluster.keys());
         let mut command = Command::new(cluster.binary());
         command.args(["watch", B, "--endpoint", &cluster.endpoint(0), "--cursor-file"]).arg(&cursor).env_clear();
-        command.env("HOLDFAST_ROOT_ACCESS_KEY", &keys.access).env("HOLDFAST_ROOT_SECRET_KEY", &keys.secret);
+        // A first run and a resumed one cover both ways to pass the key.
+        if std::fs::metadata(&cursor).is_ok() {
+            command.env("HOLDFAST_ROOT_ACCESS_KEY", &keys.access).env("HOLDFAST_ROOT_SECRET_KEY", &keys.secret);
+        } else {
+            command.env("AWS_ACCESS_KEY_ID", &keys.access).env("AWS_SECRET_ACCESS_KEY", &keys.secret);
+        }
         command.stdout(File::options().create(true).append(true).open(cluster.dir().join("watched"))?);
         let child = command.kill_on_drop(true).spawn()?;
         let saved = async || std::fs::metadata(&cursor).map(drop).map_err(|error| error.to_string());
