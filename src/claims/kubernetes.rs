@@ -5,23 +5,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_gateway_store::outbound::{HttpClient, buffered};
+use holdfast_gateway_store::outbound::{HttpClient, buffered, retry_after};
 use holdfast_replica::file::{self, Files};
-use holdfast_wire::seam::{Net, Seams};
-use http::{Method, Request, StatusCode, header};
+use holdfast_wire::seam::{Clock, Net, Seams};
+use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::claim::ClaimId;
 use super::json;
 use crate::config::ClaimsConfig;
 use crate::tls::{Dialer, Sources, TlsError, TlsNet};
 
-/// The timeout of a request, and of the start of a watch.
+/// The timeout of a response's head, and again of its body.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The longest `Retry-After` that is obeyed.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// How often a request is sent while the server responds with 429 and `Retry-After`.
+const ATTEMPTS_MAX: u32 = 5;
 /// The maximum size of an object as JSON, in bytes. It is twice what etcd stores by default.
 pub const OBJECT_MAX: usize = 3 << 20;
 /// The number of objects in a page of a list.
@@ -103,6 +108,9 @@ pub struct Kubernetes {
     files: Arc<dyn Files>,
     /// The kubelet replaces this file before the token expires, so it is read for every request.
     token: PathBuf,
+    clock: Arc<dyn Clock>,
+    /// No request is sent before this time, because a response has asked for a pause.
+    paused_until: Mutex<Instant>,
 }
 
 impl Kubernetes {
@@ -117,6 +125,8 @@ impl Kubernetes {
             url: config.kubernetes_url.clone(),
             files: sources.files,
             token: config.service_account.join("token"),
+            clock: sources.clock,
+            paused_until: Mutex::new(Instant::now()),
         })
     }
 
@@ -148,17 +158,60 @@ impl Kubernetes {
         path: &str,
         body: Option<&Value>,
     ) -> Result<T, KubernetesError> {
-        let exchange = async { read(self.send(method, path, body).await?, OBJECT_MAX * PAGE_SIZE).await };
-        let bytes = timeout(TIMEOUT, exchange).await.map_err(KubernetesError::unanswered)??;
-        json::parse(&bytes)
+        let response = self.send(method, path, body).await?;
+        json::parse(&read(response, OBJECT_MAX * PAGE_SIZE).await?)
     }
 
     /// Starts a watch. The caller sets the deadline for its body.
     pub async fn stream(&self, path: &str) -> Result<Incoming, KubernetesError> {
-        timeout(TIMEOUT, self.send(Method::GET, path, None)).await.map_err(KubernetesError::unanswered)?
+        self.send(Method::GET, path, None).await
     }
 
+    /// Returns the body of a successful response. Only 429 is repeated, because it proves that nothing was executed.
     async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Incoming, KubernetesError> {
+        let mut attempts = 0;
+        loop {
+            self.await_pause().await;
+            let (head, response) = self.send_once(method.clone(), path, body).await?.into_parts();
+            if head.status.is_success() {
+                return Ok(response);
+            }
+
+            let pause = retry_after(&head.headers, self.clock.unix_millis());
+            if let Some(pause) = pause {
+                self.pause_for(pause);
+            }
+
+            attempts += 1;
+            let status: Value = serde_json::from_slice(&read(response, OBJECT_MAX).await?).unwrap_or_default();
+            if head.status != StatusCode::TOO_MANY_REQUESTS || pause.is_none() || attempts == ATTEMPTS_MAX {
+                return Err(KubernetesError::refused(head.status, &status));
+            }
+        }
+    }
+
+    fn pause_for(&self, length: Duration) {
+        let mut until = self.paused_until.lock();
+        *until = (*until).max(Instant::now() + length.min(PAUSE_MAX));
+    }
+
+    /// Another response may extend the pause in the meantime.
+    async fn await_pause(&self) {
+        loop {
+            let until = *self.paused_until.lock();
+            if until <= Instant::now() {
+                return;
+            }
+            sleep_until(until).await;
+        }
+    }
+
+    async fn send_once(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Response<Incoming>, KubernetesError> {
         let content_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
         let request = Request::builder()
             .method(method)
@@ -169,13 +222,8 @@ impl Kubernetes {
             .header(header::USER_AGENT, "holdfast-claims")
             .body(buffered(body.map(Value::to_string).unwrap_or_default()))
             .map_err(KubernetesError::unanswered)?;
-        let response = self.client.send(request).await.map_err(KubernetesError::unanswered)?;
-        let code = response.status();
-        if code.is_success() {
-            return Ok(response.into_body());
-        }
-        let status: Value = serde_json::from_slice(&read(response.into_body(), OBJECT_MAX).await?).unwrap_or_default();
-        Err(KubernetesError::refused(code, &status))
+        let response = timeout(TIMEOUT, self.client.send(request)).await.map_err(KubernetesError::unanswered)?;
+        response.map_err(KubernetesError::unanswered)
     }
 
     fn token(&self) -> Result<String, KubernetesError> {
@@ -187,5 +235,6 @@ impl Kubernetes {
 }
 
 async fn read(body: Incoming, limit: usize) -> Result<Bytes, KubernetesError> {
-    Ok(Limited::new(body, limit).collect().await.map_err(KubernetesError::unanswered)?.to_bytes())
+    let collected = timeout(TIMEOUT, Limited::new(body, limit).collect()).await.map_err(KubernetesError::unanswered)?;
+    Ok(collected.map_err(KubernetesError::unanswered)?.to_bytes())
 }

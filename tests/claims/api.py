@@ -14,7 +14,8 @@ ALLOWED = {CLAIMS: {"GET", "PATCH"}, RECORDS: {"GET", "POST", "PATCH", "DELETE"}
 
 
 class Refusal(Exception):
-    def __init__(self, code, reason, name=None):
+    def __init__(self, code, reason, name=None, retry_after=None):
+        self.headers = f"Retry-After: {retry_after}\r\n".encode() if retry_after else b""
         self.status = {"kind": "Status", "code": code, "reason": reason, "message": reason, "details": {"name": name} if name else {}}
 
 
@@ -109,6 +110,7 @@ class Handler(BaseHTTPRequestHandler):
         namespace, parts = (parts[1], parts[2:]) if parts[0] == "namespaces" else (None, parts)
         key = (parts[0], namespace, body["metadata"]["name"] if self.command == "POST" else (parts + [None])[1])
         api.requests.append((self.command, key))
+        headers = b""
         try:
             if self.headers["Authorization"] != f"Bearer {api.token}":
                 raise Refusal(401, "Unauthorized")
@@ -125,9 +127,9 @@ class Handler(BaseHTTPRequestHandler):
                     "DELETE": lambda: api.delete(key, body["preconditions"]),
                 }[self.command]()
         except Refusal as refusal:
-            code, reply = refusal.status["code"], refusal.status
+            code, reply, headers = refusal.status["code"], refusal.status, refusal.headers
         data = json.dumps(reply).encode()
-        self.wfile.write(b"HTTP/1.1 %d \r\nContent-Length: %d\r\n\r\n%s" % (code, len(data), data))
+        self.wfile.write(b"HTTP/1.1 %d \r\n%sContent-Length: %d\r\n\r\n%s" % (code, headers, len(data), data))
 
     do_GET = do_POST = do_PATCH = do_DELETE = respond
 

@@ -6,6 +6,7 @@
 import json
 import re
 import sys
+import time
 import unittest
 from pathlib import Path
 
@@ -304,6 +305,20 @@ class Running(Case):
         api.patch(claim, {"metadata": {"annotations": {"rotated": "2"}}})
         self.assertNotEqual(stage.key(claim), key)
         stage.client(stage.key(claim)).put_object(Bucket=bucket, Key="x")
+
+    def test_a_throttled_request_is_repeated_after_its_retry_after(self):
+        times = []
+
+        def intercept(method, key):
+            if (method, key) == ("POST", (RECORDS, None, "obc-team-throttled")):
+                times.append(time.monotonic())
+                if len(times) == 1:
+                    raise Refusal(429, "TooManyRequests", retry_after=3)
+
+        api.intercept = intercept
+        stage.bound(stage.claim("team/throttled", "retain", bucketName="throttled"))
+        self.assertGreaterEqual(times[1] - times[0], 3)
+        self.assertIn("holdfast_claims_errors_total 0", stage.page("/metrics"))
 
     def test_a_standby_keeps_claims_waiting_until_it_takes_changes(self):
         partner, secret = f"http://127.0.0.1:{free_port()}", stage.server.path / "site.secret"

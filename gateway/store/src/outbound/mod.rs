@@ -7,12 +7,12 @@ pub mod proxy;
 
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use holdfast_wire::error::CallError;
 use holdfast_wire::seam::{Net, Scheduler};
-use http::{Request, Response};
+use http::{HeaderMap, Request, Response, header};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -37,6 +37,16 @@ pub type OutboundBody = UnsyncBoxBody<Bytes, CallError>;
 /// Wraps a body that is in memory.
 pub fn buffered(bytes: impl Into<Bytes>) -> OutboundBody {
     Full::new(bytes.into()).map_err(|never| match never {}).boxed_unsync()
+}
+
+/// The delay that a response asks for. The header is a number of seconds or a date (RFC 9110, 10.2.3).
+pub fn retry_after(headers: &HeaderMap, now_ms: u64) -> Option<Duration> {
+    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+    if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
+        return Some(text.parse().map_or(Duration::MAX, Duration::from_secs));
+    }
+    let time = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    time.checked_sub(Duration::from_millis(now_ms))
 }
 
 /// The reason why a request got no response.

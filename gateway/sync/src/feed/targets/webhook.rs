@@ -1,11 +1,11 @@
 //! Posts events to an HTTP endpoint, signed as the Standard Webhooks specification describes.
 
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_gateway_store::outbound::{HttpClient, HttpError, OutboundBody, buffered};
+use holdfast_gateway_store::outbound::{HttpClient, HttpError, OutboundBody, buffered, retry_after};
 use holdfast_wire::remote::RemoteSetting;
 use holdfast_wire::seam::{Clock, Net, Seams};
 use http::{HeaderMap, HeaderValue, Request, StatusCode, Uri, header};
@@ -147,16 +147,6 @@ impl Target for WebhookTarget {
         drop(timeout_at(deadline.min(Instant::now() + DRAIN_TIMEOUT), drain).await);
         paused.map_or_else(|| outcome(status), Err)
     }
-}
-
-/// The header is a number of seconds or a date (RFC 9110, 10.2.3).
-fn retry_after(headers: &HeaderMap, now_ms: u64) -> Option<Duration> {
-    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
-    if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Some(text.parse().map_or(Duration::MAX, Duration::from_secs));
-    }
-    let time = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
-    time.checked_sub(Duration::from_millis(now_ms))
 }
 
 /// The body and `Location` are never reported, because they often repeat the secret path.
