@@ -85,6 +85,12 @@ pub fn user_policy(record: &Record) -> Value {
     json!({ "Version": VERSION, "Statement": statements })
 }
 
+/// Whether a [`user_policy`] was written for the record's bucket.
+pub fn is_written_for(user_policy: &str, record: &Record) -> bool {
+    let [bucket, _] = resources(record);
+    user_policy.contains(&format!("\"{bucket}\""))
+}
+
 /// Whether a bucket policy names the claim's user. An operator may have narrowed the statement.
 pub fn is_named_in(policy: Option<&str>, claim: &ClaimId) -> bool {
     policy.is_some_and(|policy| policy.contains(&format!(":user/{}\"", user(claim))))

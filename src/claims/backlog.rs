@@ -179,7 +179,7 @@ impl Backlog {
             (Some(claim), Some(record)) => {
                 let has_quota = claim.quota.as_ref().is_ok_and(|quota| record.quota(*quota) == record.applied);
                 let is_protected = claim.metadata.has_finalizer() && !claim.metadata.is_deleting;
-                job.is_forced || !(claim.is_bound() && has_quota && is_protected)
+                job.is_forced || !(claim.is_bound() && has_quota && is_protected && record.has_claim_in_state)
             }
         }
     }

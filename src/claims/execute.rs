@@ -103,6 +103,7 @@ impl Subject<'_> {
                 let options = json!({ "preconditions": { "resourceVersion": metadata.resource_version } });
                 return kubernetes.call(Method::DELETE, &path, Some(&options)).await.map(drop);
             }
+            RecordStep::NoteClaim => json!({ "spec": { "additionalState": record.state() } }),
             RecordStep::NoteQuota(applied) => {
                 let state = Record { applied, ..record.clone() }.state();
                 json!({ "spec": { "additionalState": state } })

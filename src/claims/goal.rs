@@ -17,8 +17,12 @@ const PREFIX_MAX: usize = 26;
 pub enum RecordLookup {
     /// A record with the claim's UID, which may be another provisioner's.
     Found(Box<Record>),
+    /// A record of this provisioner that names no claim and was never bound. It occupies one of the claim's names.
+    Abandoned(Box<Record>),
     /// There is none, and this name is free.
     Free(String),
+    /// There is none, and no name is free.
+    NamesTaken,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +30,10 @@ pub enum Goal {
     /// The claim is gone, or belongs to another provisioner.
     Ignore,
     Refuse(Problem),
+    /// The record must first name its claim in a way that every CRD keeps.
+    Identify(Record),
+    /// An abandoned record must first be removed. No key was delivered for it, and its claim can plan it again.
+    Discard(Record),
     Bind(Record, Quota),
     /// The claim is being deleted, or has vanished.
     Release(Option<Record>),
@@ -35,13 +43,16 @@ pub enum Goal {
 pub fn decide(config: &ClaimsConfig, claim: Option<&Claim>, lookup: RecordLookup, class: Option<&Class>) -> Goal {
     let name = match lookup {
         RecordLookup::Found(record) if record.provisioner != config.provisioner => return Goal::Ignore,
+        RecordLookup::Found(record) if !record.has_claim_in_state => return Goal::Identify(*record),
         RecordLookup::Found(record) => {
             return match claim.filter(|claim| !claim.metadata.is_deleting) {
                 Some(claim) => bind(claim, *record).unwrap_or_else(Goal::Refuse),
                 None => Goal::Release(Some(*record)),
             };
         }
-        RecordLookup::Free(name) => name,
+        RecordLookup::Abandoned(record) => return Goal::Discard(*record),
+        RecordLookup::Free(name) => Some(name),
+        RecordLookup::NamesTaken => None,
     };
     let Some(claim) = claim else { return Goal::Ignore };
     let is_labelled = claim.label == config.label();
@@ -67,7 +78,7 @@ fn bind(claim: &Claim, record: Record) -> Result<Goal, Problem> {
 }
 
 /// The record that a new claim would get.
-fn planned(config: &ClaimsConfig, claim: &Claim, class: &Class, name: String) -> Result<Record, Problem> {
+fn planned(config: &ClaimsConfig, claim: &Claim, class: &Class, name: Option<String>) -> Result<Record, Problem> {
     let admits = |namespaces: &[String]| namespaces.is_empty() || namespaces.contains(&claim.id.namespace);
     if !admits(&config.namespaces) {
         return Err(Problem::NamespaceNotServed);
@@ -79,11 +90,12 @@ fn planned(config: &ClaimsConfig, claim: &Claim, class: &Class, name: String) ->
     }
     let is_shared = parameters.bucket.is_some();
     Ok(Record {
-        name,
+        name: name.ok_or(Problem::NoRecordName)?,
         metadata: None,
         phase: None,
         provisioner: config.provisioner.clone(),
         claim: claim.id.clone(),
+        has_claim_in_state: true,
         class: class.name.clone(),
         bucket: parameters.bucket.map_or_else(|| bucket_name(claim), Ok)?,
         is_shared,

@@ -11,7 +11,7 @@ use super::claim::{Claim, ClaimId, is_object_name};
 use super::class::Class;
 use super::goal::{self, Goal, RecordLookup};
 use super::kubernetes::{Kind, KubernetesError, claim_path, core_path};
-use super::plan::{BucketFacts, Outputs, StoreFacts};
+use super::plan::{self, BucketFacts, Outputs, StoreFacts};
 use super::record::Record;
 use super::{Claims, access, manifest};
 use crate::admin::{Admin, AdminError};
@@ -28,8 +28,6 @@ pub enum AttemptError {
     Kubernetes(#[from] KubernetesError),
     #[error("Holdfast: {0}")]
     Store(#[from] AdminError),
-    #[error("other claims have every name that the ObjectBucket could have")]
-    NoRecordName,
     #[error("the access key was removed, belongs to another user, or cannot be decrypted with the cluster secret")]
     UnusableKey,
     #[error("something else keeps changing the claim or its ObjectBucket")]
@@ -37,15 +35,15 @@ pub enum AttemptError {
 }
 
 /// The claim, unless it is gone, and what is to become of it.
-pub async fn goal(claims: &Claims, id: &ClaimId) -> Result<(Option<Claim>, Goal), AttemptError> {
+pub async fn goal(claims: &Claims, admin: &Admin, id: &ClaimId) -> Result<(Option<Claim>, Goal), AttemptError> {
     let claim = match claims.kubernetes.get(&claim_path(id)).await? {
         Some(object) => Some(Claim::parse(&object).ok_or(KubernetesError::Malformed)?),
         None => None,
     };
     let claim = claim.filter(|claim| claim.id == *id);
-    let lookup = record(claims, id).await?;
+    let lookup = record(claims, admin, id).await?;
     let class = match (&claim, &lookup) {
-        (Some(claim), RecordLookup::Free(_)) if is_object_name(&claim.class) => {
+        (Some(claim), RecordLookup::Free(_) | RecordLookup::NamesTaken) if is_object_name(&claim.class) => {
             claims.kubernetes.get(&format!("{}/{}", Kind::Classes.path(), claim.class)).await?
         }
         _ => None,
@@ -54,16 +52,45 @@ pub async fn goal(claims: &Claims, id: &ClaimId) -> Result<(Option<Claim>, Goal)
     Ok((claim, goal))
 }
 
-async fn record(claims: &Claims, id: &ClaimId) -> Result<RecordLookup, AttemptError> {
+async fn record(claims: &Claims, admin: &Admin, id: &ClaimId) -> Result<RecordLookup, AttemptError> {
     let mut free = None;
+    let mut unidentified = Vec::new();
     for name in Record::names(id) {
-        match claims.kubernetes.get(&format!("{}/{name}", Kind::Records.path())).await?.as_ref().map(Record::parse) {
-            Some(Some(record)) if record.claim == *id => return Ok(RecordLookup::Found(Box::new(record))),
+        let Some(object) = claims.kubernetes.get(&format!("{}/{name}", Kind::Records.path())).await? else {
+            free = free.or(Some(name));
+            continue;
+        };
+        match Record::parse(&object) {
+            Some(record) if record.claim == *id => return Ok(RecordLookup::Found(Box::new(record))),
             Some(_) => {}
-            None => free = free.or(Some(name)),
+            None => unidentified.extend(Record::parse_as(&object, id.clone())),
         }
     }
-    free.map(RecordLookup::Free).ok_or(AttemptError::NoRecordName)
+
+    // The name with the UID comes first, because a claim got it only if the customary one was another claim's.
+    for record in unidentified.into_iter().rev().filter(|record| record.provisioner == claims.config.provisioner) {
+        if record.phase.is_none() && plan::discard(&record).is_some() {
+            return Ok(RecordLookup::Abandoned(Box::new(record)));
+        }
+        if record.is_bound() && has_received_bucket(admin, &record).await? {
+            return Ok(RecordLookup::Found(Box::new(record)));
+        }
+    }
+    Ok(free.map_or(RecordLookup::NamesTaken, RecordLookup::Free))
+}
+
+/// Whether Holdfast shows that the record's bucket was given to its claim. The record's name proves nothing, and neither
+/// does the claim's `spec`, because a tenant can choose both.
+async fn has_received_bucket(admin: &Admin, record: &Record) -> Result<bool, AdminError> {
+    let identities = admin.identities().await?;
+    let policy = identities.named_policy(&access::user(&record.claim));
+    if policy.is_some_and(|policy| access::is_written_for(policy, record)) {
+        return Ok(true);
+    }
+    match admin.bucket(&record.bucket).await {
+        Err(AdminError::NoSuchBucket(_)) => Ok(false),
+        found => Ok(found?.owner == access::owner(&record.claim)),
+    }
 }
 
 /// Finds out with dry runs which names are taken. That needs no right to read Secrets.

@@ -75,6 +75,8 @@ pub enum ClaimStep {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordStep {
     Create,
+    /// Writes the claim's identity into `spec.additionalState`.
+    NoteClaim,
     NoteQuota(Quota),
     SetPhase(Phase),
     RemoveFinalizer,
@@ -201,7 +203,7 @@ fn reclaim(record: &Record, bucket: &BucketFacts, has_claim: bool) -> Decision {
 }
 
 /// The next step that removes a stored record.
-fn discard(record: &Record) -> Option<Step> {
+pub fn discard(record: &Record) -> Option<Step> {
     let is_live = record.metadata.as_ref().is_some_and(|metadata| !metadata.is_deleting);
     first([is_live.then_some(Step::Record(RecordStep::Delete)), unprotect(record)])
 }

@@ -41,6 +41,8 @@ pub enum Problem {
         "a {0} with the name of this claim already exists, and is never overwritten; delete it or rename the claim"
     )]
     NameTaken(&'static str),
+    #[error("other claims have every name that the ObjectBucket could have; rename the claim")]
+    NoRecordName,
     #[error("the access key was removed; for a new one, delete the Secret and then change any annotation of the claim")]
     KeyRemoved,
     #[error("this site is not the primary of its pair, so the claim waits until it is promoted")]
@@ -82,7 +84,7 @@ impl Problem {
             Self::BucketExists(_) => "BucketAlreadyExists",
             Self::Reserved(_) => "BucketNameReserved",
             Self::NoSuchBucket(_) | Self::BucketLost(_) => "BucketNotFound",
-            Self::NameTaken(_) => "NameConflict",
+            Self::NameTaken(_) | Self::NoRecordName => "NameConflict",
             Self::KeyRemoved => "AccessKeyRemoved",
             Self::Standby => "SiteIsStandby",
             Self::Emptying(_) => "EmptyingBucket",
@@ -117,6 +119,7 @@ impl Problem {
             | Self::Reserved(_)
             | Self::NoSuchBucket(_)
             | Self::NameTaken(_)
+            | Self::NoRecordName
             | Self::Emptying(_)
             | Self::Locked(_)
             | Self::Linked(_) => Remedy::Retry,

@@ -16,7 +16,7 @@ use super::execute::Subject;
 use super::goal::Goal;
 use super::kubernetes::core_path;
 use super::observe::{self, AttemptError};
-use super::plan::{self, ClaimStep, Outputs, Step};
+use super::plan::{self, ClaimStep, Outputs, RecordStep, Step};
 use super::problem::{Problem, Remedy};
 use super::{Claims, manifest};
 use crate::admin::Admin;
@@ -68,10 +68,12 @@ impl Provisioner {
         // A dry run passes through admission webhooks and the audit log of Kubernetes, so it is made only once.
         let mut outputs: Option<Outputs> = None;
         for _ in 0..STEPS_MAX {
-            let (claim, goal) = observe::goal(claims, id).await?;
+            let (claim, goal) = observe::goal(claims, admin, id).await?;
             let (decision, record) = match (goal, &claim) {
                 (Goal::Ignore, _) | (Goal::Bind(..), None) => return Ok(None),
                 (Goal::Refuse(problem), _) => (Err(problem), None),
+                (Goal::Identify(record), _) => (Ok(Some(Step::Record(RecordStep::NoteClaim))), Some(record)),
+                (Goal::Discard(record), _) => (Ok(plan::discard(&record)), Some(record)),
                 (Goal::Bind(record, quota), Some(claim)) => {
                     let known = match outputs {
                         Some(known) => known,

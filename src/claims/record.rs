@@ -1,8 +1,11 @@
 //! The record of a claim: a cluster-scoped `ObjectBucket`, which tenants cannot edit. It keeps what the class said when
 //! the claim was accepted, and exists before anything is created in Holdfast.
+//!
+//! It names its claim twice: in `spec.claimRef` by convention, and in `spec.additionalState`, because Kubernetes stores an
+//! empty `claimRef` under the CRD of NooBaa 5.14 to 5.22. Release 0.2.0 wrote only the former.
 
 use holdfast_wire::usage::Quota;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::claim::{ClaimId, Metadata, NAME_MAX, Phase, text};
 
@@ -20,6 +23,8 @@ pub struct Record {
     pub phase: Option<Phase>,
     pub provisioner: String,
     pub claim: ClaimId,
+    /// Whether `spec.additionalState` names the claim.
+    pub has_claim_in_state: bool,
     pub class: String,
     pub bucket: String,
     /// Whether the class named an existing bucket, which is never changed or deleted.
@@ -34,7 +39,14 @@ pub struct Record {
 }
 
 impl Record {
+    /// `None` if the object names no claim.
     pub fn parse(object: &Value) -> Option<Self> {
+        let claim = ClaimId::parse(&object["spec"]["claimRef"]).or_else(|| claim_in_state(object))?;
+        Self::parse_as(object, claim)
+    }
+
+    /// Reads an object as the record of `claim`, whatever it says itself.
+    pub fn parse_as(object: &Value, claim: ClaimId) -> Option<Self> {
         let (spec, state) = (&object["spec"], &object["spec"]["additionalState"]);
         let number = |key: String| state[key].as_str()?.parse::<u64>().ok();
         let quota =
@@ -44,7 +56,8 @@ impl Record {
             metadata: Some(Metadata::of(object)),
             phase: Phase::of(object),
             provisioner: text(&state["provisioner"]),
-            claim: ClaimId::parse(&spec["claimRef"])?,
+            claim,
+            has_claim_in_state: claim_in_state(object).is_some(),
             class: text(&spec["storageClassName"]),
             bucket: text(&spec["endpoint"]["bucketName"]),
             is_shared: state["existingBucket"] == "true",
@@ -60,6 +73,9 @@ impl Record {
         let mut state = Map::new();
         let mut set = |key: &str, value: String| state.insert(key.to_owned(), value.into());
         set("provisioner", self.provisioner.clone());
+        set("claimNamespace", self.claim.namespace.clone());
+        set("claimName", self.claim.name.clone());
+        set("claimUid", self.claim.uid.clone());
         set("existingBucket", self.is_shared.to_string());
         set("versioning", self.versioning.to_string());
         for (prefix, quota) in [(LIMIT, self.limit), (APPLIED, self.applied)] {
@@ -86,4 +102,11 @@ impl Record {
         let unique = format!("{}-{}", start.trim_end_matches(['.', '-']), claim.uid);
         [customary, unique].into_iter().filter(|name| name.len() <= NAME_MAX).collect()
     }
+}
+
+fn claim_in_state(object: &Value) -> Option<ClaimId> {
+    let state = &object["spec"]["additionalState"];
+    ClaimId::parse(
+        &json!({ "namespace": state["claimNamespace"], "name": state["claimName"], "uid": state["claimUid"] }),
+    )
 }

@@ -84,6 +84,30 @@ fn generated_names_are_valid_and_never_collide() {
 }
 
 #[test]
+fn a_record_names_its_claim_under_either_schema() {
+    let record = stored(&bound(UID), json!({}));
+    let written = manifest::object_bucket(&config(), &record, "us-east-1");
+    let mut pruned = written.clone();
+    pruned["spec"]["claimRef"] = json!({});
+    assert_eq!(Record::parse(&pruned).map(|read| read.claim), Some(record.claim));
+
+    let mut older = written;
+    older["spec"]["additionalState"]["claimUid"] = Value::Null;
+    let older = Record::parse(&older).unwrap();
+    let goal = goal::decide(&config(), Some(&bound(UID)), RecordLookup::Found(Box::new(older.clone())), None);
+    assert_eq!(goal, Goal::Identify(older));
+}
+
+#[test]
+fn a_claim_without_a_name_for_its_record_can_be_deleted() {
+    let mut claim = bound(UID);
+    let goal = |claim: &Claim| goal::decide(&config(), Some(claim), RecordLookup::NamesTaken, Some(&class(json!({}))));
+    assert_eq!(goal(&claim), Goal::Refuse(Problem::NoRecordName));
+    claim.metadata.is_deleting = true;
+    assert_eq!(goal(&claim), Goal::Release(None));
+}
+
+#[test]
 fn a_tenant_cannot_change_the_terms_of_a_record() {
     let record = Record { deletes: false, ..stored(&bound(UID), json!({ "maxSize": "1G" })) };
     let edited =

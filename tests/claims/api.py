@@ -38,6 +38,8 @@ class Api(ThreadingHTTPServer):
         # Watches cannot continue from an older version than this.
         self.oldest = 0
         self.token = "first-token"
+        # Whether `claimRef` is stored empty, as under the CRD of NooBaa 5.14 to 5.22.
+        self.prunes_claim_ref = False
         # It is called with the method and key of each request, and may raise.
         self.intercept = lambda method, key: None
         threading.Thread(target=self.serve_forever, daemon=True).start()
@@ -79,6 +81,8 @@ class Api(ThreadingHTTPServer):
 
     def store(self, key, body, kind="MODIFIED"):
         self.objects[key] = body = merged(body, {"metadata": {"resourceVersion": str(len(self.history) + 1)}})
+        if key[0] == RECORDS and self.prunes_claim_ref:
+            body["spec"] = body["spec"] | {"claimRef": {}}
         metadata = body["metadata"]
         is_gone = "deletionTimestamp" in metadata and not metadata.get("finalizers")
         self.history.append((key[0], {"type": "DELETED" if is_gone else kind, "object": body}))

@@ -17,7 +17,7 @@ from botocore.exceptions import ClientError
 from harness.ports import free_port
 from harness.waiting import until
 from server import policy
-from stage import Stage
+from stage import PROVISIONER, Stage
 
 BINARY = sys.argv.pop(1)
 # The steps for a class with versioning and a quota, and for a bucket that has objects.
@@ -113,6 +113,86 @@ class Crashes(Case):
         for claim in claims:
             stage.gone(claim)
         self.assertEqual(added(self.before), [0, 0, 0, 0, 0])
+
+
+class CrashesWithNoobaaSchema(Crashes):
+    def setUp(self):
+        super().setUp()
+        api.prunes_claim_ref = True
+        self.addCleanup(setattr, api, "prunes_claim_ref", False)
+
+
+class OlderRecords(Case):
+    """Release 0.2.0 named a record's claim only in `claimRef`."""
+
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(setattr, api, "prunes_claim_ref", False)
+
+    def record_of(self, claim):
+        return RECORDS, None, api.get(claim)["spec"]["objectBucketName"]
+
+    def make_older(self, record):
+        api.patch(record, {"spec": {"additionalState": dict.fromkeys(["claimNamespace", "claimName", "claimUid"])}})
+
+    def identified(self, record):
+        return until(f"{record} names its claim", lambda: api.get(record)["spec"]["additionalState"].get("claimUid"))
+
+    def test_bound_records_get_their_own_claims_under_either_schema(self):
+        stage.storage_class("older", "Delete", bucketName="site", namespaces="older")
+        for prunes in False, True:
+            api.prunes_claim_ref = prunes
+            stage.start()
+            claims = []
+            # The customary names of the first two records are the same.
+            for path, storage_class in ("older-a/b", "delete"), ("older/a-b", "delete"), ("older/shared", "older"):
+                claims.append(stage.claim(path, storage_class, generateBucketName="older"))
+                stage.bound(claims[-1])
+            stage.kill()
+            for claim in claims:
+                self.make_older(self.record_of(claim))
+
+            stage.start()
+            for claim in claims:
+                self.assertEqual(self.identified(self.record_of(claim)), api.get(claim)["metadata"]["uid"])
+                api.delete(claim)
+                stage.gone(claim)
+            stage.kill()
+            self.assertEqual(added(self.before), [0, 0, 0, 0, 0])
+
+    def test_a_claim_does_not_get_the_record_of_another(self):
+        api.prunes_claim_ref = True
+        stage.start()
+        owner = stage.claim("owner-a/b", "delete", bucketName="owned")
+        stage.bound(owner)
+        record = self.record_of(owner)
+        self.make_older(record)
+
+        other = stage.claim("owner/a-b", "delete", bucketName="owned")
+        api.patch(other, {"spec": {"objectBucketName": record[2]}})
+        stage.event(other, "BucketAlreadyExists")
+        api.delete(other)
+        self.assertNotIn("claimUid", api.get(record)["spec"]["additionalState"])
+        api.delete(owner)
+        stage.gone(owner)
+        self.assertEqual(added(self.before), [0, 0, 0, 0, 0])
+
+    def test_claims_that_were_stuck_with_two_empty_records_bind_and_go(self):
+        api.prunes_claim_ref = True
+        marks = {"finalizers": ["objectbucket.io/finalizer"], "labels": {"bucket-provisioner": PROVISIONER.replace("/", "-")}}
+        waiting, deleted = claims = [stage.claim(f"pruned/{name}", "delete", generateBucketName=name) for name in ("waiting", "deleted")]
+        for claim in claims:
+            uid = api.patch(claim, {"metadata": marks})["metadata"]["uid"]
+            for name in f"obc-pruned-{claim[2]}", f"obc-pruned-{claim[2]}-{uid}":
+                api.create((RECORDS, None, name), {"metadata": marks, "spec": {"additionalState": {"provisioner": PROVISIONER}}})
+        api.delete(deleted)
+
+        stage.start()
+        stage.bound(waiting)
+        stage.gone(deleted)
+        self.assertEqual(added(self.before), [1, 1, 1, 1, 1])
+        api.delete(waiting)
+        stage.gone(waiting)
 
 
 class Running(Case):
