@@ -6,6 +6,7 @@ use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::SiteMember;
+use http::StatusCode;
 
 use super::claim::{Claim, ClaimId, is_object_name};
 use super::class::Class;
@@ -94,16 +95,25 @@ async fn has_received_bucket(admin: &Admin, record: &Record) -> Result<bool, Adm
 }
 
 /// Finds out with dry runs which names are taken. That needs no right to read Secrets.
-pub async fn outputs(claims: &Claims, id: &ClaimId) -> Result<Outputs, KubernetesError> {
+pub async fn outputs(claims: &Claims, record: &Record) -> Result<Outputs, KubernetesError> {
     Ok(Outputs {
-        has_secret: exists(claims, id, "Secret", "secrets").await?,
-        has_config_map: exists(claims, id, "ConfigMap", "configmaps").await?,
+        has_secret: exists(claims, record, "Secret", "secrets").await?,
+        has_config_map: exists(claims, record, "ConfigMap", "configmaps").await?,
     })
 }
 
-async fn exists(claims: &Claims, id: &ClaimId, kind: &str, plural: &str) -> Result<bool, KubernetesError> {
-    let path = format!("{}?dryRun=All", core_path(id, plural));
-    Ok(!claims.kubernetes.create(&path, &manifest::output(&claims.config, id, kind)).await?)
+/// Kubernetes checks quotas and admission policies before the name, so their refusal leaves the answer unknown. That is
+/// an error only until the record is bound, while the name could still be somebody else's.
+async fn exists(claims: &Claims, record: &Record, kind: &str, plural: &str) -> Result<Option<bool>, KubernetesError> {
+    const NOT_ADMITTED: [StatusCode; 3] =
+        [StatusCode::BAD_REQUEST, StatusCode::FORBIDDEN, StatusCode::UNPROCESSABLE_ENTITY];
+
+    let path = format!("{}?dryRun=All", core_path(&record.claim, plural));
+    match claims.kubernetes.create(&path, &manifest::output(&claims.config, &record.claim, kind)).await {
+        Ok(is_free) => Ok(Some(!is_free)),
+        Err(KubernetesError::Refused { code, .. }) if record.is_bound() && NOT_ADMITTED.contains(&code) => Ok(None),
+        Err(error) => Err(error),
+    }
 }
 
 /// Whether this site is a standby, or is about to become one.

@@ -41,11 +41,11 @@ pub struct BucketFacts {
     pub is_empty: bool,
 }
 
-/// Whether a Secret and a ConfigMap with the claim's name exist.
+/// Whether a Secret and a ConfigMap with the claim's name exist. It may be unknown only after the record is bound.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outputs {
-    pub has_secret: bool,
-    pub has_config_map: bool,
+    pub has_secret: Option<bool>,
+    pub has_config_map: Option<bool>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,20 +124,26 @@ pub fn bind(
         (None, false) => {}
     }
     match outputs {
-        Outputs { has_secret: true, .. } if !record.is_bound() => return Err(Problem::NameTaken("Secret")),
-        Outputs { has_config_map: true, .. } if !record.is_bound() => return Err(Problem::NameTaken("ConfigMap")),
-        Outputs { has_secret: true, .. } if !store.has_key => return Err(Problem::KeyRemoved),
+        Outputs { has_secret: Some(true), .. } if !record.is_bound() => return Err(Problem::NameTaken("Secret")),
+        Outputs { has_config_map: Some(true), .. } if !record.is_bound() => {
+            return Err(Problem::NameTaken("ConfigMap"));
+        }
+        Outputs { has_secret: Some(true) | None, .. } if !store.has_key => return Err(Problem::KeyRemoved),
         _ => {}
     }
     let is_linked = claim.record == record.name && !claim.bucket.is_empty();
+    // Where Kubernetes does not tell, a later step shows that an earlier one was taken.
+    let has_config_map = outputs.has_config_map.unwrap_or(claim.is_bound() || is_linked);
+    let has_secret = outputs.has_secret.unwrap_or(claim.is_bound() || has_config_map);
+
     Ok(first([
         (!claim.metadata.has_finalizer() || claim.label != label).then_some(Step::Claim(ClaimStep::Accept)),
         record.metadata.is_none().then_some(Step::Record(RecordStep::Create)),
         configure(record, quota, store.bucket.as_ref()),
         (!store.has_key).then_some(Step::CreateUser),
         (!record.is_bound()).then_some(Step::Record(RecordStep::SetPhase(Phase::Bound))),
-        (!outputs.has_secret).then_some(Step::CreateSecret),
-        (!outputs.has_config_map).then_some(Step::CreateConfigMap),
+        (!has_secret).then_some(Step::CreateSecret),
+        (!has_config_map).then_some(Step::CreateConfigMap),
         // Only once, because a GitOps tool may reset these fields as often as they are written.
         (!claim.is_bound() && !is_linked).then_some(Step::Claim(ClaimStep::Link)),
         (!claim.is_bound()).then_some(Step::Claim(ClaimStep::SetPhase(Phase::Bound))),

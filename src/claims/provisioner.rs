@@ -18,6 +18,7 @@ use super::kubernetes::core_path;
 use super::observe::{self, AttemptError};
 use super::plan::{self, ClaimStep, Outputs, RecordStep, Step};
 use super::problem::{Problem, Remedy};
+use super::record::Record;
 use super::{Claims, manifest};
 use crate::admin::Admin;
 use crate::text::timestamp;
@@ -77,7 +78,7 @@ impl Provisioner {
                 (Goal::Bind(record, quota), Some(claim)) => {
                     let known = match outputs {
                         Some(known) => known,
-                        None => *outputs.insert(observe::outputs(claims, id).await?),
+                        None => *outputs.insert(self.check_outputs(&record).await?),
                     };
                     let store = observe::store(claims, admin, id, Some(&record)).await?;
                     (plan::bind(claim, &claims.config.label(), &record, quota, &store, known), Some(record))
@@ -104,8 +105,8 @@ impl Provisioner {
             subject.execute(step).await?;
             tracing::debug!(namespace = id.namespace, claim = id.name, ?step, "took a step for a claim");
             match (step, &mut outputs, &record) {
-                (Step::CreateSecret, Some(outputs), _) => outputs.has_secret = true,
-                (Step::CreateConfigMap, Some(outputs), _) => outputs.has_config_map = true,
+                (Step::CreateSecret, Some(outputs), _) => outputs.has_secret = Some(true),
+                (Step::CreateConfigMap, Some(outputs), _) => outputs.has_config_map = Some(true),
                 (Step::Claim(ClaimStep::SetPhase(Phase::Bound)), _, Some(record)) => {
                     self.report(id, false, "Provisioned", &format!("bound to bucket {}", record.bucket)).await;
                 }
@@ -113,6 +114,21 @@ impl Provisioner {
             }
         }
         Err(AttemptError::Unsettled)
+    }
+
+    /// Tells the tenant if a deleted Secret or ConfigMap would go unnoticed.
+    async fn check_outputs(&self, record: &Record) -> Result<Outputs, AttemptError> {
+        let outputs = observe::outputs(&self.claims, record).await?;
+        for (kind, exists) in [("Secret", outputs.has_secret), ("ConfigMap", outputs.has_config_map)] {
+            if exists.is_none() {
+                let message = format!(
+                    "Kubernetes refuses a new {kind} in this namespace, for example because of a quota; if the claim's \
+                     {kind} is missing, remove the cause and change any annotation of the claim"
+                );
+                self.report(&record.claim, false, "ExistenceNotChecked", &message).await;
+            }
+        }
+        Ok(outputs)
     }
 
     /// Creates an Event, unless the claim has it already. A namespace that is being deleted accepts none, so the message

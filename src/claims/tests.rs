@@ -12,7 +12,7 @@ use super::class::Class;
 use super::goal::{self, Goal, RecordLookup};
 use super::kubernetes::Kind;
 use super::manifest;
-use super::plan::{self, BucketFacts, BucketStep, Outputs, RecordStep, Step, StoreFacts};
+use super::plan::{self, BucketFacts, BucketStep, ClaimStep, Outputs, RecordStep, Step, StoreFacts};
 use super::problem::{Problem, Remedy};
 use super::record::Record;
 use crate::config::ClaimsConfig;
@@ -139,6 +139,22 @@ fn a_claim_that_loses_the_race_for_a_name_gives_up_its_record() {
     let record = Record { phase: None, ..record };
     assert_eq!(next(&record), Ok(Some(Step::Record(RecordStep::Delete))));
     assert_eq!(next(&Record { metadata: None, ..record }), Err(Problem::BucketExists("photos".to_owned())));
+}
+
+#[test]
+fn a_secret_that_cannot_be_checked_is_neither_skipped_nor_given_a_new_key() {
+    let record = stored(&bound(UID), json!({}));
+    let bucket = BucketFacts { is_own: true, has_grant: true, ..BucketFacts::default() };
+    let next = |phase: Option<Phase>, has_key: bool, has_config_map: bool| {
+        let claim = Claim { phase, ..bound(UID) };
+        let store = StoreFacts { has_key, ..with_bucket(bucket.clone()) };
+        let outputs = Outputs { has_secret: None, has_config_map: Some(has_config_map) };
+        plan::bind(&claim, &claim.label, &record, Quota::default(), &store, outputs)
+    };
+    assert_eq!(next(Some(Phase::Bound), true, true), Ok(None));
+    assert_eq!(next(Some(Phase::Bound), false, true), Err(Problem::KeyRemoved));
+    assert_eq!(next(None, true, false), Ok(Some(Step::CreateSecret)));
+    assert_eq!(next(None, true, true), Ok(Some(Step::Claim(ClaimStep::Link))));
 }
 
 #[test]

@@ -386,6 +386,23 @@ class Running(Case):
         self.assertNotEqual(stage.key(claim), key)
         stage.client(stage.key(claim)).put_object(Bucket=bucket, Key="x")
 
+    def test_a_full_quota_of_secrets_blocks_new_claims_and_no_edits(self):
+        claim = stage.claim("full/edited", "retain", bucketName="full-edited")
+        bucket, _ = stage.bound(claim)
+
+        def intercept(method, key):
+            if key[:2] == ("secrets", "full"):
+                raise Refusal(403, "exceeded quota")
+
+        api.intercept = intercept
+        api.patch(claim, {"spec": {"additionalConfig": {"maxObjects": "777"}}})
+        until("the quota is set", lambda: stage.admin("GET", f"buckets/{bucket}/usage")[0]["quota_objects"] == 777)
+        self.assertIn("Secret", stage.event(claim, "ExistenceNotChecked"))
+        new = stage.claim("full/new", "retain", bucketName="full-new")
+        self.assertIn("exceeded quota", stage.event(new, "ProvisioningFailed"))
+        api.delete(new)
+        self.assertEqual(added(self.before), [1, 1, 1, 1, 1])
+
     def test_a_throttled_request_is_repeated_after_its_retry_after(self):
         times = []
 
