@@ -51,7 +51,12 @@ pub fn user(claim: &ClaimId) -> String {
 
 /// Whether a name has the form that [`user`] returns.
 pub fn is_claim_user(name: &str) -> bool {
-    name.strip_prefix(USER_PREFIX).is_some_and(|uid| uid.split('-').map(str::len).eq([8, 4, 4, 4, 12]))
+    claim_uid(name).is_some()
+}
+
+/// The inverse of [`user`].
+pub fn claim_uid(user: &str) -> Option<&str> {
+    user.strip_prefix(USER_PREFIX).filter(|uid| uid.split('-').map(str::len).eq([8, 4, 4, 4, 12]))
 }
 
 /// The ID of the claim's access key. It follows from the UID, so that a repeated step finds the same key.

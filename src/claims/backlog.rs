@@ -1,11 +1,12 @@
 //! What the watches have reported, and which claims are due for a look. A bound claim is not due until it changes, also
-//! after a restart, so idle work does not depend on the number of claims.
+//! after a restart or a new list, so it causes no requests of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::access;
 use super::claim::{Claim, ClaimId, Phase};
 use super::class::Class;
 use super::kubernetes::Kind;
@@ -47,6 +48,10 @@ pub struct Backlog {
     /// The UIDs of the jobs that wait for this site's promotion.
     parked: BTreeSet<String>,
     errors: u64,
+    /// Whether a list has arrived since the keys were last compared with the claims.
+    is_key_check_due: bool,
+    /// The IDs of the access keys that had no claim at that time.
+    orphaned_keys: BTreeSet<String>,
 }
 
 impl Backlog {
@@ -63,6 +68,8 @@ impl Backlog {
             order: BTreeSet::new(),
             parked: BTreeSet::new(),
             errors: 0,
+            is_key_check_due: false,
+            orphaned_keys: BTreeSet::new(),
         }
     }
 
@@ -113,6 +120,42 @@ impl Backlog {
         named.any(|name| name == bucket) || granted.any(|record| record.bucket == bucket)
     }
 
+    /// Follows a list, which may show an earlier state than the watches did. Every claim that is not settled gets a job.
+    pub fn review(&mut self, now: Instant) {
+        let ids = self.claims.values().map(|claim| &claim.id).chain(self.records.values().map(|record| &record.claim));
+        let unsettled = ids.filter(|id| !self.jobs.contains_key(&id.uid) && self.needs(&id.uid, false));
+        for id in unsettled.cloned().collect::<Vec<_>>() {
+            self.add(id, false, now);
+        }
+        self.is_key_check_due = true;
+    }
+
+    /// Whether to call [`check_keys`](Self::check_keys). While a watch is failing, a claim could be missing here.
+    pub fn is_key_check_due(&self) -> bool {
+        self.is_key_check_due && self.waiting().is_none()
+    }
+
+    /// Compares access keys, given as ID and user, with the claims. Returns those that are newly found to have none.
+    ///
+    /// A key is revoked only if a record shows that it was this provisioner's. Any other may belong to a claim in another
+    /// Kubernetes cluster that uses the same Holdfast, or its other site.
+    pub fn check_keys(&mut self, keys: Vec<(String, String)>, now: Instant) -> Vec<(String, String)> {
+        let mut orphaned = Vec::new();
+        for (key, user) in keys {
+            let Some(uid) = access::claim_uid(&user).filter(|uid| !self.claims.contains_key(*uid)) else { continue };
+            match self.records.get(uid).map(|record| record.claim.clone()) {
+                Some(_) if self.jobs.contains_key(uid) => {}
+                Some(claim) => self.add(claim, true, now),
+                None => orphaned.push((key, user)),
+            }
+        }
+
+        let known = std::mem::replace(&mut self.orphaned_keys, orphaned.iter().map(|(key, _)| key.clone()).collect());
+        self.is_key_check_due = false;
+        orphaned.retain(|(key, _)| !known.contains(key));
+        orphaned
+    }
+
     /// Notes that a kind has been listed and is being watched.
     pub fn watching(&mut self, kind: Kind) {
         self.unlisted.remove(&kind);
@@ -159,18 +202,19 @@ impl Backlog {
         while self.next_due()? <= now {
             let (_, uid) = self.order.first()?.clone();
             let (_, job) = self.remove(&uid)?;
-            if self.needs(&job) {
+            if self.needs(&uid, job.is_forced) {
                 return Some(job);
             }
         }
         None
     }
 
-    fn needs(&self, job: &Job) -> bool {
-        match (self.claims.get(&job.claim.uid), self.records.get(&job.claim.uid)) {
+    fn needs(&self, uid: &str, is_forced: bool) -> bool {
+        match (self.claims.get(uid), self.records.get(uid)) {
             (None, None) => false,
             (None, Some(record)) => {
-                record.phase != Some(Phase::Released) || record.metadata.as_ref().is_some_and(|it| it.has_finalizer())
+                let is_protected = record.metadata.as_ref().is_some_and(|it| it.has_finalizer());
+                is_forced || record.phase != Some(Phase::Released) || is_protected
             }
             (Some(claim), None) => {
                 let may_be_ours = self.classes.get(&claim.class).is_none_or(|it| it.provisioner == self.provisioner);
@@ -179,7 +223,7 @@ impl Backlog {
             (Some(claim), Some(record)) => {
                 let has_quota = claim.quota.as_ref().is_ok_and(|quota| record.quota(*quota) == record.applied);
                 let is_protected = claim.metadata.has_finalizer() && !claim.metadata.is_deleting;
-                job.is_forced || !(claim.is_bound() && has_quota && is_protected && record.has_claim_in_state)
+                is_forced || !(claim.is_bound() && has_quota && is_protected && record.has_claim_in_state)
             }
         }
     }
@@ -216,8 +260,12 @@ impl Backlog {
     }
 
     pub fn counts(&self) -> ClaimCounts {
-        let mut counts =
-            ClaimCounts { is_watching: self.waiting().is_none(), errors: self.errors, ..Default::default() };
+        let mut counts = ClaimCounts {
+            is_watching: self.waiting().is_none(),
+            errors: self.errors,
+            orphaned_keys: self.orphaned_keys.len() as u64,
+            ..Default::default()
+        };
         for (uid, claim) in &self.claims {
             let has_own_class = self.classes.get(&claim.class).is_some_and(|it| it.provisioner == self.provisioner);
             let count = match claim.phase {

@@ -121,6 +121,16 @@ pub async fn is_following(admin: &Admin) -> Result<bool, AdminError> {
     Ok(site::link(admin).await?.is_some_and(|link| !link.takes_changes() || link.is_waiting()))
 }
 
+/// The ID and the user of every access key that was made for a claim. A standby has none of its own.
+pub async fn claim_keys(admin: &Admin) -> Result<Vec<(String, String)>, AdminError> {
+    if is_following(admin).await? {
+        return Ok(Vec::new());
+    }
+    let identities = admin.identities().await?;
+    let keys = identities.keys.iter().filter(|(_, key)| access::is_claim_user(&key.user));
+    Ok(keys.map(|(id, key)| (id.to_owned(), key.user.clone())).collect())
+}
+
 /// The bucket is read last, so that little time passes between the check of its owner and a change.
 pub async fn store(
     claims: &Claims,

@@ -20,15 +20,15 @@ use super::plan::{self, ClaimStep, Outputs, RecordStep, Step};
 use super::problem::{Problem, Remedy};
 use super::record::Record;
 use super::{Claims, manifest};
-use crate::admin::Admin;
+use crate::admin::{Admin, AdminError};
 use crate::text::timestamp;
 
 /// The number of claims that are served at a time.
 const BATCH_SIZE: usize = 8;
 /// Twice the steps of the longest way to a goal.
 const STEPS_MAX: usize = 24;
-/// How often a standby at which claims wait checks whether it has been promoted.
-const PROMOTION_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a standby at which claims wait checks whether it has been promoted, and a failed check of keys is repeated.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const QUORUM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Provisioner {
@@ -131,6 +131,21 @@ impl Provisioner {
         Ok(outputs)
     }
 
+    /// Reports the keys whose claim is gone. No claim is being served meanwhile, so none loses or gets its key.
+    async fn check_keys(&self) -> Result<(), AdminError> {
+        let keys = observe::claim_keys(&self.admin).await?;
+        let orphaned = self.claims.backlog.lock().check_keys(keys, Instant::now());
+        for (access_key, user) in orphaned {
+            tracing::warn!(
+                access_key,
+                user,
+                "found an access key without a claim in this Kubernetes cluster; unless another cluster has the claim, \
+                 revoke it with `holdfast user remove {user}`"
+            );
+        }
+        Ok(())
+    }
+
     /// Creates an Event, unless the claim has it already. A namespace that is being deleted accepts none, so the message
     /// is also logged.
     async fn report(&self, id: &ClaimId, is_warning: bool, reason: &str, message: &str) {
@@ -175,8 +190,14 @@ impl Worker for Provisioner {
             batch.push(this.serve(job, activity).boxed());
         }
         join_all(batch).await;
+
+        let is_key_check_due = this.claims.backlog.lock().is_key_check_due();
+        if is_key_check_due && let Err(error) = this.check_keys().await {
+            activity.failed(error);
+        }
+
         let (backlog, now) = (this.claims.backlog.lock(), Instant::now());
-        let poll = backlog.awaits_promotion().then_some(PROMOTION_POLL_INTERVAL);
+        let poll = (backlog.awaits_promotion() || backlog.is_key_check_due()).then_some(POLL_INTERVAL);
         let due = backlog.next_due().map(|due| due.saturating_duration_since(now));
         poll.into_iter().chain(due).min().map_or(Next::Interval, Next::After)
     }

@@ -11,10 +11,10 @@ use super::claim::{Claim, ClaimId, FINALIZER, LABEL, Phase, is_object_name};
 use super::class::Class;
 use super::goal::{self, Goal, RecordLookup};
 use super::kubernetes::Kind;
-use super::manifest;
 use super::plan::{self, BucketFacts, BucketStep, ClaimStep, Outputs, RecordStep, Step, StoreFacts};
 use super::problem::{Problem, Remedy};
 use super::record::Record;
+use super::{access, manifest, watch};
 use crate::config::ClaimsConfig;
 
 const UID: &str = "c1178d61-1517-431f-8408-ec4c9fa50bee";
@@ -217,6 +217,49 @@ fn bound_claims_cause_no_work_until_they_change() {
     backlog.remove_claim("9", now);
     let due: Vec<_> = std::iter::from_fn(|| backlog.take(now)).map(|job| job.claim.uid).collect();
     assert_eq!(due, ["8", "9"]);
+}
+
+#[test]
+fn only_a_complete_watch_after_a_recent_list_is_continued() {
+    assert!(watch::may_continue(true, Duration::from_secs(250)));
+    assert!(!watch::may_continue(true, Duration::from_secs(300)));
+    assert!(!watch::may_continue(false, Duration::ZERO));
+}
+
+#[test]
+fn a_list_finds_a_claim_that_has_returned_to_an_earlier_phase() {
+    let (mut backlog, now) = (listed(), Instant::now());
+    backlog.put_record(stored(&bound(UID), json!({})), now);
+    backlog.put_claim(bound(UID), now);
+    backlog.review(now);
+    assert_eq!(backlog.take(now), None);
+
+    backlog.put_claim(Claim { phase: None, ..bound(UID) }, now);
+    backlog.review(now);
+    assert!(backlog.take(now).is_some());
+}
+
+#[test]
+fn a_key_without_a_claim_is_reported_once_and_revoked_only_with_a_record() {
+    let (mut backlog, now) = (listed(), Instant::now());
+    let [live, released, lost] = ["a", "b", "c"].map(|digit| bound(&UID.replace('e', digit)));
+    let key = |claim: &Claim| (access::key_id(&claim.id), access::user(&claim.id));
+    let keys = vec![key(&live), key(&released), key(&lost)];
+    backlog.put_record(stored(&live, json!({})), now);
+    backlog.put_claim(live, now);
+    let record = stored(&released, json!({}));
+    backlog.put_record(Record { phase: Some(Phase::Released), metadata: None, ..record }, now);
+    backlog.review(now);
+    assert!(backlog.take(now).is_none() && backlog.is_key_check_due());
+
+    assert_eq!(backlog.check_keys(keys.clone(), now), [key(&lost)]);
+    assert_eq!(backlog.take(now).map(|job| job.claim), Some(released.id));
+    assert!(backlog.check_keys(keys, now).is_empty() && !backlog.is_key_check_due());
+    assert_eq!(backlog.counts().orphaned_keys, 1);
+
+    backlog.review(now);
+    backlog.watch_failed(Kind::Claims, "no response".to_owned());
+    assert!(!backlog.is_key_check_due());
 }
 
 #[test]

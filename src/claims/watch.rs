@@ -1,4 +1,7 @@
 //! Lists one kind of object and then follows its changes ("Efficient detection of changes" in Kubernetes' API concepts).
+//!
+//! A watch alone is not enough. After a restore of etcd, the server accepts one from a version that it has not reached
+//! yet, and sends nothing. So a list follows every lost connection, and is repeated at intervals.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -6,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_wire::backoff::Backoff;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use serde::{Deserialize, Deserializer};
@@ -26,8 +30,12 @@ const WATCH_SECONDS: u64 = 50;
 const WATCH_DEADLINE: Duration = Duration::from_secs(WATCH_SECONDS + 10);
 /// The server forgets a list after five minutes.
 const LIST_DEADLINE: Duration = Duration::from_secs(300);
-/// The shortest time from one watch to the next.
-const PAUSE: Duration = Duration::from_secs(1);
+/// How much earlier than requested a watch may end, since the clocks of two machines run at different rates.
+const WATCH_TOLERANCE: Duration = Duration::from_secs(1);
+/// The delay after a watch that has failed or ended early.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(10));
+/// The time from one list to the next while the watches seem to work.
+const LIST_INTERVAL: Duration = Duration::from_secs(300);
 
 /// An object of which the backlog keeps a copy.
 pub trait Watched: Sized + Send + 'static {
@@ -167,12 +175,14 @@ pub struct Watcher<T> {
     claims: Arc<Claims>,
     /// The `resourceVersion` up to which the backlog is current. `None` calls for a list.
     version: Option<String>,
+    listed_at: Instant,
+    backoff: Backoff,
     kind: PhantomData<fn() -> T>,
 }
 
 impl<T: Watched> Watcher<T> {
     pub fn new(claims: Arc<Claims>) -> Self {
-        Self { claims, version: None, kind: PhantomData }
+        Self { claims, version: None, listed_at: Instant::now(), backoff: BACKOFF, kind: PhantomData }
     }
 
     /// The path with the start of its query.
@@ -205,6 +215,7 @@ impl<T: Watched> Watcher<T> {
                 T::remove(key, backlog, now);
             }
             found.into_values().for_each(|object| object.put(backlog, now));
+            backlog.review(now);
         });
         Ok(version)
     }
@@ -212,7 +223,11 @@ impl<T: Watched> Watcher<T> {
     async fn watch(&mut self) -> Result<(), KubernetesError> {
         let version = match self.version.clone() {
             Some(version) => version,
-            None => timeout(LIST_DEADLINE, self.list()).await.map_err(KubernetesError::unanswered)??,
+            None => {
+                let version = timeout(LIST_DEADLINE, self.list()).await.map_err(KubernetesError::unanswered)??;
+                self.listed_at = Instant::now();
+                version
+            }
         };
         let query = format!("watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_SECONDS}");
         let path = format!("{}{query}&resourceVersion={}", self.path(), encode(&version));
@@ -257,23 +272,32 @@ impl<T: Watched> Worker for Watcher<T> {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let began = Instant::now();
-        if let Err(error) = self.watch().await {
-            // The server cannot continue from this version. 504 says that it is too new, as after a restore of etcd.
-            let is_outdated = error.is(StatusCode::GONE) || error.is(StatusCode::GATEWAY_TIMEOUT);
-            if is_outdated || matches!(error, KubernetesError::Malformed) {
-                self.version = None;
-            }
-            // 410 is routine, and the next list catches up.
-            if !error.is(StatusCode::GONE) {
-                if self.claims.backlog.lock().watch_failed(T::KIND, error.to_string()) {
-                    tracing::warn!(kind = T::KIND.plural(), %error, "failed to watch the Kubernetes API; will retry");
-                }
-                activity.failed(error);
-                return Next::After(PAUSE * 2);
-            }
+        let outcome = self.watch().await;
+        let is_complete = outcome.is_ok() && began.elapsed() + WATCH_TOLERANCE >= Duration::from_secs(WATCH_SECONDS);
+        if !may_continue(is_complete, self.listed_at.elapsed()) {
+            self.version = None;
         }
-        Next::After(PAUSE.saturating_sub(began.elapsed()))
+
+        // 410 is routine, and the next list catches up.
+        if let Some(error) = outcome.err().filter(|error| !error.is(StatusCode::GONE)) {
+            if self.claims.backlog.lock().watch_failed(T::KIND, error.to_string()) {
+                tracing::warn!(kind = T::KIND.plural(), %error, "failed to watch the Kubernetes API; will retry");
+            }
+            activity.failed(error);
+        }
+
+        if is_complete {
+            self.backoff = BACKOFF;
+            return Next::Now;
+        }
+        Next::After(self.backoff.next_delay())
     }
+}
+
+/// Whether the next watch may continue from the last one without a list. A watch is complete if the server has ended it
+/// at the requested time.
+pub fn may_continue(is_complete: bool, since_list: Duration) -> bool {
+    is_complete && since_list < LIST_INTERVAL
 }
 
 fn version_of(metadata: &Value) -> Result<String, KubernetesError> {

@@ -37,6 +37,8 @@ class Api(ThreadingHTTPServer):
         self.objects, self.history, self.requests = {}, [], []
         # Watches cannot continue from an older version than this.
         self.oldest = 0
+        # A restart closes every watch.
+        self.restarts = 0
         self.token = "first-token"
         # Whether `claimRef` is stored empty, as under the CRD of NooBaa 5.14 to 5.22.
         self.prunes_claim_ref = False
@@ -94,6 +96,17 @@ class Api(ThreadingHTTPServer):
         self.changed.notify_all()
         return body
 
+    def snapshot(self):
+        with self.changed:
+            return copy.deepcopy((self.objects, self.history))
+
+    def restore(self, snapshot):
+        """Restarts from a snapshot of etcd, so that versions go back. A watch from a later one is accepted, and is silent."""
+        with self.changed:
+            self.objects, self.history = copy.deepcopy(snapshot)
+            self.restarts += 1
+            self.changed.notify_all()
+
     def compact(self):
         """Forgets all changes so far, including those that a watch has not sent yet."""
         with self.changed:
@@ -148,10 +161,13 @@ class Handler(BaseHTTPRequestHandler):
 
     def watch(self, plural, version):
         api, self.close_connection = self.server, True
+        restarts = api.restarts
         self.wfile.write(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
         while True:
             with api.changed:
-                api.changed.wait_for(lambda: len(api.history) > version)
+                api.changed.wait_for(lambda: len(api.history) > version or api.restarts > restarts)
+                if api.restarts > restarts:
+                    return
                 if version < api.oldest:
                     break
                 events, version = [event for kind, event in api.history[version:] if kind == plural], len(api.history)

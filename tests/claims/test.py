@@ -403,6 +403,28 @@ class Running(Case):
         api.delete(new)
         self.assertEqual(added(self.before), [1, 1, 1, 1, 1])
 
+    def test_after_a_restore_of_etcd_changes_are_noticed_and_a_key_without_a_claim_is_reported(self):
+        old = stage.claim("restored/old", "delete", bucketName="restored-old")
+        stage.bound(old)
+        snapshot = api.snapshot()
+        for number in range(100):
+            api.create(("configmaps", "restored", f"activity-{number}"), {})
+        later = stage.claim("restored/later", "retain", bucketName="restored-later")
+        bucket, key = stage.bound(later)
+        user = f"obc-{api.get(later)['metadata']['uid']}"
+
+        api.restore(snapshot)
+        api.delete(old)
+        stage.bound(stage.claim("restored/new", "retain", bucketName="restored-new"))
+        stage.gone(old)
+        until("the key is logged", lambda: f"holdfast user remove {user}" in stage.log.read_text())
+        self.assertIn("holdfast_claims_orphaned_keys 1", stage.page("/metrics"))
+        stage.client(key).put_object(Bucket=bucket, Key="the claim may be in another cluster")
+
+        stage.admin("DELETE", f"users/{user}")
+        api.restore(api.snapshot())
+        until("the report ends", lambda: "holdfast_claims_orphaned_keys 0" in stage.page("/metrics"))
+
     def test_a_throttled_request_is_repeated_after_its_retry_after(self):
         times = []
 
