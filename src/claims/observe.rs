@@ -68,8 +68,9 @@ async fn record(claims: &Claims, admin: &Admin, id: &ClaimId) -> Result<RecordLo
         }
     }
 
+    unidentified.retain(|record| record.provisioner == claims.config.provisioner);
     // The name with the UID comes first, because a claim got it only if the customary one was another claim's.
-    for record in unidentified.into_iter().rev().filter(|record| record.provisioner == claims.config.provisioner) {
+    for record in unidentified.into_iter().rev() {
         if record.phase.is_none() && plan::discard(&record).is_some() {
             return Ok(RecordLookup::Abandoned(Box::new(record)));
         }

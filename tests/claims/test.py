@@ -57,6 +57,8 @@ class Case(unittest.TestCase):
 
 
 class Crashes(Case):
+    namespace = "team"
+
     def one_step(self, claim):
         """Runs a provisioner until it reads the claim for its second step, and kills it there."""
         reads = []
@@ -74,7 +76,7 @@ class Crashes(Case):
         self.assertLessEqual(max(added(self.before)), 1)
 
     def test_a_kill_after_every_step_leaves_one_bucket_and_one_key_and_then_none(self):
-        claim = stage.claim("team/crash", "delete", generateBucketName="crash", additionalConfig={"maxObjects": "9", "maxSize": "2G"})
+        claim = stage.claim(f"{self.namespace}/crash", "delete", generateBucketName="crash", additionalConfig={"maxObjects": "9", "maxSize": "2G"})
         for _ in range(STEPS_TO_BIND):
             self.assertNotEqual(stage.phase(claim), "Bound")
             self.one_step(claim)
@@ -116,6 +118,8 @@ class Crashes(Case):
 
 
 class CrashesWithNoobaaSchema(Crashes):
+    namespace = "noobaa"
+
     def setUp(self):
         super().setUp()
         api.prunes_claim_ref = True
@@ -165,14 +169,22 @@ class OlderRecords(Case):
         stage.start()
         owner = stage.claim("owner-a/b", "delete", bucketName="owned")
         stage.bound(owner)
+        stage.kill()
         record = self.record_of(owner)
         self.make_older(record)
 
+        def hide_owner(method, key):
+            if key == owner:
+                raise Refusal(503, "ServiceUnavailable")
+
+        api.intercept = hide_owner
+        stage.start()
         other = stage.claim("owner/a-b", "delete", bucketName="owned")
         api.patch(other, {"spec": {"objectBucketName": record[2]}})
         stage.event(other, "BucketAlreadyExists")
         api.delete(other)
         self.assertNotIn("claimUid", api.get(record)["spec"]["additionalState"])
+        api.intercept = lambda method, key: None
         api.delete(owner)
         stage.gone(owner)
         self.assertEqual(added(self.before), [0, 0, 0, 0, 0])
@@ -437,7 +449,7 @@ class Running(Case):
         api.intercept = intercept
         stage.bound(stage.claim("team/throttled", "retain", bucketName="throttled"))
         self.assertGreaterEqual(times[1] - times[0], 3)
-        self.assertIn("holdfast_claims_errors_total 0", stage.page("/metrics"))
+        self.assertEqual([event for event in api.all("events") if "returned 429" in event["message"]], [])
 
     def test_a_standby_keeps_claims_waiting_until_it_takes_changes(self):
         partner, secret = f"http://127.0.0.1:{free_port()}", stage.server.path / "site.secret"
