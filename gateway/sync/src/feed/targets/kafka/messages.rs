@@ -8,6 +8,7 @@ use bytes::{BufMut, Bytes};
 use crc_fast::{CrcAlgorithm, checksum};
 
 use super::codec::{Malformed, Reader, put_bytes, put_string, put_varint, put_varint_bytes};
+use super::error_code::ErrorCode;
 
 pub const CLIENT: &str = "holdfast";
 /// The first version in which a request can forbid the creation of its topic.
@@ -22,49 +23,6 @@ pub enum Api {
     SaslHandshake = 17,
     Versions = 18,
     SaslAuthenticate = 36,
-}
-
-/// "Error Codes" in the protocol guide.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ErrorCode(pub i16);
-
-impl ErrorCode {
-    pub const NONE: Self = Self(0);
-    pub const UNKNOWN_TOPIC_OR_PARTITION: Self = Self(3);
-    const LEADER_NOT_AVAILABLE: Self = Self(5);
-    const NOT_LEADER_OR_FOLLOWER: Self = Self(6);
-    pub const TOPIC_AUTHORIZATION_FAILED: Self = Self(29);
-    const UNSUPPORTED_VERSION: Self = Self(35);
-
-    /// Whether the broker does not lead the partition, or no longer does.
-    pub fn is_misdirected(self) -> bool {
-        [Self::UNKNOWN_TOPIC_OR_PARTITION, Self::LEADER_NOT_AVAILABLE, Self::NOT_LEADER_OR_FOLLOWER].contains(&self)
-    }
-}
-
-impl std::fmt::Display for ErrorCode {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self.0 {
-            2 => "CORRUPT_MESSAGE",
-            3 => "UNKNOWN_TOPIC_OR_PARTITION",
-            5 => "LEADER_NOT_AVAILABLE",
-            6 => "NOT_LEADER_OR_FOLLOWER",
-            7 => "REQUEST_TIMED_OUT",
-            10 => "MESSAGE_TOO_LARGE",
-            17 => "INVALID_TOPIC_EXCEPTION",
-            18 => "RECORD_LIST_TOO_LARGE",
-            19 => "NOT_ENOUGH_REPLICAS",
-            20 => "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
-            29 => "TOPIC_AUTHORIZATION_FAILED",
-            32 => "INVALID_TIMESTAMP",
-            33 => "UNSUPPORTED_SASL_MECHANISM",
-            34 => "ILLEGAL_SASL_STATE",
-            56 => "KAFKA_STORAGE_ERROR",
-            58 => "SASL_AUTHENTICATION_FAILED",
-            87 => "INVALID_RECORD",
-            other => return write!(f, "error code {other}"),
-        })
-    }
 }
 
 /// The lowest and the highest version of each API that a broker has.

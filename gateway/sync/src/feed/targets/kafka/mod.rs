@@ -13,6 +13,7 @@
 mod broker;
 mod codec;
 mod connection;
+mod error_code;
 mod messages;
 mod sasl;
 mod topology;
@@ -32,7 +33,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use self::broker::{Broker, Dialer};
 use self::codec::Malformed;
-use self::messages::{ErrorCode, Produced, Record, produce_request};
+use self::error_code::{ErrorClass, ErrorCode};
+use self::messages::{Produced, Record, produce_request};
 use self::sasl::Login;
 pub use self::sasl::SaslMechanism;
 use self::topology::{Leaders, Topology};
@@ -60,13 +62,23 @@ pub struct KafkaTarget {
 #[derive(Clone)]
 struct Failure {
     error: TargetError,
-    /// Whether another attempt may succeed at once: the leader has changed, or an old connection was closed.
-    is_stale: bool,
+    resend: Resend,
+}
+
+/// Whether a record is sent again in the same call. The backlog repeats what is still unconfirmed afterwards.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Resend {
+    /// After the leaders were requested again: they are outdated, or an old connection was closed.
+    Always,
+    /// Only if that request shows other leaders. A broker that is cut off from its cluster still believes that it leads.
+    IfLeadersChanged,
+    Never,
 }
 
 impl From<TargetError> for Failure {
     fn from(error: TargetError) -> Self {
-        Self { error, is_stale: false }
+        let resend = if matches!(error, TargetError::Rejected(_)) { Resend::Never } else { Resend::IfLeadersChanged };
+        Self { error, resend }
     }
 }
 
@@ -140,7 +152,12 @@ impl KafkaTarget {
                     Ok(Some(ErrorCode::NONE)) => continue,
                     Ok(Some(code)) => {
                         let error = self.partition_error(*partition, &format!("responded with {code}"));
-                        Failure { error, is_stale: code.is_misdirected() }
+                        let resend = match code.class() {
+                            ErrorClass::InvalidMetadata => Resend::Always,
+                            ErrorClass::Retriable => Resend::IfLeadersChanged,
+                            ErrorClass::Final => Resend::Never,
+                        };
+                        Failure { error, resend }
                     }
                     Ok(None) => TargetError::from(Malformed).into(),
                     Err(failure) => failure.clone(),
@@ -166,7 +183,7 @@ impl KafkaTarget {
         let request = produce_request(&self.topic, records, self.clock.unix_millis(), timeout);
         let produced =
             timeout_at(deadline, broker.produce(&self.topic, &request)).await.map_err(|_| TargetError::TimedOut)?;
-        produced.map_err(|error| Failure { error, is_stale: is_reused })
+        produced.map_err(|error| if is_reused { Failure { error, resend: Resend::Always } } else { error.into() })
     }
 
     /// The other partitions may work, so this is no outage of the target.
@@ -189,13 +206,16 @@ impl Target for KafkaTarget {
         let deadline = Instant::now() + SEND_TIMEOUT;
         let leaders = self.leaders(None, deadline).await?;
         let mut failures = self.attempt(&leaders, events, (0..events.len()).collect(), deadline).await;
-        let moved = |failure: &Failure| failure.is_stale || !matches!(failure.error, TargetError::Rejected(_));
         let mut outage = None;
-        if failures.values().any(moved) {
+        if failures.values().any(|failure| failure.resend != Resend::Never) {
             match self.leaders(Some(&leaders), deadline).await {
                 Ok(current) => {
                     let has_changed = current != leaders;
-                    let again = failures.extract_if(.., |_, failure| failure.is_stale || has_changed && moved(failure));
+                    let again = failures.extract_if(.., |_, failure| match failure.resend {
+                        Resend::Always => true,
+                        Resend::IfLeadersChanged => has_changed,
+                        Resend::Never => false,
+                    });
                     let again: Vec<usize> = again.map(|(position, _)| position).collect();
                     failures.extend(self.attempt(&current, events, again, deadline).await);
                     // While the cluster responds, a broker that does not concerns only its own partitions.

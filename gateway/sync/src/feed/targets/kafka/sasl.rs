@@ -9,7 +9,8 @@ use ring::{digest, hmac, pbkdf2};
 
 use super::codec::{Reader, put_bytes, put_string};
 use super::connection::BrokerConnection;
-use super::messages::{Api, ErrorCode, Versions};
+use super::error_code::ErrorCode;
+use super::messages::{Api, Versions};
 use crate::feed::targets::TargetError;
 
 /// What Kafka allows. Fewer would weaken the proof, and more would block a thread.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use super::broker::{Broker, Dialer};
-use super::messages::{ErrorCode, Metadata};
+use super::error_code::ErrorCode;
+use super::messages::Metadata;
 use crate::feed::targets::{CONNECT_TIMEOUT, TargetError};
 
 /// How long a report is used, and so how long it takes to notice new partitions.

@@ -3,7 +3,7 @@ use std::time::Duration;
 use bytes::BufMut;
 use holdfast_wire::feed::target::TargetKind::Kafka;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Peer, Server, events, input, open};
 use crate::feed::targets::{SEND_TIMEOUT, TargetError};
@@ -133,4 +133,54 @@ async fn a_late_response_confirms_nothing_and_the_repeat_follows_on_the_same_con
         informant
     });
     assert!(matches!(&second, Err(TargetError::Rejected(why)) if why.ends_with("MESSAGE_TOO_LARGE")), "{second:?}");
+}
+
+/// The response that refuses the records of partition 0.
+fn refused(code: i16) -> Vec<u8> {
+    let mut body = stored(0);
+    body[16..18].copy_from_slice(&code.to_be_bytes());
+    body
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_error_about_outdated_leaders_is_followed_by_a_lookup_and_a_repeat() {
+    // The subclasses of Kafka's InvalidMetadataException. 56 is a failed disk.
+    for code in [3, 5, 6, 9, 13, 56, 72, 74, 80, 83, 84, 100, 103] {
+        let (target, server) = open(Kafka, &input(Kafka, "kafka://server:1")).await;
+        let events = events(&["a"]);
+        let broker = timeout(SEND_TIMEOUT, async {
+            let (mut informant, mut leader) = introduce(&server, &[1]).await;
+            leader.answer(PRODUCE, &refused(code)).await;
+            informant.answer(METADATA, &metadata(&[1])).await;
+            leader.answer(PRODUCE, &stored(0)).await;
+            (informant, leader)
+        });
+
+        let (sent, _peers) = tokio::join!(target.send(&events), broker);
+        assert_eq!(sent, Ok(()), "code {code}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retriable_error_is_followed_by_a_lookup_and_a_final_one_is_not() {
+    for (code, name, is_retriable) in [
+        (7, "REQUEST_TIMED_OUT", true),
+        (19, "NOT_ENOUGH_REPLICAS", true),
+        (999, "error code 999", true),
+        (10, "MESSAGE_TOO_LARGE", false),
+        (31, "CLUSTER_AUTHORIZATION_FAILED", false),
+    ] {
+        let (target, server) = open(Kafka, &input(Kafka, "kafka://server:1")).await;
+        let events = events(&["a"]);
+        let broker = async {
+            let (mut informant, mut leader) = introduce(&server, &[1]).await;
+            leader.answer(PRODUCE, &refused(code)).await;
+            let has_asked = timeout(SEND_TIMEOUT, informant.answer(METADATA, &metadata(&[1]))).await.is_ok();
+            (has_asked, informant, leader)
+        };
+
+        let (sent, (has_asked, _informant, _leader)) = tokio::join!(target.send(&events), broker);
+        assert_eq!(has_asked, is_retriable, "{name}");
+        assert!(matches!(&sent, Err(TargetError::Rejected(why)) if why.ends_with(name)), "{sent:?}");
+    }
 }
