@@ -214,7 +214,8 @@ pub struct DurableMark {
     pub index: u64,
 }
 
-/// The start of [`Heartbeat::not_ready`] on a node whose committed entries conflict with the log of a leader.
+/// The start of [`Heartbeat::not_ready`] on a node whose committed entries conflict with the log of a leader, or whose
+/// state differs from that of the other voters.
 pub const DIVERGED: &str = "diverged from the leader";
 
 /// The start of [`Heartbeat::not_ready`] on a node with a disk that does not respond. It then lists no groups.

@@ -39,6 +39,7 @@ pub async fn backup(handler: &Handler, request: BackupRequest, deadline: Instant
 }
 
 async fn cut(handler: &Handler, group: GroupId, deadline: Instant) -> ServiceResponse {
+    handler.divergence.check(group)?;
     let group = handler.member.group(group)?;
     let index = group.read_index(deadline).await?;
     group.wait_applied(index, deadline).await?;

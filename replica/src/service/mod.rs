@@ -25,6 +25,7 @@ use holdfast_wire::context::{self, SpanSide};
 use holdfast_wire::encryption::key_report::KeyReports;
 use holdfast_wire::encryption::sign_in::SignIns;
 use holdfast_wire::error::CallError;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
 use parking_lot::Mutex;
@@ -100,6 +101,7 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
     match request {
         Request::Write(write) => {
             let deadline = deadline(write.deadline_ms);
+            handler.divergence.check(write.group)?;
             done(Box::pin(write::write(&handler, write, deadline)).await?)
         }
         Request::UploadBlob { group, blob, len } => {
@@ -115,6 +117,7 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             read::read(&handler, read, deadline).await
         }
         Request::Root(request) | Request::AnonymousRoot(request) => {
+            handler.divergence.check(GroupId::ROOT)?;
             done(Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)
         }
         Request::Backup(request) => Box::pin(backup::backup(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await,

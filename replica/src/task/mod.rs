@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `blob_disk` | A node whose separate blob disk has failed or gone does not run. |
 //! | `disk_full` | A node whose disk is full leads no group. |
-//! | `divergence` | A replica does not follow a leader that lacks committed entries. |
+//! | `divergence` | A replica whose history differs from that of the other voters neither serves nor leads. |
 //! | `engine` | A node that cannot read its index leads no group. |
 //! | `feed` | Change feeds stay within their bound, and every reader with a backlog has a sender. |
 //! | `gc` | Unreferenced blobs are deleted after a grace period. |

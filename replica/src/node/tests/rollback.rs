@@ -4,6 +4,7 @@ use holdfast_wire::heartbeat::DIVERGED;
 
 use super::volumes::Volume;
 use super::*;
+use crate::index::{CommittedEntry, Index};
 
 const KEYS: usize = 8;
 
@@ -121,13 +122,10 @@ async fn the_replica_with_the_lost_writes_keeps_them_and_reports_divergence() {
         for (shard, (before, after)) in (1..).map(GroupId).zip(before.into_iter().zip(objects(&cluster))) {
             let stopped: Vec<usize> =
                 (0..3).filter(|at| cluster.host(*at).handler.divergence.check(shard).is_err()).collect();
-            if stopped.is_empty() {
-                // The same node has won the same term again and its log is no shorter. Only the hashes differ.
-                let [own, other] = [0, 1].map(|at| cluster.running_node(at).applied_hash(shard).unwrap());
-                assert!(own.0 == other.0 && own.1 != other.1 && after >= before, "shard {shard}: {own:?}, {other:?}");
-                continue;
-            }
-            assert_eq!(after, before);
+            assert!(!stopped.is_empty(), "shard {shard}");
+            // If the same node has won the same term again and its log is no shorter, only the hashes differ.
+            let follows = cluster.host(0).handler.divergence.check_log(shard).is_ok();
+            assert!(after == before || follows && after > before, "shard {shard}: {before} objects, then {after}");
             assert!(stopped.iter().all(|at| cluster.reason(*at).starts_with(DIVERGED)));
             let mut keys = (0..KEYS).map(|key| format!("a{key}/k"));
             let key = keys.find(|key| cluster.shard_of(bucket, &key.parse().unwrap()) == shard).unwrap();
@@ -163,6 +161,46 @@ async fn a_restored_leader_that_wins_the_same_term_again_is_noticed() {
     cluster.start_node(0).await;
     cluster.until("n1 runs", || cluster.group(0).is_some()).await;
     cluster.until("n1 reports it", || cluster.host(0).handler.divergence.check(SHARD).is_err()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_whose_state_differs_neither_serves_nor_leads_but_keeps_the_quorum() {
+    let (mut cluster, bucket, _) = with_snapshot().await;
+    let shard = cluster.shard_of(bucket, &"a/k".parse().unwrap());
+    let leader = cluster.leading(shard).await;
+    let [odd, third] = [1, 2].map(|step| (leader + step) % 3);
+
+    // One replica has another entry at the position of the write.
+    cluster.stop_node(odd).await;
+    let written = cluster.put(bucket, "a/k", b"one").await;
+    let position = cluster.host(leader).group(shard).unwrap().log().position(written).unwrap();
+    Index::open(cluster.engines[odd].clone(), shard).unwrap().apply(position, CommittedEntry::Blank).unwrap();
+    cluster.start_node(odd).await;
+    cluster.until("it reports the divergence", || cluster.reason(odd).starts_with(DIVERGED)).await;
+
+    let is_refusal = |error| matches!(error, CallError::Unavailable { reason } if reason.starts_with(DIVERGED));
+    for mode in [ReadMode::Eventual, ReadMode::Strong] {
+        assert!(cluster.get(odd, bucket, "a/k", mode).await.is_err_and(is_refusal));
+    }
+    let write = Write::Put(put(bucket, "a/k".parse().unwrap(), NewBody::Inline("two".into())));
+    let request = Request::Write(write_request(shard, write));
+    assert!(cluster.running_node(odd).service().call(request, Body::empty()).await.is_err_and(is_refusal));
+
+    let differing = cluster.host(odd).group(shard).unwrap();
+    cluster.put(bucket, "a/other", b"one").await;
+    let current = cluster.host(cluster.leading(shard).await).group(shard).unwrap();
+    cluster.until("it follows", || differing.applied() == current.applied()).await;
+    let id = cluster.host(odd).id();
+    assert_eq!(current.transfer(id, Instant::now() + Duration::from_secs(3)).await, Ok(id));
+    sleep(Duration::from_secs(3)).await;
+    assert!(!differing.leads());
+    for at in [leader, third] {
+        assert_eq!(cluster.read(at, bucket, "a/k").await.as_deref(), Some(&b"one"[..]));
+    }
+
+    let follower = if cluster.leading(shard).await == leader { third } else { leader };
+    cluster.kill(follower);
+    cluster.put(bucket, "a/k", b"three").await;
 }
 
 #[tokio::test(start_paused = true)]
