@@ -8,6 +8,7 @@ mod body;
 mod bucket_cache;
 mod buckets;
 mod core;
+mod delete;
 mod erasure;
 mod feed;
 mod group;

@@ -1,18 +1,14 @@
-//! Routes object writes and deletes to shard leaders.
+//! Routes writes of one key to shard leaders.
 
 use std::sync::Arc;
 
-use futures::future::join_all;
 use holdfast_wire::backoff::Backoff;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::feed::Actor;
 use holdfast_wire::id::{BucketId, GroupId, ObjectKey, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::placement;
-use holdfast_wire::request::{
-    DeleteKey, Deleted, ObjectPin, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest,
-};
-use holdfast_wire::transport::encode;
+use holdfast_wire::request::{ObjectPin, Refusal, Request, Response, TrailingField, Write, WriteOutcome, WriteRequest};
 use tokio::time::Instant;
 
 use super::core::RouterCore;
@@ -20,12 +16,10 @@ use super::leader::{ATTEMPT_MIN, LeaderRequest, LeaderResponse};
 use super::metrics::RetryCause;
 use super::retry::BACKOFF;
 use super::{RequestModes, RouteError, Router, WriteResult};
+use crate::membership::MembershipView;
 
 /// How often one write resolves its bucket again after a shard has rejected the bucket id.
-const RESOLVE_MAX: u32 = 3;
-/// The maximum number of keys in one delete request. A shard applies nothing else meanwhile, and 1,000 keys can take
-/// more than 50 ms.
-const DELETE_MAX: usize = 200;
+pub(super) const RESOLVE_MAX: u32 = 3;
 
 /// The hash point that determines a key's shard.
 pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {
@@ -33,26 +27,26 @@ pub(super) fn point_of(bucket: &Bucket, key: &ObjectKey) -> u64 {
 }
 
 /// The outcome of one request id.
-struct RequestOutcome {
-    outcome: WriteOutcome,
+pub(super) struct RequestOutcome {
+    pub outcome: WriteOutcome,
     ack: AckMode,
     group: GroupId,
     /// Whether an earlier attempt with this id had an unknown outcome.
-    repeated: bool,
+    pub repeated: bool,
     unused_blob: bool,
 }
 
 impl RouterCore {
     /// Sends a write under one request id, retrying until there is a response.
-    async fn commit(
+    pub(super) async fn commit(
         &self,
-        point: u64,
+        shard: &(dyn Fn(&MembershipView) -> Option<GroupId> + Send + Sync),
         ack: Option<AckMode>,
         (mut request, write, pin): (RequestId, &Write, Option<&ObjectPin>),
         deadline: Instant,
     ) -> Result<RequestOutcome, RouteError> {
         loop {
-            let lead = LeaderRequest { group: &|view| view.shard_of(point), attempt: self.options.attempt, deadline };
+            let lead = LeaderRequest { group: shard, attempt: self.options.attempt, deadline };
             let build = move |group, deadline_ms| {
                 let (actor, pin) = (TrailingField(Actor::current()), TrailingField(pin.cloned().map(Box::new)));
                 Request::Write(WriteRequest { group, request, ack, deadline_ms, write: write.clone(), actor, pin })
@@ -70,7 +64,7 @@ impl RouterCore {
                 }
             }
             // An older leader would return this refusal for every retry of the client.
-            if !(is_older && outcome.is_temporary() && self.view().shard_of(point) == Some(group)) {
+            if !(is_older && outcome.is_temporary() && shard(&self.view()) == Some(group)) {
                 return Ok(RequestOutcome { outcome, ack, group, repeated, unused_blob });
             }
             if repeated {
@@ -101,7 +95,9 @@ impl RouterCore {
         let mut request = self.request_in(bucket.id, once);
         loop {
             let bucket = newer.as_deref().unwrap_or(bucket);
-            let mut done = self.commit(point_of(bucket, key), modes.ack, (request, &write, pin), deadline).await?;
+            let point = point_of(bucket, key);
+            let shard = move |view: &MembershipView| view.shard_of(point);
+            let mut done = self.commit(&shard, modes.ack, (request, &write, pin), deadline).await?;
             // A delete is rejected per key, even if it has only one.
             if matches!(&done.outcome, WriteOutcome::Deleted { keys, .. } if keys[..] == [Err(Refusal::WrongShard)]) {
                 done.outcome = WriteOutcome::Refused(Refusal::WrongShard);
@@ -152,7 +148,7 @@ impl RouterCore {
     }
 
     /// Waits briefly for a newer shard map.
-    async fn wait_for_map(&self, backoff: &mut Backoff, deadline: Instant) -> Result<(), RouteError> {
+    pub(super) async fn wait_for_map(&self, backoff: &mut Backoff, deadline: Instant) -> Result<(), RouteError> {
         let version = self.view().layout().version;
         let until = Instant::now() + backoff.next_jittered(self.next_random());
         if until + ATTEMPT_MIN > deadline {
@@ -160,115 +156,6 @@ impl RouterCore {
         }
         self.pause(until, |view| view.layout().version > version).await;
         Ok(())
-    }
-
-    pub async fn delete_many(
-        self: &Arc<Self>,
-        once: Option<RequestId>,
-        bucket: &Bucket,
-        modes: RequestModes,
-        keys: Vec<DeleteKey>,
-        bypass_governance: bool,
-    ) -> Vec<Result<Deleted, RouteError>> {
-        let deadline = self.deadline();
-        let mut backoff = BACKOFF;
-        let mut newer: Option<Arc<Bucket>> = None;
-        let mut resolved = 0;
-        let mut answers: Vec<Option<Result<Deleted, RouteError>>> = vec![None; keys.len()];
-        let mut open: Vec<usize> = (0..keys.len()).collect();
-        while !open.is_empty() {
-            let bucket = newer.as_deref().unwrap_or(bucket);
-            let batches = self.batches(bucket, &keys, &open);
-            let sent = batches.iter().map(|batch| {
-                let some = batch.iter().map(|&at| keys[at].clone()).collect();
-                let write = Write::Delete { bucket: bucket.id, keys: some, bypass_governance };
-                let point = point_of(bucket, &keys[batch[0]].key);
-                // A retry forms the same batches, unless a shard has split in between.
-                let request = once.map_or_else(|| self.request_id(), |once| once.derive(&encode(&(batch, &write))));
-                async move { self.commit(point, modes.ack, (request, &write, None), deadline).await }
-            });
-            let (mut wrong_shard, mut no_bucket) = (false, false);
-            open.clear();
-            for (batch, done) in batches.iter().zip(join_all(sent).await) {
-                let (repeated, done) = match done {
-                    Ok(done) => (done.repeated, Ok(done.outcome)),
-                    Err(error) => (false, Err(error)),
-                };
-                match done {
-                    Ok(WriteOutcome::Deleted { keys, .. }) if keys.len() == batch.len() => {
-                        for (&at, key) in batch.iter().zip(keys) {
-                            answers[at] = Some(match key {
-                                Ok(deleted) => Ok(deleted),
-                                Err(Refusal::NoSuchBucket) => Err(RouteError::NoSuchBucket),
-                                // The shard was split.
-                                Err(Refusal::WrongShard) => {
-                                    wrong_shard = true;
-                                    open.push(at);
-                                    continue;
-                                }
-                                Err(refusal) => Err(RouteError::Refused(refusal)),
-                            });
-                        }
-                    }
-                    Ok(WriteOutcome::Refused(Refusal::WrongShard)) => {
-                        wrong_shard = true;
-                        open.extend(batch);
-                    }
-                    Ok(WriteOutcome::Refused(Refusal::NoSuchBucket)) if !repeated => {
-                        no_bucket = true;
-                        open.extend(batch);
-                    }
-                    other => {
-                        let error = match other {
-                            Err(error) => error,
-                            Ok(WriteOutcome::Refused(Refusal::NoSuchBucket)) => {
-                                self.unknown("the bucket was deleted after an unanswered write attempt")
-                            }
-                            Ok(WriteOutcome::Refused(refusal)) => RouteError::Refused(refusal),
-                            Ok(_) => self.unknown("a replica returned an unexpected response type"),
-                        };
-                        batch.iter().for_each(|&at| answers[at] = Some(Err(error.clone())));
-                    }
-                }
-            }
-            let mut go_on = Ok(());
-            if no_bucket {
-                resolved += 1;
-                go_on = match self.resolve_again(bucket, deadline).await {
-                    Ok(_) if resolved == RESOLVE_MAX => Err(RouteError::NoSuchBucket),
-                    Ok(found) => {
-                        wrong_shard |= found.id == bucket.id;
-                        newer = Some(found);
-                        Ok(())
-                    }
-                    Err(error) => Err(error),
-                };
-            }
-            if wrong_shard && go_on.is_ok() {
-                go_on = self.wait_for_map(&mut backoff, deadline).await;
-            }
-            if let Err(error) = go_on {
-                open.drain(..).for_each(|at| answers[at] = Some(Err(error.clone())));
-            }
-        }
-        answers.into_iter().map(|answer| answer.expect("every key leaves the loop with an answer")).collect()
-    }
-
-    /// Groups the indexes of the remaining keys by shard, in batches small enough for one request.
-    fn batches(&self, bucket: &Bucket, keys: &[DeleteKey], open: &[usize]) -> Vec<Vec<usize>> {
-        let view = self.view();
-        let mut by_shard = std::collections::BTreeMap::<Option<GroupId>, Vec<usize>>::new();
-        for &at in open {
-            by_shard.entry(view.shard_of(point_of(bucket, &keys[at].key))).or_default().push(at);
-        }
-        // Without a shard map, each key is sent on its own to whichever shard turns out to own it.
-        by_shard
-            .into_iter()
-            .flat_map(|(shard, batch)| {
-                let size = if shard.is_some() { DELETE_MAX } else { 1 };
-                batch.chunks(size).map(<[usize]>::to_vec).collect::<Vec<_>>()
-            })
-            .collect()
     }
 }
 
@@ -366,17 +253,5 @@ impl Router {
         write: Write,
     ) -> Result<WriteResult, RouteError> {
         self.core.write((once, None), bucket, key, modes, write, by).await
-    }
-
-    /// Deletes many keys, with all shards working concurrently. Returns one result per key, in the order given.
-    pub async fn delete_many(
-        &self,
-        once: Option<RequestId>,
-        bucket: &Bucket,
-        modes: RequestModes,
-        keys: Vec<DeleteKey>,
-        bypass_governance: bool,
-    ) -> Vec<Result<Deleted, RouteError>> {
-        self.core.delete_many(once, bucket, modes, keys, bypass_governance).await
     }
 }

@@ -2,7 +2,8 @@
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{RequestModes, RouteError, Router, RouterOptions};
-use holdfast_wire::request::{DeleteKey, ListFrom, ListObjects, Refusal, RenameObject};
+use holdfast_wire::condition::WriteCondition;
+use holdfast_wire::request::{DeleteKey, Deleted, ListFrom, ListObjects, Refusal, RenameObject};
 use holdfast_wire::split::Split;
 use holdfast_wire::transport::Client;
 
@@ -132,6 +133,53 @@ async fn refusals_name_the_new_shard_before_any_map_does() {
         let rename = RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition, from_condition };
         let across = cluster.router().write(&bucket, &key, modes, Write::Rename(rename)).await;
         assert_eq!(across.unwrap_err(), RouteError::Refused(Refusal::WrongShard), "not tried until time is up");
+    }
+}
+
+/// Deletes all objects as one call of an SDK, through a gateway that has just started.
+async fn delete_all(cluster: &Cluster, bucket: &Bucket) -> Vec<Result<Deleted, RouteError>> {
+    // Every third key fails, so that a result which is given to another key shows.
+    let delete = |number: usize| {
+        let if_size = number.is_multiple_of(3).then_some(999);
+        DeleteKey::current(key(number).parse().unwrap(), WriteCondition { if_size, ..WriteCondition::default() })
+    };
+    let keys = (0..OBJECTS).map(delete).collect();
+    let once = Some(RequestId::of_client(&[1; 32]));
+    cluster.router().delete_many(once, bucket, RequestModes::default(), keys, false).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_delete_of_many_keys_is_applied_once_across_a_split() {
+    // The first attempt comes before the split, or after it with a map that does not show it.
+    for splits_first in [false, true] {
+        let (cluster, bucket) = filled(NodeConfig::default()).await;
+        if splits_first {
+            cluster.split_unshown().await;
+        }
+        let first = delete_all(&cluster, &bucket).await;
+        for (number, result) in first.iter().enumerate() {
+            assert_eq!(result.is_err(), number.is_multiple_of(3), "{}: {result:?}", key(number));
+        }
+
+        if !splits_first {
+            cluster.order_split(PARENT).await.unwrap();
+            cluster.shown().await;
+        }
+        for number in 0..OBJECTS {
+            let key: ObjectKey = key(number).parse().unwrap();
+            let write = Write::Put(put(bucket.id, key.clone(), NewBody::Inline("new".into())));
+            cluster.router().write(&bucket, &key, RequestModes::default(), write).await.unwrap();
+        }
+
+        assert_eq!(delete_all(&cluster, &bucket).await, first);
+        let list = ListObjects {
+            bucket: bucket.id,
+            prefix: String::new(),
+            delimiter: None,
+            after: ListFrom::Start,
+            limit: 99,
+        };
+        assert_eq!(cluster.router().list(&bucket, RequestModes::default(), list).await.unwrap().objects.len(), OBJECTS);
     }
 }
 
