@@ -21,8 +21,11 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(40);
 const BLOB_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of entries that a follower may lag under load.
 const LAG_MAX: u64 = 1000;
+/// The fewest voters with which a group keeps its quorum while one of them is stopped.
+const TOLERANT_VOTERS: usize = 3;
 /// The maximum number of groups that a reason lists.
 const LISTED_MAX: usize = 8;
+const UNLISTED: &str = "waiting for a layout that lists this node";
 
 /// What a process knows at one moment.
 pub struct StartupFacts<'a> {
@@ -55,6 +58,7 @@ enum Obstacle {
     NoLeader,
     NotReached,
     NotVoter,
+    FewVoters,
     Log,
     DiskFull,
     Blobs,
@@ -93,10 +97,15 @@ impl StartupGate {
         }
         let is_replaced = |node: &NodeInfo| own.is_some_and(|own| node.name == own.node.name && node.id < own.node.id);
         if view.layout.nodes.iter().any(is_replaced) {
-            return waiting("waiting for a layout that lists this node");
+            return waiting(UNLISTED);
         }
         let mut verdict = Verdict::default();
         if let Some(own) = own {
+            // A layout from before the join does not show that the only other node needs this one as a voter.
+            if matches!(&view.layout.nodes[..], [only] if only.id < own.node.id) {
+                verdict.add(timed_out, UNLISTED.to_owned());
+            }
+
             // A node that sees no quorum at all is probably the one that is cut off.
             let waives_quorum = timed_out && serves_any_group(view);
             let (leaders, mut obstacles) = (leaders(&live), BTreeMap::<_, Vec<GroupId>>::new());
@@ -107,6 +116,7 @@ impl StartupGate {
                     Obstacle::NoQuorum => waives_quorum,
                     Obstacle::Blobs => own.full || now >= self.blobs[&place.group].0 + BLOB_TIMEOUT,
                     Obstacle::NoLeader | Obstacle::NotReached | Obstacle::NotVoter | Obstacle::Log => false,
+                    Obstacle::FewVoters => false,
                     // The node cannot acknowledge writes, so stopping another voter would stop them.
                     Obstacle::DiskFull => false,
                 };
@@ -140,8 +150,11 @@ impl StartupGate {
         let reported = group.leader.or(own).map(|status| &status.voters).filter(|voters| !voters.is_empty());
         let voters = reported.unwrap_or(&group.place.voters);
         let is_gone = |voter: &NodeId| view.layout.nodes.iter().all(|node| node.id != *voter);
-        let replaces = group.place.voters.contains(&node) && voters.iter().any(is_gone);
-        if !voters.contains(&node) && !replaces {
+        let is_placed = group.place.voters.contains(&node);
+        let replaces = is_placed && voters.iter().any(is_gone);
+        // The group cannot spare a voter before it has grown, for example after a salvage.
+        let reinforces = is_placed && voters.len() < group.place.voters.len().min(TOLERANT_VOTERS);
+        if !voters.contains(&node) && !replaces && !reinforces {
             return None;
         }
         if !has_quorum(voters, group.live) {
@@ -156,7 +169,7 @@ impl StartupGate {
             return Some(if group.own.full { Obstacle::DiskFull } else { Obstacle::Log });
         }
         if !voters.contains(&node) {
-            return Some(Obstacle::NotVoter);
+            return Some(if replaces { Obstacle::NotVoter } else { Obstacle::FewVoters });
         }
         let own = group.own.without_unreadable(own);
         let progress = (own.whole_to, Reverse(own.missing_blobs));
@@ -185,6 +198,7 @@ impl Obstacle {
             Self::NoLeader => "waiting for a reachable leader",
             Self::NotReached => "waiting for the leader to reach this node",
             Self::NotVoter => "waiting to replace a removed voter",
+            Self::FewVoters => "waiting to become a voter, because fewer than three nodes have a copy",
             Self::Log => "catching up with the log",
             Self::DiskFull => "the disk is full; expand it so that this node can catch up with the log",
             Self::Blobs => "fetching missing blobs",

@@ -85,7 +85,7 @@ fn a_group_without_a_quorum_delays_a_node_but_isolation_blocks_it() {
 }
 
 #[test]
-fn a_learner_waits_only_if_it_replaces_a_removed_voter() {
+fn a_learner_beside_three_voters_waits_only_if_it_replaces_a_removed_one() {
     let mut scene = Scene::of(Some("n3"));
     scene.set_voters([1, 2, 9]);
     assert_eq!(scene.waiting_at(0), "waiting to replace a removed voter in groups 1");
@@ -93,6 +93,42 @@ fn a_learner_waits_only_if_it_replaces_a_removed_voter() {
     other.id = NodeId(9);
     scene.view.layout.nodes.push(other);
     assert_eq!(scene.waiting_at(0), "");
+}
+
+#[test]
+fn a_new_node_waits_without_a_limit_while_a_group_cannot_spare_a_voter() {
+    for voters in [vec![NodeId(2)], vec![NodeId(1), NodeId(2)]] {
+        let mut scene = Scene::of(Some("n3"));
+        (1..=3).for_each(|node| scene.shard(node).voters.clone_from(&voters));
+        for seconds in [0, 9000] {
+            let reason = "waiting to become a voter, because fewer than three nodes have a copy in groups 1";
+            assert_eq!(scene.waiting_at(seconds), reason);
+        }
+        scene.set_voters([1, 2, 3]);
+        assert_eq!(scene.waiting_at(9001), "");
+    }
+}
+
+#[test]
+fn the_node_with_the_only_copy_is_ready_and_a_move_delays_no_node() {
+    let mut scene = Scene::of(Some("n2"));
+    (1..=3).for_each(|node| scene.shard(node).voters = vec![NodeId(2)]);
+    assert_eq!(scene.waiting_at(0), "");
+
+    scene.gate = StartupGate::new(Some("n3".to_owned()));
+    scene.view.layout.map.groups[1].voters = vec![NodeId(3)];
+    assert_eq!(scene.waiting_at(0), "");
+}
+
+#[test]
+fn a_node_that_joins_a_single_one_does_not_go_by_the_layout_from_before() {
+    let mut scene = Scene::of(Some("n3"));
+    scene.view.layout.nodes.truncate(1);
+    scene.view.layout.map.groups.truncate(1);
+    scene.view.layout.map.groups[0].voters = vec![NodeId(1)];
+    scene.view.heartbeats[0].0.groups[0].voters = vec![NodeId(1)];
+    assert_eq!(scene.waiting_at(0), "waiting for a layout that lists this node");
+    assert_eq!(scene.waiting_at(40), "", "it may have been removed");
 }
 
 #[test]
