@@ -9,7 +9,7 @@ use futures::{FutureExt, StreamExt};
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{NodeId, Seq};
-use holdfast_wire::request::{Freshness, GetObject, RangeSpec, Read, ReadRequest, Request, Response};
+use holdfast_wire::request::{Freshness, GetObject, Read, ReadRequest, Request, Response};
 use holdfast_wire::service::Body;
 use tokio::time::timeout;
 
@@ -105,13 +105,7 @@ impl ResumableBody {
         self.continuations += 1;
         metrics::count(&self.core.metrics.continuations);
         self.failed.push(self.open.node());
-        let read = Read::Get(GetObject {
-            range: RangeSpec::Stored { first: self.next, count: self.left },
-            // The conditions were evaluated when the version was chosen.
-            condition: Default::default(),
-            seq: Some(self.seq),
-            ..self.get.clone()
-        });
+        let read = Read::Get(self.get.clone().resumed(self.seq, self.next, self.left));
         let (point, seen) = (self.point, self.seen);
         let ask = ReplicaQuery {
             group: &|view| view.shard_of(point),
@@ -140,7 +134,7 @@ impl ResumableBody {
                 self.open = asked.open;
                 Ok(())
             }
-            // The version has since been overwritten or deleted, so the remaining bytes are gone.
+            // The version has since been removed for good, so the remaining bytes are gone.
             _ => Err(failure),
         }
     }

@@ -18,7 +18,7 @@ use super::delete::DeletionProof;
 use super::error::BlobError;
 use super::format::BlobTrailer;
 use super::store::BlobStore;
-use super::stored::{BlobForm, HeldBlob};
+use super::stored::{BlobForm, HeldBlob, StoredBlob};
 use super::writer::BlobWriter;
 
 /// The RPC path for sending a blob to a follower.
@@ -153,8 +153,14 @@ async fn write_frames(
 /// Handles [`READ`] by streaming the verified bytes of a blob or a range of it. The first chunk is verified before the
 /// response is sent.
 pub async fn serve_read(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
-    let ReadHead { group, id, range } = decode(&head)?;
-    let reader = store.open_blob(group, id).await?.ok_or(CallError::NotHeld)?;
+    let ReadHead { group, id, .. } = decode(&head)?;
+    serve_read_from(store.open_stored(group, id).await?.ok_or(CallError::NotHeld)?, head).await
+}
+
+/// As [`serve_read`], from a file that is open.
+pub async fn serve_read_from(file: StoredBlob, head: Bytes) -> Result<(Bytes, Body), CallError> {
+    let ReadHead { range, .. } = decode(&head)?;
+    let reader = file.into_copy().ok_or(CallError::NotHeld)?;
     let len = reader.len();
     let (first, end) = match range {
         Some((first, count)) => (first.min(len), first.saturating_add(count).min(len)),

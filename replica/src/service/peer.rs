@@ -27,13 +27,14 @@ use tokio::time::Instant;
 use super::place;
 use super::upload::{self, RECLAIM};
 use super::{Handler, backup, format, purged, snapshot};
-use crate::blob::{peer as blob_peer, verbatim};
+use crate::blob::{StoredBlob, peer as blob_peer, verbatim};
 use crate::coordinator::inventory::{INVENTORY, inventory};
 use crate::coordinator::uploads::{ABORT_BATCH, abort_batch};
 use crate::coordinator::{SHARD, ShardCommand};
 use crate::custody::fetch::{self, BlobQuery, INTACT_FORM_PATH, INTACT_PATH};
 use crate::custody::holders::{self, HOLDS, HOLDS_FORM, PULL};
 use crate::custody::intact::{self, CHECK_FILES};
+use crate::custody::leases::LEASE;
 use crate::custody::missing;
 use crate::custody::pending::spot_check;
 use crate::custody::report::{self, REPORT};
@@ -214,13 +215,24 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         }
         blob_peer::READ => async move {
             let response = blob_peer::serve_read(&handler.custody.blobs, head.clone()).await;
-            noticing_miss(&handler, &head, response).await
+            match leased_file(&handler, &head, &response) {
+                Some(file) => blob_peer::serve_read_from(file, head).await,
+                None => noticing_miss(&handler, &head, response).await,
+            }
         }
         .boxed(),
         verbatim::READ_VERBATIM => async move { verbatim::serve(&handler.custody.blobs, head).await }.boxed(),
         assemble::FRAGMENT => async move {
             let response = assemble::serve_fragment(&handler.custody.blobs, head.clone()).await;
-            noticing_miss(&handler, &head, response).await
+            match leased_file(&handler, &head, &response) {
+                Some(file) => assemble::serve_fragment_from(file, head).await,
+                None => noticing_miss(&handler, &head, response).await,
+            }
+        }
+        .boxed(),
+        LEASE => async move {
+            handler.custody.leases.grant(decode(&head)?);
+            Ok((encode(&()), Body::empty()))
         }
         .boxed(),
         other => {
@@ -228,6 +240,15 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
             futures::future::ready(Err(CallError::Malformed { reason })).boxed()
         }
     }
+}
+
+/// The deleted file that a lease keeps open, if the read of a blob has found no other.
+fn leased_file(handler: &Handler, head: &Bytes, response: &PeerResult) -> Option<StoredBlob> {
+    if !matches!(response, Err(CallError::NotHeld)) {
+        return None;
+    }
+    let query: BlobQuery = decode(head).ok()?;
+    handler.custody.leases.deleted_file(query.blob)
 }
 
 /// Passes on the response to a read of a blob, and tells repair if the file has vanished. The `head` of every such read

@@ -258,6 +258,7 @@ async fn body(
     (first, count): (u64, u64),
 ) -> Result<Option<Body>, CallError> {
     let mut runs = Vec::new();
+    let mut coded = Vec::new();
     let mut at = 0;
     for Piece { source, len } in &object.detail.pieces {
         let from = first.max(at);
@@ -274,7 +275,9 @@ async fn body(
                     }
                 }
                 PieceSource::Blob(blob) => {
-                    runs.push(ByteRun::Blob(readable::open(&handler.custody, group.id(), *blob).await?, within))
+                    let opened = readable::open(&handler.custody, group.id(), *blob).await?;
+                    coded.extend(opened.is_assembled().then_some(*blob));
+                    runs.push(ByteRun::Blob(opened, within));
                 }
             }
         }
@@ -284,9 +287,12 @@ async fn body(
         return Ok(Some(Body::from(bytes.clone())));
     }
     let assembled = matches!(runs.first(), Some(ByteRun::Blob(blob, _)) if blob.is_assembled());
+    let lease = (!coded.is_empty()).then(|| handler.custody.leases.begin(group.id(), coded));
     // A part is read when its turn comes, so other nodes stream the fragments of only one part at a time.
     let stream = futures::stream::iter(runs)
         .flat_map(move |run| -> BoxStream<'static, Result<Bytes, CallError>> {
+            // The stream owns the lease.
+            let _lease = &lease;
             match run {
                 ByteRun::Inline(bytes) => futures::stream::once(async move { Ok(bytes) }).boxed(),
                 ByteRun::Blob(blob, range) => blob.read(range),

@@ -9,6 +9,7 @@
 //! | `feed` | Change feeds stay within their bound, and every reader with a backlog has a sender. |
 //! | `gc` | Unreferenced blobs are deleted after a grace period. |
 //! | `invite` | A node that has lost its disk or its peers finds the cluster. |
+//! | `leases` | A read keeps its coded blobs readable on the other members. |
 //! | `lifecycle` | Objects expire according to lifecycle rules. |
 //! | `members` | Each group has the voters that the map lists, and each shard the code that the switch calls for. |
 //! | `orphans` | Files that no index knows are deleted. |
@@ -38,6 +39,7 @@ pub(crate) mod gc;
 pub(crate) mod hold;
 pub(crate) mod invite;
 pub(crate) mod leader_transfer;
+pub(crate) mod leases;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 pub(crate) mod orphans;

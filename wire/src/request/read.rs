@@ -112,9 +112,17 @@ impl GetObject {
         Self { bucket, key, head: true, range: RangeSpec::All, condition: Default::default(), version, seq: Some(seq) }
     }
 
-    /// Whether this is a [`record_of_write`](Self::record_of_write).
+    /// Resumes this read, which has found the write `seq`, with `count` stored bytes from `first`. The conditions are
+    /// not evaluated again, and the object may be only retained for undelete by now.
+    pub fn resumed(self, seq: Seq, first: u64, count: u64) -> Self {
+        let range = RangeSpec::Stored { first, count };
+        Self { range, condition: Default::default(), version: Some(VersionId::Of(seq)), seq: Some(seq), ..self }
+    }
+
+    /// Whether this is a [`record_of_write`](Self::record_of_write) or a [`resumed`](Self::resumed) read.
     pub fn includes_retained(&self) -> bool {
-        self.head && self.seq.is_some_and(|seq| self.version == Some(VersionId::Of(seq)))
+        let is_internal = self.head || matches!(self.range, RangeSpec::Stored { .. });
+        is_internal && self.seq.is_some_and(|seq| self.version == Some(VersionId::Of(seq)))
     }
 }
 

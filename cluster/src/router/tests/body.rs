@@ -96,6 +96,7 @@ async fn bytes_that_break_off_go_on_from_another_replica() {
         let Read::Get(get) = &rest.read else { unreachable!() };
         assert_eq!(get.range, RangeSpec::Stored { first: 300, count: SIZE - 300 });
         assert_eq!(get.seq, Some(Seq { group: GroupId(1), index: 4 }));
+        assert!(get.includes_retained());
         assert_eq!(rest.freshness, Freshness::AtLeast(4));
     }
 }

@@ -10,7 +10,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::Seq;
 use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::request::{GetObject, RangeSpec};
+use holdfast_wire::request::GetObject;
 
 use super::LocalStore;
 use crate::cache::{BodyIdentity, CacheableBody, FetchRemainder};
@@ -60,10 +60,10 @@ impl LocalStore {
     /// everywhere. The version's own number may be a position in another cluster's log.
     fn rest_of(&self, bucket: &Arc<Bucket>, get: &GetObject, object: &Object, seen: Seq) -> FetchRemainder {
         let (router, bucket, seq) = (self.router.clone(), bucket.clone(), object.summary.seq);
-        let get = GetObject { condition: Default::default(), seq: Some(seq), ..get.clone() };
+        let get = get.clone();
         let modes = RequestModes { ack: None, read: Some(ReadMode::Session), seq: Some(seen) };
         Box::new(move |first, count| {
-            let get = GetObject { range: RangeSpec::Stored { first, count }, ..get };
+            let get = get.resumed(seq, first, count);
             async move {
                 let got = router.get(&bucket, modes, get).await;
                 got.map(|got| got.body).map_err(|error| CallError::Unknown { reason: error.to_string() })

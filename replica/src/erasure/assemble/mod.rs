@@ -29,7 +29,7 @@ pub use holder::BlobHolder;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::{Client, PeerTarget};
-pub use rpc::{FRAGMENT, copy_fragment, serve_fragment};
+pub use rpc::{FRAGMENT, copy_fragment, serve_fragment, serve_fragment_from};
 
 use self::assembler::BlobAssembler;
 use self::stripe::BlobOutline;

@@ -81,7 +81,12 @@ fn invalid_footer() -> CallError {
 /// verified before the response is sent.
 pub async fn serve_fragment(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let request: FragmentRequest = decode(&head)?;
-    let stored = store.open_stored(request.group, request.id).await?.ok_or(CallError::NotHeld)?;
+    serve_fragment_from(store.open_stored(request.group, request.id).await?.ok_or(CallError::NotHeld)?, head).await
+}
+
+/// As [`serve_fragment`], from a file that is open.
+pub async fn serve_fragment_from(stored: StoredBlob, head: Bytes) -> Result<(Bytes, Body), CallError> {
+    let request: FragmentRequest = decode(&head)?;
     let (created_ms, footer) = match &stored {
         StoredBlob::Copy(copy) => (copy.created_ms(), copy.table()),
         StoredBlob::Fragment(file) => (file.created_ms(), file.footer().bytes()),

@@ -12,6 +12,7 @@ use crate::task::feed::{FeedDispatcher, FeedTrimmer};
 use crate::task::format::FormatWorker;
 use crate::task::gc::{GarbageCollector, GcSettings, GcState};
 use crate::task::invite::Inviter;
+use crate::task::leases::LeaseKeeper;
 use crate::task::lifecycle::LifecycleWorker;
 use crate::task::members::MembershipWorker;
 use crate::task::orphans::{OrphanCollector, OrphanSettings, OrphanState};
@@ -71,6 +72,7 @@ impl Host {
         workers.spawn(SplitDriver::new(handler.splitting.clone()));
         workers.spawn(PerGroup::new(groups(), IndexSweeper));
         workers.spawn(NameSync(blobs()));
+        workers.spawn(LeaseKeeper(custody()));
         workers.spawn(RepairQueueKeeper::new(custody()));
         workers.spawn(RepairWorker::new(custody()));
         workers.spawn(LifecycleWorker::new(member(), handler.lifecycle.clone()));

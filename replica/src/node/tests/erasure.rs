@@ -13,6 +13,7 @@ use crate::custody::fetch::BlobQuery;
 use crate::custody::share;
 
 mod decay;
+mod overwritten;
 mod unreadable;
 
 const VOTERS: [usize; 3] = [1, 2, 3];

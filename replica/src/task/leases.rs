@@ -1,0 +1,47 @@
+//! Renews the [leases](crate::custody::leases) of this node's reads, and ends those that other nodes no longer renew.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_wire::id::{BlobId, NodeId};
+
+use crate::custody::Custody;
+use crate::custody::leases::LEASE;
+
+/// A new read gets its leases within this time and a timeout, which is less than the shortest grace period of garbage
+/// collection.
+const INTERVAL: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub struct LeaseKeeper(pub Arc<Custody>);
+
+impl Worker for LeaseKeeper {
+    const NAME: &'static str = "read-leases";
+
+    fn interval(&self) -> Option<Duration> {
+        Some(INTERVAL)
+    }
+
+    async fn work(&mut self, _: &Activity) -> Next {
+        let custody = &*self.0;
+        custody.leases.expire();
+
+        let mut by_node = BTreeMap::<NodeId, Vec<BlobId>>::new();
+        for (group, blobs) in custody.leases.take_due() {
+            for node in custody.member.peers_in(group) {
+                by_node.entry(node).or_default().extend(blobs.iter().copied());
+            }
+        }
+        join_all(by_node.into_iter().map(|(node, blobs)| lease(custody, node, blobs))).await;
+        Next::Interval
+    }
+}
+
+async fn lease(custody: &Custody, node: NodeId, blobs: Vec<BlobId>) {
+    if let Err(error) = custody.member.ask_peer::<_, ()>(node, LEASE, &blobs, TIMEOUT).await {
+        tracing::debug!(%node, %error, "failed to lease the blobs of a read; will retry");
+    }
+}
