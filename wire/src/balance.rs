@@ -57,6 +57,9 @@ pub struct NodeFigures {
     /// The bytes of blob files that each member has fetched or rebuilt since it started, if there are any. Earlier
     /// releases do not report them.
     pub fetched: TrailingField<Vec<(GroupId, u64)>>,
+    /// The bytes by which the fragments of one parity seat exceed a `k`-th of a shard's coded blobs, for the shards in
+    /// which the node has counted any. Earlier releases do not report them.
+    pub padding: TrailingField<Vec<(GroupId, u64)>>,
 }
 
 impl NodeFigures {

@@ -26,6 +26,7 @@ mod leftover;
 mod migration;
 mod names;
 mod open_uploads;
+mod padding;
 mod page;
 mod pending;
 mod purged;
@@ -158,6 +159,8 @@ struct IndexInner {
     bucket_pool: OnceLock<BucketPool>,
     identity_history: Mutex<IdentityHistory>,
     purges: purged::PurgeState,
+    /// Changed only under `writer`.
+    padding: Mutex<padding::PaddingCount>,
 }
 
 struct IndexWriter {
@@ -185,7 +188,9 @@ impl Index {
         let mut state = IndexState::load(&*engine, group, generation)?;
         state.local = LocalRecord::load(&*engine, group, &state)?;
         let requests = Requests::load(GroupRows::new(&*engine, key::generation(group, generation)))?;
+        let padding = padding::PaddingCount::load(&*engine, group)?;
         let index = Self::with(engine, group, state, requests, leftovers);
+        *index.0.padding.lock() = padding;
         index.0.generations.store(highest, Ordering::Relaxed);
         Ok(index)
     }
@@ -211,6 +216,7 @@ impl Index {
             bucket_pool: OnceLock::new(),
             identity_history: Mutex::default(),
             purges: Default::default(),
+            padding: Mutex::default(),
         }))
     }
 
@@ -266,6 +272,7 @@ impl Index {
         }
         let prefix = key::generation(inner.group, generation);
         let mut batch = Vec::with_capacity(records.len() + bodies.len() + 4);
+        batch.extend(self.follow_padding(&blobs));
         blobs.into_iter().for_each(|(blob, before, after)| local.count.update(blob, before, after));
         batch.extend(local.journal(inner.group, position.index, &effects));
         batch.push(local.put(inner.group, generation, progress));

@@ -211,6 +211,7 @@ impl Reporter {
         });
         let fetched = groups.iter().map(|group| (group.id(), group.fetched_bytes())).filter(|(_, bytes)| *bytes > 0);
         let shared = groups.iter().filter_map(|group| Some((group.id(), group.index().blob_totals()?.shared)));
+        let padding = groups.iter().filter_map(|group| Some((group.id(), group.index().padding()?)));
         NodeFigures {
             pause,
             zone: self.settings.domain.zone.clone(),
@@ -225,6 +226,7 @@ impl Reporter {
             shared: TrailingField(Some(shared.collect())),
             machine: TrailingField(Some(self.settings.domain.machine.clone())),
             fetched: TrailingField(Some(fetched.collect())),
+            padding: TrailingField(Some(padding.filter(|(_, bytes)| *bytes > 0).collect())),
         }
     }
 

@@ -13,6 +13,7 @@
 //! | `lifecycle` | Objects expire according to lifecycle rules. |
 //! | `members` | Each group has the voters that the map lists, and each shard the code that the switch calls for. |
 //! | `orphans` | Files that no index knows are deleted. |
+//! | `padding` | The padding of each shard's coded blobs is known. |
 //! | `peers` | The layout, addresses, durable marks and Raft timers follow the peers' heartbeats. |
 //! | `plan` | Every node has its share of replicas and leaderships. |
 //! | `repair` | This node has an intact copy or fragment of every blob that its indexes reference. |
@@ -43,6 +44,7 @@ pub(crate) mod leases;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
 pub(crate) mod orphans;
+pub(crate) mod padding;
 pub(crate) mod peers;
 pub(crate) mod plan;
 pub(crate) mod repair;

@@ -105,7 +105,8 @@ async fn survive_a_machine(cluster: &mut Cluster) -> Result<(), Failure> {
     }
     let is_coded = |it: &Value| it["settled"] == true && it["coded_bytes"] == OBJECTS * OBJECT_LEN as u64;
     let storage = until_shown(cluster, "erasure", "all objects to be coded", is_coded).await?;
-    assert_eq!(storage["disk_per_byte"], 1.5, "{storage}");
+    // Each object has three stripes, and each of those two whole blocks of parity.
+    assert_eq!(storage["disk_bytes"], OBJECTS * (OBJECT_LEN as u64 + 3 * 2 * 65_536), "{storage}");
 
     (0..2).for_each(|at| cluster.node(at).kill());
     let serves = |it: &Value| it["health"] == "degraded" && it["storage"]["no_spare"][0] == 1;

@@ -11,6 +11,7 @@
 //! 04  Trash     –                         the last row of the trash whose file was deleted
 //! 05  Purged    –                         the keys that were purged within the undelete window; see `purged`
 //! 06  Expired   –                         the deleted keys whose undelete window has recently ended
+//! 07  Padding   –                         the padding of the coded blobs; see `padding`
 //! ```
 //!
 //! Snapshots, backups, splits and the state hash see only the active generation. Releases up to format 3 read only the
@@ -64,4 +65,8 @@ pub fn purged(group: GroupId) -> Vec<u8> {
 
 pub fn expired(group: GroupId) -> Vec<u8> {
     local(group, 6, &[])
+}
+
+pub fn padding(group: GroupId) -> Vec<u8> {
+    local(group, 7, &[])
 }

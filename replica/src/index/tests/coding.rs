@@ -49,6 +49,34 @@ fn k_of(index: &Index, blob: u128) -> u8 {
 }
 
 #[test]
+fn padding_follows_the_entries_and_is_counted_again_after_a_snapshot() {
+    // With 2+1, a blob of one block and two bytes has a whole block of parity.
+    const LEN: u64 = 65_538;
+    const PADDING: u64 = 65_536 - LEN / 2;
+    let engine = Arc::new(MemoryEngine::new());
+    let index = shard(engine.clone());
+    let mut log = Log::default();
+    log.apply(&index, 1, Command::InstallBucket(bucket(1)));
+    (1..=5).for_each(|id| drop(log.apply(&index, 1, put(&format!("{id}"), blob(id, LEN)))));
+    log.apply(&index, 1, seats(3));
+    assert_eq!(index.padding(), Some(0));
+    log.apply(&index, 1, code(&[1, 2, 3, 4, 5], 2));
+    assert_eq!(shard(engine).padding(), Some(5 * PADDING));
+
+    let other = shard(Arc::new(MemoryEngine::new()));
+    let mut installer = other.install();
+    index.snapshot().chunks().for_each(|chunk| installer.push(chunk.unwrap()).unwrap());
+    installer.finish().unwrap();
+    assert_eq!(other.padding(), None);
+
+    // The walk has passed only one of the blobs that are decoded.
+    assert!(other.count_padding().unwrap());
+    log.apply(&other, 1, code(&[1, 5], 1));
+    while other.count_padding().unwrap() {}
+    assert_eq!(other.padding(), Some(3 * PADDING));
+}
+
+#[test]
 fn coding_and_decoding_leave_the_rows_as_they_were() {
     let (index, mut log) = filled();
     let stored = |index: &Index| {

@@ -16,6 +16,7 @@ use crate::task::leases::LeaseKeeper;
 use crate::task::lifecycle::LifecycleWorker;
 use crate::task::members::MembershipWorker;
 use crate::task::orphans::{OrphanCollector, OrphanSettings, OrphanState};
+use crate::task::padding::PaddingCounter;
 use crate::task::peers::{LayoutSync, MarkCollector, TimerReview};
 use crate::task::plan::Planner;
 use crate::task::repair::RepairWorker;
@@ -53,6 +54,7 @@ impl Host {
         workers.spawn(PerGroup::new(groups(), MembershipWorker::new(erasure(), config.erasure_delay)));
         workers.spawn(ErasureSwitchReader(erasure()));
         workers.spawn(EncodingWorker::new(erasure()));
+        workers.spawn(PerGroup::new(groups(), PaddingCounter));
         workers.spawn(Planner {
             member: member(),
             coordinator: handler.coordinator.clone(),

@@ -1,7 +1,7 @@
 //! How the cluster stores its objects: in copies or in fragments, at what cost, and with how many spare fragments.
 //!
 //! Sizes are computed from the objects that the nodes report. They leave out checksums, logs and indexes. A blob that
-//! several objects share counts in the size of each of them, and once on the disks.
+//! several objects share counts in the size of each of them, and once on the disks. The padding of parity counts too.
 
 mod diagnosis;
 pub mod room;
@@ -141,6 +141,8 @@ impl StorageUsage {
         self.coded_bytes += coded + report.shared.coded;
         self.copied_bytes += bytes - coded + report.shared.copied;
         self.disk_bytes += group.voters.iter().map(|voter| report.stored_by(*voter)).sum::<u64>();
+        let parity_seats = group.voters.len().saturating_sub(report.widest_code().0.into());
+        self.disk_bytes += parity_seats as u64 * report.padding;
         if self.object_bytes > 0 {
             self.disk_per_byte = self.disk_bytes as f64 / self.object_bytes as f64;
         }

@@ -26,6 +26,8 @@ pub(super) struct ShardReport<'a> {
     pub shared: SharedBytes,
     /// Whether no member has counted the shared data, and one is doing so.
     pub is_counting: bool,
+    /// The padding of one parity seat's fragments in bytes. It is zero if no member has counted it.
+    pub padding: u64,
 }
 
 impl StorageSample {
@@ -48,12 +50,16 @@ impl StorageSample {
         let shared = counted.max_by_key(|(bytes, _)| *bytes).map(|(_, shared)| shared);
         let is_counting = shared.is_none() && reports.clone().any(|(_, _, figures)| figures.shared.0.is_some());
         let shared = shared.unwrap_or_default();
+        let own_padding = |figures: &NodeFigures| {
+            entry_of(group, figures.padding.0.as_ref(), |(shard, _)| *shard).map(|(_, bytes)| *bytes)
+        };
+        let padding = reports.clone().filter_map(|(_, _, figures)| own_padding(figures)).max().unwrap_or(0);
         let members = reports.map(|(id, bytes, figures)| {
             let storage = entry_of(group, figures.storage.0.as_ref(), |storage| storage.group);
             let SharedBytes { coded, copied } = own_shared(figures).unwrap_or(shared);
             (id, (bytes.saturating_sub(coded + copied), storage))
         });
-        ShardReport { members: members.collect(), shared, is_counting }
+        ShardReport { members: members.collect(), shared, is_counting, padding }
     }
 }
 

@@ -125,6 +125,15 @@ fn a_coded_cluster_takes_one_and_a_half_bytes_for_a_byte() {
 }
 
 #[test]
+fn padding_counts_once_for_each_parity_seat() {
+    for (voters, gib) in [(3, 65), (6, 70)] {
+        let mut cluster = CodedCluster::new(voters, voters);
+        cluster.sample.nodes.get_mut(&1).unwrap().padding = TrailingField(Some(vec![(SHARD, 5 * GIB)]));
+        assert_eq!(cluster.status().storage.unwrap().usage.unwrap().disk_bytes, gib * GIB);
+    }
+}
+
+#[test]
 fn without_erasure_coding_the_status_gains_one_line() {
     let (mut status, before) = (ClusterStatus::of(&healthy()), ClusterStatus::of(&healthy()));
     status.add_storage(&StorageSample::default());

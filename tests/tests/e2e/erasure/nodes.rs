@@ -85,7 +85,8 @@ async fn a_node_is_drained_and_three_voters_become_six_under_load() {
             run(cluster, "cluster replicas 6 --yes").await?;
             until_status(cluster, "six voters", |status| status.groups.iter().all(|it| it.voters.len() == 6)).await?;
             let storage = cluster.settled(Some("4+2"), WITHIN).await?;
-            assert!(storage.disk_bytes * 100 <= storage.object_bytes * 155, "{storage:?}");
+            // The objects are small, so their parity has much padding.
+            assert!(storage.disk_bytes * 100 <= storage.object_bytes * 175, "{storage:?}");
 
             // Any two nodes may fail now.
             [3, 4].into_iter().for_each(|at| cluster.node(at).kill());

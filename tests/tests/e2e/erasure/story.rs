@@ -82,7 +82,7 @@ async fn until_copies(cluster: &Cluster) -> Test {
     Ok(wait::until("whole copies everywhere", CHANGE_WITHIN, probe).await?)
 }
 
-/// Compares the directories with the status. The status leaves out that parity is as long as the longest data block.
+/// Compares the directories with the status.
 async fn disks_shrink(cluster: &Cluster) -> Test {
     // The load's latest object may be in copies.
     let probe = || async {
@@ -93,7 +93,8 @@ async fn disks_shrink(cluster: &Cluster) -> Test {
         let status: Value = serde_json::from_str(&said).map_err(|error| format!("{error}: {said}"))?;
         let storage = &status["storage"];
         let is_near = |field: &str, to: f64| storage[field].as_f64().is_some_and(|it| (it / to - 1.0).abs() < 0.03);
-        let agrees = is_near("coded_bytes", bytes) && is_near("disk_bytes", disk) && is_near("disk_per_byte", 1.5);
+        let agrees =
+            is_near("coded_bytes", bytes) && is_near("disk_bytes", disk) && is_near("disk_per_byte", disk / bytes);
         match agrees && (1.5..1.55).contains(&(disk / bytes)) && blobs.iter().flatten().all(|blob| blob.is_fragment) {
             true => Ok(disk / bytes),
             false => Err(format!("{disk} bytes of files for {bytes} bytes of blobs, and the status has {storage}")),
