@@ -88,8 +88,9 @@ macro_rules! object_output {
     }};
 }
 
+/// The AWS Common Runtime sends the mode in lower case, and skips its validation if it gets no checksum.
 fn asks_for_checksum(mode: Option<&ChecksumMode>) -> bool {
-    mode.is_some_and(|mode| mode.as_str() == ChecksumMode::ENABLED)
+    mode.is_some_and(|mode| mode.as_str().eq_ignore_ascii_case(ChecksumMode::ENABLED))
 }
 
 /// Adds the checksum that covers exactly the returned bytes: the object's or one part's. Other ranges get none.

@@ -60,9 +60,9 @@ fn named_checksum(
     Ok(Some((algorithm, kind)))
 }
 
-/// Parses the value of `x-amz-checksum-type`.
+/// Parses the value of `x-amz-checksum-type`, which the AWS Common Runtime sends in lower case.
 pub fn parse_kind(kind: &ChecksumType) -> S3Result<ChecksumKind> {
-    match kind.as_str() {
+    match kind.as_str().to_ascii_uppercase().as_str() {
         ChecksumType::FULL_OBJECT => Ok(ChecksumKind::FullObject),
         ChecksumType::COMPOSITE => Ok(ChecksumKind::Composite),
         _ => Err(s3_error!(InvalidRequest, "Value for x-amz-checksum-type header is invalid.")),

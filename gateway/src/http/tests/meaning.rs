@@ -4,11 +4,11 @@
 use super::forged::Stand;
 use super::*;
 
-fn request(stand: &Stand, method: &str, target: &str) -> Request {
+pub fn request(stand: &Stand, method: &str, target: &str) -> Request {
     Request::new(method, target, &stand.host())
 }
 
-async fn ask(stand: &Stand, request: Request, status: u16) -> Response {
+pub async fn ask(stand: &Stand, request: Request, status: u16) -> Response {
     let answer = stand.send(&request.clone().sign()).await;
     assert_eq!(answer.status, status, "{} {} {:?}: {}", request.method, request.target, request.headers, answer.text());
     answer

@@ -340,3 +340,19 @@ async fn bytes_may_be_cached_but_the_store_says_what_an_object_is() {
         assert!(body == one && asked.ends_with("GET"), "a weak ETag says nothing of bytes: {asked}");
     }
 }
+
+#[tokio::test]
+async fn a_remote_gets_enumerated_values_only_as_s3_spells_them() {
+    let stand = Stand::start().await;
+    stand.there.says(&answer("200 OK", &["etag: \"e\""], "hello"));
+    for (name, value) in [("x-amz-storage-class", "glacier"), ("x-amz-server-side-encryption", "aes256")] {
+        let refused = stand.send(stand.request("PUT", "/bucket/key").header(name, value).body("x")).await.unwrap();
+        assert_eq!((refused.status, refused.code().as_str()), (400, "InvalidArgument"), "{name}");
+    }
+    assert!(stand.there.asked.lock().is_empty());
+
+    let read = stand.request("GET", "/bucket/key").header("x-amz-checksum-mode", "enabled");
+    assert_eq!(stand.send(read).await.unwrap().status, 200);
+    let asked = stand.there.asked.lock()[0].clone();
+    assert!(asked.contains("x-amz-checksum-mode: ENABLED"), "{asked}");
+}

@@ -8,6 +8,7 @@ mod document;
 mod former_ids;
 mod keep_alive;
 mod key_denials;
+mod letter_case;
 mod request;
 mod site;
 mod target;

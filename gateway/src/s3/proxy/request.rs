@@ -10,6 +10,7 @@ use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use s3s::{S3Result, s3_error};
 
+use super::letter_case;
 use crate::call::{Call, DecisionSubject, FormFields, Intent, ObjectFingerprint};
 use crate::s3::request::content_encoding;
 
@@ -139,6 +140,7 @@ pub fn of(call: &Call, intent: &Intent, at: &RemoteBucket, secure: bool) -> S3Re
             outgoing.headers.insert(header::CONTENT_ENCODING, kept);
         }
     }
+    letter_case::normalize(&mut outgoing.headers)?;
     Ok(outgoing)
 }
 

@@ -1,0 +1,49 @@
+//! Unusual requests that released SDKs and applications send. The real operations run against an in-memory node.
+
+use super::forged::Stand;
+use super::meaning::{ask, request};
+
+#[tokio::test]
+async fn the_checksum_headers_are_read_in_any_case() {
+    let stand = Stand::start().await;
+    let put = ask(&stand, request(&stand, "PUT", "/bucket/k").body("data"), 200).await;
+    let checksum = put.header("x-amz-checksum-crc64nvme").unwrap();
+    for method in ["GET", "HEAD"] {
+        let read =
+            ask(&stand, request(&stand, method, "/bucket/k").header("x-amz-checksum-mode", "enabled"), 200).await;
+        assert_eq!(read.header("x-amz-checksum-crc64nvme"), Some(checksum), "{method}");
+    }
+
+    let create = request(&stand, "POST", "/bucket/k?uploads=")
+        .header("x-amz-checksum-algorithm", "crc32")
+        .header("x-amz-checksum-type", "full_object");
+    let created = ask(&stand, create, 200).await;
+    assert_eq!(created.header("x-amz-checksum-algorithm"), Some("CRC32"));
+    assert_eq!(created.header("x-amz-checksum-type"), Some("FULL_OBJECT"));
+}
+
+#[tokio::test]
+async fn other_enumerated_values_in_another_case_are_refused_and_not_ignored() {
+    let stand = Stand::start().await;
+    stand.node.put("source", "data").await;
+    let put = || request(&stand, "PUT", "/bucket/k");
+    let copy = || put().header("x-amz-copy-source", "bucket/source");
+    let create_bucket = || request(&stand, "PUT", "/another");
+    for (request, name, value) in [
+        (put(), "x-amz-acl", "Private"),
+        (put(), "x-amz-storage-class", "standard_ia"),
+        (put(), "x-amz-server-side-encryption", "aes256"),
+        (put(), "x-amz-object-lock-legal-hold", "on"),
+        (put(), "x-holdfast-ack", "ALL"),
+        (copy(), "x-amz-metadata-directive", "replace"),
+        (copy(), "x-amz-tagging-directive", "replace"),
+        (create_bucket(), "x-amz-object-ownership", "objectwriter"),
+        (create_bucket(), "x-amz-bucket-object-lock-enabled", "TRUE"),
+        (create_bucket(), "x-holdfast-placement", "KEY"),
+        (request(&stand, "DELETE", "/bucket/source"), "x-amz-bypass-governance-retention", "TRUE"),
+        (request(&stand, "GET", "/bucket/source?attributes="), "x-amz-object-attributes", "etag"),
+    ] {
+        ask(&stand, request.header(name, value), 400).await;
+    }
+    assert_eq!(stand.node.writes(), 0);
+}
