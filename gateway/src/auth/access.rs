@@ -371,10 +371,12 @@ fn parameter(uri: &Uri, name: &str) -> Option<String> {
     pairs.find(|pair| pair.name.eq_ignore_ascii_case(name)).map(|pair| pair.value.into_owned())
 }
 
-/// The session token, from the header or the query.
+/// The session token, from the header or the query. Some clients send an empty one if `AWS_SESSION_TOKEN` is set but
+/// empty, which counts as none.
 pub(crate) fn token(headers: &HeaderMap, uri: &Uri) -> Option<String> {
     let in_header = headers.get("x-amz-security-token").and_then(|value| value.to_str().ok()).map(str::to_owned);
-    in_header.or_else(|| parameter(uri, "X-Amz-Security-Token"))
+    let is_set = |token: &String| !token.is_empty();
+    in_header.filter(is_set).or_else(|| parameter(uri, "X-Amz-Security-Token").filter(is_set))
 }
 
 /// Whether the signature is scoped to a service other than S3.

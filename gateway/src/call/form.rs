@@ -27,6 +27,11 @@ impl FormFields {
         self.get("x-amz-signature").is_none() && Self::VERSION_2.iter().any(|name| self.get(name).is_some())
     }
 
+    /// The session token. An empty one counts as none.
+    pub fn token(&self) -> Option<&str> {
+        self.get("x-amz-security-token").filter(|token| !token.is_empty())
+    }
+
     /// The value of a field, whose name is given in lower case.
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)

@@ -30,7 +30,7 @@ pub struct FormSignature<'a> {
 
 /// Extracts the signature fields; `None` if the form is unsigned.
 pub fn signed(fields: &FormFields) -> Result<Option<FormSignature<'_>>, GuardRefusal> {
-    let token = fields.get("x-amz-security-token");
+    let token = fields.token();
     let Some(signature) = fields.get("x-amz-signature") else {
         if fields.get("signature").is_some() || fields.get("awsaccesskeyid").is_some() {
             let GuardRefusal { message, .. } = credentials::unsupported_version();

@@ -169,4 +169,5 @@ fn half_a_signature_is_none() {
     assert_eq!(code(FormFields::from([("x-amz-signature", "s")])), Err("InvalidArgument"));
     assert_eq!(code(FormFields::from([("AWSAccessKeyId", "a"), ("signature", "s")])), Err("AccessDenied"));
     assert_eq!(code(FormFields::from([("x-amz-security-token", "t")])), Err("InvalidToken"));
+    assert_eq!(code(FormFields::from([("x-amz-security-token", "")])), Ok(false));
 }

@@ -28,6 +28,6 @@ pub async fn check<'a>(
     if !STANDARD.decode(provided).is_ok_and(|provided| mac.verify_slice(&provided).is_ok()) {
         return Err(signature::mismatch(access_key, policy, provided).into());
     }
-    let signer = validator.keyring.identify(access_key, fields.get("x-amz-security-token")).await;
+    let signer = validator.keyring.identify(access_key, fields.token()).await;
     Ok((signer.map_err(FormRejection::Key)?, policy))
 }

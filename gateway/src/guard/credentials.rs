@@ -55,7 +55,7 @@ impl QueryCredentials {
             }
             "AWSAccessKeyId" => (self.version_2, self.session_key) = (true, pair.value.starts_with(SESSION_PREFIX)),
             "Signature" => self.version_2 = true,
-            name if name.eq_ignore_ascii_case("x-amz-security-token") => self.token = true,
+            name if name.eq_ignore_ascii_case("x-amz-security-token") => self.token |= !pair.value.is_empty(),
             _ => {}
         }
     }
@@ -69,7 +69,8 @@ pub fn check(parts: &Parts, operation: Operation, query: &str) -> Result<(), Gua
         return Err(unsupported_version());
     }
     let session_key = in_query.session_key || in_header.is_some_and(names_session_key);
-    if (in_query.token || parts.headers.contains_key("x-amz-security-token")) && !session_key {
+    let has_token = in_query.token || parts.headers.get("x-amz-security-token").is_some_and(|token| !token.is_empty());
+    if has_token && !session_key {
         return Err(invalid_token());
     }
     if in_header.is_some() && (in_query.version_4 || in_query.version_2 || operation == Operation::PostObject) {

@@ -47,3 +47,14 @@ async fn other_enumerated_values_in_another_case_are_refused_and_not_ignored() {
     }
     assert_eq!(stand.node.writes(), 0);
 }
+
+#[tokio::test]
+async fn an_empty_session_token_counts_as_none() {
+    let stand = Stand::start().await;
+    stand.node.put("k", "data").await;
+    for (token, status) in [("", 200), ("wrong", 400)] {
+        ask(&stand, request(&stand, "GET", "/bucket/k").header("x-amz-security-token", token), status).await;
+        let link = request(&stand, "GET", &format!("/bucket/k?X-Amz-Security-Token={token}")).presign(60);
+        assert_eq!(stand.send(&link).await.status, status, "{token:?} in the query");
+    }
+}
