@@ -25,6 +25,8 @@ pub fn run(data: &[u8]) {
     let comparable = std::str::from_utf8(body).ok().filter(|text| {
         !text.contains(['\r', '\0']) && !text.contains("<!DOCTYPE") && (text.is_ascii() || !text.contains("encoding"))
     });
+    // This root is renamed, so the paths of the two documents differ.
+    let comparable = comparable.filter(|text| !text.contains("CompletedMultipartUpload"));
     // One of MinIO's elements for replication is moved, which the target `replication` checks.
     if let Some(text) = comparable.filter(|_| operation != Operation::PutBucketReplication) {
         let root = plain[1..].split([' ', '>']).next().unwrap_or_default();

@@ -67,7 +67,10 @@ fn asked_parts(parts: Vec<CompletedPart>) -> S3Result<Vec<RequestedPart>> {
     }
     let parts = parts.into_iter().map(|part| {
         let number = part_number(part.part_number.ok_or_else(|| s3_error!(MalformedXML))?)?;
-        let checksum = at_most_one(&claimed_checksums!(part))?;
+        // Some releases of minio-go write an empty element for each algorithm that they do not use.
+        let mut claimed = claimed_checksums!(part);
+        claimed.retain(|(_, value)| !value.is_empty());
+        let checksum = at_most_one(&claimed)?;
         let etag = part.e_tag.ok_or_else(|| s3_error!(MalformedXML))?;
         Ok(RequestedPart { number, etag: etag.value().trim_matches('"').to_owned(), checksum })
     });

@@ -57,6 +57,7 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
                 {
                     return Err(exceeded(shape::XmlLimitExceeded { max: COMPLETION_PARTS, what: "parts" }));
                 }
+                Ok(plain) if operation == Operation::CompleteMultipartUpload => Ok(with_completion_root(plain)),
                 plain => plain,
             };
             plain.map_err(|error| refused(&text, error))
@@ -66,6 +67,15 @@ pub fn plain(operation: Operation, document: &[u8]) -> Result<String, GuardRefus
             Ok(text.into_owned())
         }
         None => Err(GuardRefusal::not_implemented(RefusalCause::Document).with("Operation", operation.name())),
+    }
+}
+
+/// Corrects the root of a normalized completion, which some SDKs name after its type in the API model.
+fn with_completion_root(plain: String) -> String {
+    let parts = plain.strip_prefix("<CompletedMultipartUpload>");
+    match parts.and_then(|parts| parts.strip_suffix("</CompletedMultipartUpload>")) {
+        Some(parts) => format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"),
+        None => plain,
     }
 }
 

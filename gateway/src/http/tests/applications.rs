@@ -58,3 +58,28 @@ async fn an_empty_session_token_counts_as_none() {
         assert_eq!(stand.send(&link).await.status, status, "{token:?} in the query");
     }
 }
+
+/// Uploads `body` as the only part of the upload at `target`, and returns the elements that list it.
+async fn upload_part(stand: &Stand, target: &str, body: &str) -> String {
+    let part = ask(stand, request(stand, "PUT", &format!("{target}&partNumber=1")).body(body), 200).await;
+    format!("<PartNumber>1</PartNumber><ETag>{}</ETag>", part.header("etag").unwrap())
+}
+
+#[tokio::test]
+async fn the_completions_of_old_sdks_are_understood() {
+    let stand = Stand::start().await;
+    for (root, more, status) in [
+        ("CompleteMultipartUpload", "<ChecksumCRC32></ChecksumCRC32><ChecksumSHA1/>", 200),
+        ("CompletedMultipartUpload", "", 200),
+        ("Completion", "", 400),
+    ] {
+        let created = ask(&stand, request(&stand, "POST", &format!("/bucket/{root}?uploads=")), 200).await;
+        let target = format!("/bucket/{root}?uploadId={}", created.element("UploadId").unwrap());
+        let part = upload_part(&stand, &target, "data").await;
+        let document = format!("<{root}><Part>{part}{more}</Part></{root}>");
+        ask(&stand, request(&stand, "POST", &target).body(&document), status).await;
+    }
+    for key in ["CompleteMultipartUpload", "CompletedMultipartUpload"] {
+        assert_eq!(ask(&stand, request(&stand, "GET", &format!("/bucket/{key}")), 200).await.text(), "data");
+    }
+}
