@@ -136,15 +136,14 @@ pub fn known(name: &str) -> Result<(), GuardRefusal> {
 /// Whether a write honors this header, which makes it conditional or sends only part of the content.
 fn honors_header(operation: Operation, name: &HeaderName) -> bool {
     use Operation as Op;
+    let creates_object = matches!(
+        operation,
+        Op::PutObject | Op::CopyObject | Op::CreateMultipartUpload | Op::CompleteMultipartUpload | Op::RenameObject
+    );
     match *name {
         header::CONTENT_RANGE => !operation.streams(),
-        header::IF_MATCH => matches!(
-            operation,
-            Op::PutObject | Op::CopyObject | Op::CompleteMultipartUpload | Op::DeleteObject | Op::RenameObject
-        ),
-        header::IF_NONE_MATCH => {
-            matches!(operation, Op::PutObject | Op::CopyObject | Op::CompleteMultipartUpload | Op::RenameObject)
-        }
+        header::IF_MATCH => creates_object || operation == Op::DeleteObject,
+        header::IF_NONE_MATCH => creates_object,
         header::IF_MODIFIED_SINCE | header::IF_UNMODIFIED_SINCE => operation == Op::RenameObject,
         _ => true,
     }
@@ -206,7 +205,7 @@ mod tests {
             (Operation::PutObject, "if-none-match", Ok(())),
             (Operation::PutObject, "if-unmodified-since", MISSING),
             (Operation::PutObject, "content-range", MISSING),
-            (Operation::CreateMultipartUpload, "if-none-match", MISSING),
+            (Operation::CreateMultipartUpload, "if-none-match", Ok(())),
             (Operation::UploadPart, "if-match", MISSING),
             (Operation::CompleteMultipartUpload, "if-match", Ok(())),
             (Operation::DeleteObject, "if-match", Ok(())),

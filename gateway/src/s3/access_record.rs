@@ -16,7 +16,7 @@ use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::request::NotRead;
 use http::HeaderMap;
 
-use super::S3Service;
+use super::{S3Service, upload_condition};
 use crate::auth::{BucketLookup, BucketSource, ObjectAccessRecord, RecordUnavailable};
 use crate::call::ObjectFingerprint;
 
@@ -39,7 +39,7 @@ impl BucketSource for S3Service {
     }
 
     async fn upload(&self, bucket: &Bucket, key: &str, id: &str) -> Result<Option<Upload>, RecordUnavailable> {
-        BucketSource::upload(&self.router, bucket, key, id).await
+        BucketSource::upload(&self.router, bucket, key, upload_condition::stored_id(id)).await
     }
 
     async fn record(

@@ -20,6 +20,7 @@ use super::answer::etag;
 use super::input::{ClientBody, RoutedInput, RoutedRequest};
 use super::proxy::{CrossStoreCopy, OperationSite, RemotePurpose, RemoteTarget};
 use super::request::key;
+use super::upload_condition::UploadCondition;
 use crate::call::{Call, CallerIdentity, ObjectName};
 
 /// Who executes a request.
@@ -83,6 +84,13 @@ impl S3Service {
             }
             Location::Remote(_) if OperationSite::of(call.operation) == OperationSite::Unsupported => {
                 Err(not_implemented(call.operation.name()).into())
+            }
+            // A remote that ignored the header would overwrite the object.
+            Location::Remote(_)
+                if call.operation == Operation::CreateMultipartUpload
+                    && UploadCondition::of(&call.head.headers)?.is_some() =>
+            {
+                Err(not_implemented("A condition in CreateMultipartUpload for a remote bucket").into())
             }
             Location::Remote(at) => {
                 let copy = if crosses { CrossStoreCopy::of(&mut request.input)? } else { None };

@@ -24,7 +24,7 @@ use super::input::{ClientBody, RoutedInput, RoutedRequest};
 use super::proxy::{CrossStoreCopy, RemotePurpose, RemoteTarget};
 use super::read::ObjectBody;
 use super::request::key;
-use super::{S3Service, condition};
+use super::{S3Service, condition, upload_condition};
 use crate::call::{Call, DecisionSubject, ObjectFingerprint};
 use crate::guard::copied;
 
@@ -60,7 +60,7 @@ impl S3Service {
         let (key, id) = (key(name.to_owned())?, request.version().cloned());
         let upload = query::pairs(call.head.uri.query().unwrap_or_default()).find(|pair| pair.name == "uploadId");
         if let Some(upload) = upload
-            && migrating.is_source_upload(&key, &upload.value).await?
+            && migrating.is_source_upload(&key, upload_condition::stored_id(&upload.value)).await?
         {
             let purpose = match &request.input {
                 RoutedInput::Complete(input) => {
@@ -73,6 +73,11 @@ impl S3Service {
             return Ok(Some(RemoteTarget { copy, ..source_target(migrating, &key, purpose) }));
         }
         let headers = &*request.headers;
+        let is_conditional = match &request.input {
+            // Its condition may be that of the upload's start, which is in no header.
+            RoutedInput::Complete(input) => input.if_match.is_some() || input.if_none_match.is_some(),
+            _ => CONDITIONS.iter().any(|name| headers.contains_key(*name)),
+        };
         let version = match (call.operation, id.as_deref()) {
             (
                 Op::GetObject
@@ -122,7 +127,7 @@ impl S3Service {
                     VersionLocation::Pending(_) | VersionLocation::Local(_) => None,
                 }
             }
-            _ if CONDITIONS.iter().any(|name| headers.contains_key(*name)) => migrating.require(&key, None).await?,
+            _ if is_conditional => migrating.require(&key, None).await?,
             (operation, _) => {
                 // This also detects that the migration was aborted.
                 let state = migrating.state(&key).await?;

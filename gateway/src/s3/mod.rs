@@ -38,6 +38,7 @@ pub(crate) mod tagging;
 #[cfg(test)]
 mod tests;
 pub(crate) mod unconfigured;
+pub(crate) mod upload_condition;
 pub(crate) mod uploads;
 pub(crate) mod version;
 pub(crate) mod versions;

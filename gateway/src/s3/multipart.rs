@@ -23,6 +23,7 @@ use super::encryption::{customer, encryption_headers, new_object};
 use super::grants::acl_request;
 use super::put::client_body;
 use super::request::{key, modes, part_number, raw_attributes, requester, upload_id};
+use super::upload_condition::UploadCondition;
 use crate::auth::key_use::key_user;
 use crate::call::Invocation;
 
@@ -79,6 +80,7 @@ pub async fn create(
     let mut attributes = raw_attributes!(input).check()?;
     let wanted = s3.wanted(&new_object!(input, key), &req.extensions)?;
     let checksum = named_checksum(input.checksum_algorithm.as_ref(), input.checksum_type.as_ref())?;
+    let condition = UploadCondition::of(&req.headers)?;
     let bucket = s3.bucket(&input.bucket, input.expected_bucket_owner.as_deref()).await?;
     let requester = requester(&req.extensions);
     let said = acl_request!(object input);
@@ -92,6 +94,9 @@ pub async fn create(
     attributes.seal.clone_from(&seal);
     let (once, random) = (Invocation::request_id_in(&req.extensions), s3.stores.local.random.next_u128());
     let mut id = UploadId(once.map_or(random, |once| once.0 << RANDOM_BITS | random >> (u128::BITS - RANDOM_BITS)));
+    if let Some(condition) = &condition {
+        id = condition.mark(id);
+    }
     let upload = Upload { key: key.clone(), id, initiated_ms: 0, owner, attributes, checksum };
     let answer = s3
         .router
@@ -105,7 +110,7 @@ pub async fn create(
     let mut output = CreateMultipartUploadOutput {
         bucket: Some(bucket.name.to_string()),
         key: writable(key.into()),
-        upload_id: Some(id.to_string()),
+        upload_id: Some(condition.map_or_else(|| id.to_string(), |condition| condition.client_id(id))),
         checksum_algorithm: checksum
             .map(|(algorithm, _)| dto::ChecksumAlgorithm::from_static(checksum::name(algorithm))),
         checksum_type: checksum.map(|(_, of)| ChecksumType::from_static(kind(of))),

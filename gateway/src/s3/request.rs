@@ -18,7 +18,7 @@ use http::HeaderMap;
 use s3s::dto::{self, StorageClass};
 use s3s::{S3Error, S3Result, s3_error};
 
-use super::S3Service;
+use super::{S3Service, upload_condition};
 use crate::call::{Call, CallerIdentity};
 
 /// Parses the acknowledgement mode, read mode and sequence number from the request headers.
@@ -50,7 +50,7 @@ pub fn key(text: String) -> S3Result<ObjectKey> {
 
 /// Parses an upload ID. A malformed ID is reported as `NoSuchUpload`.
 pub fn upload_id(text: &str) -> S3Result<UploadId> {
-    text.parse().map_err(|_| s3_error!(NoSuchUpload))
+    upload_condition::stored_id(text).parse().map_err(|_| s3_error!(NoSuchUpload))
 }
 
 pub fn part_number(number: i32) -> S3Result<u16> {

@@ -8,7 +8,7 @@ use s3s::{S3Result, s3_error};
 
 use crate::call::{Intent, ObjectName, Params, Tags, source_name, timestamp};
 use crate::guard::copied;
-use crate::s3::delete;
+use crate::s3::{delete, upload_condition};
 
 /// The parsed input of an operation.
 pub trait Describe {
@@ -215,6 +215,7 @@ describe!(UploadPartInput => |input| {
 });
 
 describe!(CompleteMultipartUploadInput => |input| {
+    upload_condition::add_to(input)?;
     let params = creating(Params::default(), input.if_match.as_ref(), input.if_none_match.as_ref());
     Intent { upload: Some(input.upload_id.clone()), ..object(&input.bucket, &input.key, params) }
 });

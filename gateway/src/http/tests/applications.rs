@@ -1,5 +1,6 @@
 //! Unusual requests that released SDKs and applications send. The real operations run against an in-memory node.
 
+use super::client::Request;
 use super::forged::Stand;
 use super::meaning::{ask, request};
 
@@ -82,4 +83,41 @@ async fn the_completions_of_old_sdks_are_understood() {
     for key in ["CompleteMultipartUpload", "CompletedMultipartUpload"] {
         assert_eq!(ask(&stand, request(&stand, "GET", &format!("/bucket/{key}")), 200).await.text(), "data");
     }
+}
+
+/// Begins an upload of `k` with a condition, and returns the request that would complete it.
+async fn conditional_upload(stand: &Stand, (name, value): (&str, &str), body: &str) -> Request {
+    let created = ask(stand, request(stand, "POST", "/bucket/k?uploads=").header(name, value), 200).await;
+    let target = format!("/bucket/k?uploadId={}", created.element("UploadId").unwrap());
+    let part = upload_part(stand, &target, body).await;
+    let document = format!("<CompleteMultipartUpload><Part>{part}</Part></CompleteMultipartUpload>");
+    request(stand, "POST", &target).body(&document)
+}
+
+/// The same completion with the ID that ListMultipartUploads shows.
+fn with_listed_id(completion: &Request) -> Request {
+    let (target, _) = completion.target.split_once('.').unwrap();
+    Request { target: target.to_owned(), ..completion.clone() }
+}
+
+#[tokio::test]
+async fn a_condition_at_the_start_of_an_upload_is_evaluated_at_its_completion() {
+    let stand = Stand::start().await;
+    let first = conditional_upload(&stand, ("if-none-match", "*"), "first").await;
+    let second = conditional_upload(&stand, ("if-none-match", "*"), "second").await;
+    ask(&stand, first, 200).await;
+    ask(&stand, with_listed_id(&second), 412).await;
+    ask(&stand, second.clone().header("if-none-match", "\"other\""), 400).await;
+    ask(&stand, second.clone(), 412).await;
+    ask(&stand, request(&stand, "DELETE", &second.target), 204).await;
+    let stored = ask(&stand, request(&stand, "GET", "/bucket/k"), 200).await;
+    assert_eq!(stored.text(), "first");
+
+    let condition = ("if-match", stored.header("etag").unwrap());
+    let third = conditional_upload(&stand, condition, "third").await;
+    let fourth = conditional_upload(&stand, condition, "fourth").await;
+    ask(&stand, third, 200).await;
+    ask(&stand, with_listed_id(&fourth), 400).await;
+    ask(&stand, fourth, 412).await;
+    assert_eq!(ask(&stand, request(&stand, "GET", "/bucket/k"), 200).await.text(), "third");
 }

@@ -75,7 +75,7 @@ async fn what_is_not_done_is_refused() {
         ("PUT", "/bucket/k", ("x-amz-tagging", "a=1&a=2"), 400, "InvalidArgument"),
         ("PUT", "/bucket/k", ("if-unmodified-since", date), 501, "NotImplemented"),
         ("PUT", "/bucket/k", ("content-range", "bytes 0-0/2"), 501, "NotImplemented"),
-        ("POST", "/bucket/k?uploads=", ("if-none-match", "*"), 501, "NotImplemented"),
+        ("POST", "/bucket/k?uploads=", ("if-unmodified-since", date), 501, "NotImplemented"),
         ("PUT", "/regional", ("x-amz-bucket-namespace", "account-regional"), 501, "NotImplemented"),
         ("GET", "/bucket?default-storage-class=", ("x-trace", "1"), 501, "NotImplemented"),
     ] {

@@ -356,3 +356,11 @@ async fn a_remote_gets_enumerated_values_only_as_s3_spells_them() {
     let asked = stand.there.asked.lock()[0].clone();
     assert!(asked.contains("x-amz-checksum-mode: ENABLED"), "{asked}");
 }
+
+#[tokio::test]
+async fn a_condition_at_the_start_of_an_upload_is_not_left_to_the_remote() {
+    let stand = Stand::start().await;
+    let create = stand.request("POST", "/bucket/key?uploads=").header("if-none-match", "*");
+    assert_eq!(stand.send(create).await.unwrap().status, 501);
+    assert!(stand.there.asked.lock().is_empty());
+}
