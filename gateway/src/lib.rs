@@ -25,6 +25,7 @@ pub mod ldap;
 pub mod metrics;
 pub mod minio;
 pub mod query_api;
+pub mod region;
 pub mod s3;
 pub mod s3s;
 pub mod sampling;

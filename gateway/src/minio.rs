@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use holdfast_gateway_iam::policy::NoFacts;
 use holdfast_gateway_iam::policy::pattern::Pattern;
-use holdfast_gateway_protocol::operation::Operation;
 use http::{HeaderMap, header};
 use s3s::dto::{CORSConfiguration, CORSRule};
 
@@ -50,12 +49,6 @@ pub struct MinioDefaults {
 }
 
 impl MinioDefaults {
-    /// Whether this operation may be signed for any region. MinIO's SDKs look up the region with a request that they
-    /// sign for `us-east-1`, and do not retry it.
-    pub fn accepts_any_region(&self, operation: Operation) -> bool {
-        self.any_region || matches!(operation, Operation::GetBucketLocation | Operation::ListBuckets)
-    }
-
     /// The CORS rules for a request with these headers to a bucket that has none. The rule names the request's own
     /// origin, because browsers do not accept `*` for requests with credentials.
     pub fn cors_rules(&self, headers: &HeaderMap) -> CORSConfiguration {

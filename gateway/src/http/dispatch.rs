@@ -21,6 +21,7 @@ use crate::front::Client;
 use crate::guard;
 use crate::guard::version_2::PresignedV2;
 use crate::iam;
+use crate::region::{self, CLASSIC_REGION};
 use crate::s3::{ResponseDocument, ResponseStatus};
 use crate::s3s::outcome::Outcome;
 use crate::s3s::{reads, route, rules};
@@ -128,9 +129,18 @@ fn exceptions(shared: &GatewayShared, call: &Call, parts: &Parts) -> rules::Exce
     rules::Exceptions {
         lifted: call.lifted.clone(),
         streams: route::hands_back_body(call),
-        any_region: minio::defaults::accepts_any_region(shared, call.operation),
+        any_region: names_accepted_region(shared, call),
         version_2: parts.extensions.get::<PresignedV2>().is_some(),
         iam: call.operation == Operation::IdentityManagement,
+    }
+}
+
+/// Whether the region of the signature is accepted even if it is not the cluster's own.
+fn names_accepted_region(shared: &GatewayShared, call: &Call) -> bool {
+    let is_lookup = region::is_lookup(call.operation);
+    match &shared.minio {
+        Some(minio) => minio.any_region || is_lookup,
+        None => is_lookup && call.head.region().is_some_and(|region| region == CLASSIC_REGION),
     }
 }
 

@@ -35,10 +35,7 @@ use super::{ResponseStatus, S3Service, notification};
 use crate::auth::reserved_name;
 use crate::call::{Call, CallerIdentity};
 use crate::minio::RESERVED_BUCKET;
-
-/// The region in which re-creating a bucket that you own succeeds, and for which `GetBucketLocation` returns an empty
-/// location.
-const CLASSIC_REGION: &str = "us-east-1";
+use crate::region::CLASSIC_REGION;
 
 /// Maximum number of buckets in one ListBuckets page.
 const PAGE_MAX: i32 = 10_000;

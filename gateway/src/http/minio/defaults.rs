@@ -21,11 +21,6 @@ pub fn admit_version_2(shared: &GatewayShared, parts: &mut Parts) -> Result<(), 
     if shared.minio.is_some() { version_2::admit(parts) } else { Ok(()) }
 }
 
-/// Whether the signature may name any region.
-pub fn accepts_any_region(shared: &GatewayShared, operation: Operation) -> bool {
-    shared.minio.as_ref().is_some_and(|minio| minio.accepts_any_region(operation))
-}
-
 /// Marks the response to a request without `Origin` as depending on it. Otherwise a browser that has cached an image
 /// would reuse it, without CORS headers, for a script's request.
 pub fn vary_by_origin(shared: &GatewayShared, headers: &mut HeaderMap) {

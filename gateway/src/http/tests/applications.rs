@@ -1,8 +1,8 @@
 //! Unusual requests that released SDKs and applications send. The real operations run against an in-memory node.
 
-use super::client::Request;
 use super::forged::Stand;
 use super::meaning::{ask, request};
+use super::*;
 
 #[tokio::test]
 async fn the_checksum_headers_are_read_in_any_case() {
@@ -120,4 +120,17 @@ async fn a_condition_at_the_start_of_an_upload_is_evaluated_at_its_completion() 
     ask(&stand, with_listed_id(&fourth), 400).await;
     ask(&stand, fourth, 412).await;
     assert_eq!(ask(&stand, request(&stand, "GET", "/bucket/k"), 200).await.text(), "third");
+}
+
+#[tokio::test]
+async fn the_region_can_be_looked_up_with_a_signature_for_us_east_1() {
+    let stand = Stand::with(GatewayConfig { region: "dc-1".to_owned(), ..config(Limits::default()) }).await;
+    let location = ask(&stand, request(&stand, "GET", "/bucket?location="), 200).await;
+    assert!(location.text().contains(">dc-1<"), "{}", location.text());
+    ask(&stand, request(&stand, "GET", "/"), 200).await;
+
+    let listing = ask(&stand, request(&stand, "GET", "/bucket"), 400).await;
+    assert_eq!(listing.code(), "AuthorizationHeaderMalformed");
+    let forged = Request { secret_key: "wrong".to_owned(), ..request(&stand, "GET", "/bucket?location=") };
+    ask(&stand, forged, 403).await;
 }

@@ -55,6 +55,10 @@ pub struct Stand {
 
 impl Stand {
     pub async fn start() -> Self {
+        Self::with(config(Limits::default())).await
+    }
+
+    pub async fn with(config: GatewayConfig) -> Self {
         let seams = Seams::real();
         let everything = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
         let trust = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"sts:AssumeRole"}}"#.to_owned();
@@ -65,7 +69,7 @@ impl Stand {
         ];
         let known = Identities { version: 1, ..Identities::default().change(changes).unwrap() };
         let node = TestNode::start().await;
-        let mut settings = GatewaySettings::new(config(Limits::default()), &seams);
+        let mut settings = GatewaySettings::new(config, &seams);
         settings.identities = Some(Arc::new(Known(known)));
         let AssembledGateway { server, keyring, .. } = assemble(settings, node.router(), seams).await.unwrap();
         keyring.refresh().await;
