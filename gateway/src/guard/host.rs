@@ -67,6 +67,13 @@ impl Domains {
         }
         Err(GuardRefusal::invalid_request("Invalid host header", RefusalCause::Head))
     }
+
+    /// Splits `host` into a bucket and the domain that it would need. `None` if it is under one of the domains already.
+    pub fn unconfigured_bucket<'a>(&self, host: &'a str) -> Option<(&'a str, &'a str)> {
+        let name = without_final_dot(without_port(host));
+        let is_configured = self.names.iter().any(|domain| within(name, domain));
+        name.split_once('.').filter(|_| is_host_name(name) && !is_address(name) && !is_configured)
+    }
 }
 
 impl S3Host for Domains {

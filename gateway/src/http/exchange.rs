@@ -20,7 +20,7 @@ use super::cross_origin::{cross_origin, preflight};
 use super::dispatch::dispatch;
 use super::failure::refuse;
 use super::last_chunk::LastChunk;
-use super::{GatewayShared, READY_PATH, minio};
+use super::{GatewayShared, READY_PATH, host_style, minio};
 use crate::auth::slashes;
 use crate::call::{Call, CallerIdentity, SignedHead};
 use crate::front::body::LimitedBody;
@@ -101,11 +101,12 @@ pub async fn answer(
                     report = Some(body_report);
                     upload
                 });
-                dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await
+                let answer = dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await;
+                host_style::explained(answer, &call.head.headers, &completion).await
             }
             Err(refusal) => {
                 shared.metrics.refused(refusal.cause);
-                refuse(&refusal, &completion)
+                host_style::explained(refuse(&refusal, &completion), &parts.headers, &completion).await
             }
         };
         match cross_origin {

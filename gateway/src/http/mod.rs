@@ -17,6 +17,7 @@ mod document;
 mod exchange;
 mod failure;
 mod frontend;
+mod host_style;
 mod last_chunk;
 mod minio;
 mod partner;
@@ -36,6 +37,7 @@ use holdfast_gateway_sync::replication::Replicator;
 use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Clock, Listener, Seams};
+use holdfast_wire::transport::LogThrottle;
 use http::HeaderValue;
 use s3s::service::S3Service as Protocol;
 use tokio_util::sync::CancellationToken;
@@ -164,6 +166,8 @@ struct GatewayShared {
     protocol: Protocol,
     access: AccessChecker,
     domains: Domains,
+    /// Limits the warnings about misconfigured clients.
+    warnings: LogThrottle,
     buckets: Option<Arc<dyn BucketSource>>,
     limits: Limits,
     access_log: AccessLog,
@@ -256,6 +260,7 @@ impl Gateway {
             protocol,
             access,
             domains,
+            warnings: LogThrottle::default(),
             replicator: buckets.as_ref().and_then(|buckets| buckets.replication()),
             site: buckets.as_ref().and_then(|buckets| buckets.site()),
             buckets,

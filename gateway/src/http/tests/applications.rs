@@ -134,3 +134,25 @@ async fn the_region_can_be_looked_up_with_a_signature_for_us_east_1() {
     let forged = Request { secret_key: "wrong".to_owned(), ..request(&stand, "GET", "/bucket?location=") };
     ask(&stand, forged, 403).await;
 }
+
+#[tokio::test]
+async fn a_host_style_request_without_its_domain_is_told_the_cause() {
+    let stand = Stand::start().await;
+    stand.node.put("k", "data").await;
+    for (method, host, target, status, is_explained) in [
+        ("GET", "bucket.other.test:9000", "/?list-type=2", 400, true),
+        ("GET", "bucket.other.test", "/directory/key", 404, true),
+        ("PUT", "future.other.test", "/", 400, true),
+        // The name of an endpoint may begin with that of a bucket.
+        ("GET", "bucket.other.test", "/bucket/k", 200, false),
+        ("GET", "bucket.other.test", "/bucket/missing", 404, false),
+        ("GET", "bucket.other.test", "/", 200, false),
+        ("GET", "endpoint.other.test", "/directory/key", 404, false),
+        ("PUT", "s3.test", "/", 405, false),
+        ("PUT", "127.0.0.1:9000", "/", 405, false),
+    ] {
+        let answer = ask(&stand, Request::new(method, target, host), status).await.text();
+        let names_cause = answer.contains("but other.test is not in the setting s3-domains");
+        assert_eq!(names_cause, is_explained, "{method} {host}{target}: {answer}");
+    }
+}
