@@ -237,7 +237,9 @@ export async function s3(method, named, sent = {}) {
       await again(used);
       continue;
     }
-    if (request.status >= 400) throw fault(request);
+    // A long copy or completion gets its 200 first, and may then fail.
+    const written = (method === "PUT" || method === "POST") && request.responseType === "document" ? request.responseXML : null;
+    if (request.status >= 400 || written?.documentElement.tagName === "Error") throw fault(request);
     return {
       status: request.status,
       header: (name) => request.getResponseHeader(name),

@@ -34,7 +34,7 @@ pub use self::form::{FormFields, LargeFormFile};
 pub use self::head::SignedHead;
 pub use self::intent::{Intent, ObjectName, Params, Tags, source_name, timestamp};
 pub use self::invocation::Invocation;
-pub use self::notes::{CallNotes, DeniedAction, IamNote};
+pub use self::notes::{CallNotes, DeniedAction, IamNote, LateFailure};
 pub use self::origin::ClientOrigin;
 pub use self::permit::AccessPermit;
 use crate::guard::hoisted::HoistedHeaders;

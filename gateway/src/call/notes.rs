@@ -3,6 +3,7 @@
 use holdfast_gateway_iam::policy::Decision;
 use holdfast_gateway_protocol::error::BadArgument;
 use holdfast_wire::site::SettingsVersion;
+use http::StatusCode;
 
 use super::ObjectName;
 
@@ -26,6 +27,14 @@ pub struct CallNotes {
     pub has_cached_rules: bool,
     /// The action of an IAM request.
     pub iam: Option<IamNote>,
+    pub late_failure: Option<LateFailure>,
+}
+
+/// The error of a long operation whose client had already got a 200.
+#[derive(Debug)]
+pub struct LateFailure {
+    pub status: StatusCode,
+    pub code: String,
 }
 
 /// What the audit log says about an IAM request.

@@ -185,6 +185,12 @@ impl Drop for Completion {
         if !self.is_answered && self.operation == Operation::IdentityManagement {
             self.audit();
         }
+        let late_failure = self.call.as_ref().and_then(|call| call.notes().late_failure.take());
+        if let Some(failure) = late_failure {
+            self.status = failure.status;
+            self.code = Some(ErrorCode(failure.code.into()));
+            self.audit();
+        }
         let took = self.started.elapsed();
         self.shared.metrics.ended(self.operation, self.status, took, self.sent, self.whole);
         if let Some((own, parent)) = self.trace {

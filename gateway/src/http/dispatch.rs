@@ -3,6 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_gateway_protocol::{error_xml, xml};
@@ -14,7 +15,7 @@ use super::body::{BodyReport, RequestBody, ResponseContent};
 use super::completion::Completion;
 use super::document::PendingDocument;
 use super::failure::{RequestFailure, explained, refuse};
-use super::{GatewayShared, minio, partner, second_pass, watch};
+use super::{GatewayShared, keep_alive, minio, partner, second_pass, watch};
 use crate::call::Call;
 use crate::form::FormRejection;
 use crate::front::Client;
@@ -63,8 +64,11 @@ pub async fn dispatch(
     let overrides =
         if report.is_none() { reads::meant(call.operation, &parts.headers) } else { reads::HeaderOverrides::new() };
     let context = completion.context();
-    let mut outcome = {
-        let exceptions = exceptions(shared, call, &parts);
+    let exceptions = exceptions(shared, call, &parts);
+    let may_take_long = keep_alive::applies_to(call.operation);
+    let mut outcome = if may_take_long {
+        keep_alive::pass(call, Request::from_parts(parts, body), exceptions, completion).await
+    } else {
         // The future is kilobytes in size, and each wrapper would copy it.
         let pass = pin!(shared.protocol.call(Request::from_parts(parts, body)));
         context::within(context, rules::within(exceptions, Outcome::of(call, pass))).await
@@ -86,6 +90,9 @@ pub async fn dispatch(
         return responded.unwrap_or_else(|failure| explained(failure, call, completion, report));
     }
     match second_pass::request(call, outcome.as_mut().ok(), overrides, document.zip(report)).await {
+        Ok(Some(request)) if may_take_long => {
+            outcome = keep_alive::pass(call, request, rules::Exceptions::default(), completion).await;
+        }
         Ok(Some(request)) => {
             let pass = Box::pin(shared.protocol.call(request));
             outcome = context::within(context, Outcome::of(call, pass)).await;
@@ -116,13 +123,15 @@ pub async fn dispatch(
                 responded.unwrap_or_else(|error| explained(error.into(), call, completion, report))
             }
         },
-        Err(error) => {
-            tracing::error!(id = %completion.id, %error, "s3s failed to produce a response; returning InternalError");
-            let (status, message) =
-                (StatusCode::INTERNAL_SERVER_ERROR, "We encountered an internal error. Please try again.");
-            refuse(&GuardRefusal::new(status, "InternalError", message, RefusalCause::Head), completion)
-        }
+        Err(error) => refuse(&internal_error(call, &error), completion),
     }
+}
+
+/// Logs that s3s has produced no response, and returns the error for the client.
+pub(super) fn internal_error(call: &Call, error: &s3s::HttpError) -> GuardRefusal {
+    tracing::error!(id = %call.id, %error, "s3s failed to produce a response; returning InternalError");
+    let message = "We encountered an internal error. Please try again.";
+    GuardRefusal::new(StatusCode::INTERNAL_SERVER_ERROR, "InternalError", message, RefusalCause::Head)
 }
 
 fn exceptions(shared: &GatewayShared, call: &Call, parts: &Parts) -> rules::Exceptions {
@@ -153,14 +162,7 @@ async fn local_success(
 ) -> Response<ResponseContent> {
     shared.access.redact(call, response.headers_mut()).await;
     let status = response.extensions().get::<ResponseStatus>().copied();
-    let document = response.extensions_mut().remove::<ResponseDocument>();
-    // A buffered XML body that is not an object was written by s3s.
-    let written = || {
-        let text = response.body().bytes().filter(|text| text.starts_with(b"<?xml"));
-        text.filter(|_| call.operation != Operation::GetObject)
-    };
-    let document = document.map(|ResponseDocument(document)| document);
-    let document = document.or_else(|| written().map(|text| xml::writing::finished(&text)));
+    let document = corrected_document(call, &mut response);
     if let Some(listing) = document.as_ref().filter(|_| minio::listing::is_requested(call)) {
         return Box::pin(minio::listing::respond(shared, call, response, listing.clone(), completion)).await;
     }
@@ -175,7 +177,19 @@ async fn local_success(
     response
 }
 
-/// Passes on a remote's response.
+/// The document of a successful response, as S3 writes it; `None` if the body is not a document.
+pub(super) fn corrected_document(call: &Call, response: &mut Response<s3s::Body>) -> Option<Bytes> {
+    let document = response.extensions_mut().remove::<ResponseDocument>();
+    // A buffered XML body that is not an object was written by s3s.
+    let written = || {
+        let text = response.body().bytes().filter(|text| text.starts_with(b"<?xml"));
+        text.filter(|_| call.operation != Operation::GetObject)
+    };
+    let document = document.map(|ResponseDocument(document)| document);
+    document.or_else(|| written().map(|text| xml::writing::finished(&text)))
+}
+
+/// Passes on a remote's response, or one that is [kept alive](keep_alive).
 async fn proxied(
     shared: &GatewayShared,
     call: &Call,
@@ -190,7 +204,7 @@ async fn proxied(
 }
 
 /// The replacement for an error that would reveal which keys exist to a caller who may not list the bucket.
-fn mask_key_existence<'a>(
+pub(super) fn mask_key_existence<'a>(
     shared: &'a GatewayShared,
     call: &'a Call,
     response: &Response<s3s::Body>,

@@ -18,6 +18,7 @@ mod exchange;
 mod failure;
 mod frontend;
 mod host_style;
+mod keep_alive;
 mod last_chunk;
 mod minio;
 mod partner;

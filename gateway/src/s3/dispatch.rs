@@ -174,25 +174,16 @@ impl S3Service {
 
     /// Has a remote execute a request.
     async fn execute(&self, call: &Arc<Call>, target: RemoteTarget, body: ClientBody) -> S3Result<Response<s3s::Body>> {
-        let (s3, call) = (self.clone(), call.clone());
-        let may_take_long = matches!(
-            call.operation,
-            Operation::CopyObject | Operation::UploadPartCopy | Operation::CompleteMultipartUpload
-        );
-        let work = async move {
-            match &target.purpose {
-                RemotePurpose::Write(registered) if call.operation != Operation::DeleteBucket => {
-                    s3.stores
-                        .write_remote(&target.bucket, registered.as_ref(), s3.forward(&call, &target, body).boxed())
-                        .await
-                }
-                RemotePurpose::Plain | RemotePurpose::Write(_) => s3.forward(&call, &target, body).boxed().await,
-                RemotePurpose::ReadThrough { local_id, .. } => {
-                    super::migration::read_through(&call, s3.forward(&call, &target, body).boxed().await?, *local_id)
-                }
-                RemotePurpose::Complete(_) => s3.complete_on_source(call, target).await,
+        match &target.purpose {
+            RemotePurpose::Write(registered) if call.operation != Operation::DeleteBucket => {
+                let forward = self.forward(call, &target, body).boxed();
+                self.stores.write_remote(&target.bucket, registered.as_ref(), forward).await
             }
-        };
-        if may_take_long { super::proxy::keep_alive(work.boxed()).await } else { work.await }
+            RemotePurpose::Plain | RemotePurpose::Write(_) => self.forward(call, &target, body).boxed().await,
+            RemotePurpose::ReadThrough { local_id, .. } => {
+                super::migration::read_through(call, self.forward(call, &target, body).boxed().await?, *local_id)
+            }
+            RemotePurpose::Complete(_) => self.clone().complete_on_source(call.clone(), target).await,
+        }
     }
 }

@@ -15,7 +15,8 @@ use crate::call::Call;
 pub enum Outcome {
     /// s3s has written the response, which may be an error.
     Local(Response<Body>),
-    /// A remote has executed the request, or the request has an extension of MinIO and this is its body.
+    /// A remote has executed the request, or the request has an extension of MinIO and this is its body. It may also
+    /// be the early response to a long operation.
     Proxied(Response<Body>),
 }
 

@@ -285,6 +285,12 @@ impl Connection {
         self.buffer.len().min(length)
     }
 
+    /// Everything that follows the response's head until the connection ends, including the sizes of chunks.
+    pub async fn remainder(mut self) -> String {
+        self.closed().await;
+        String::from_utf8_lossy(&self.buffer).into_owned()
+    }
+
     /// Waits for the other side to close; what it sent before that is dropped.
     pub async fn closed(&mut self) {
         while self.fill().await {}

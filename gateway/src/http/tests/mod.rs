@@ -13,6 +13,7 @@ mod form;
 mod framing;
 mod front;
 mod guarding;
+mod keep_alive;
 mod ldap;
 mod matrix;
 mod meaning;
