@@ -42,7 +42,11 @@ impl GatewaySettings {
         let nets = Arc::new(PlainNets(seams.net.clone()));
         let remotes = RemoteShared::new(nets, seams.clock.clone(), seams.turns.clone(), listener.limits.clone());
         Self {
-            s3: S3Config { region: listener.region.clone(), ..S3Config::new(listener.root.access_key().to_owned()) },
+            s3: S3Config {
+                region: listener.region.clone(),
+                other_regions: listener.other_regions.clone(),
+                ..S3Config::new(listener.root.access_key().to_owned())
+            },
             listener,
             secret: ClusterSecret::new(""),
             session_secret: None,

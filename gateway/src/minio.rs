@@ -41,8 +41,6 @@ pub trait PendingBuckets: Send + Sync + 'static {
 
 #[derive(Clone)]
 pub struct MinioDefaults {
-    /// Whether signatures and `LocationConstraint` may name any region.
-    pub any_region: bool,
     /// The origins that may use buckets without CORS rules, with the wildcards `*` and `?`.
     pub origins: Vec<String>,
     pub pending: Arc<dyn PendingBuckets>,
@@ -72,7 +70,6 @@ impl MinioDefaults {
 
 impl fmt::Debug for MinioDefaults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("MinioDefaults");
-        shown.field("any_region", &self.any_region).field("origins", &self.origins).finish_non_exhaustive()
+        f.debug_struct("MinioDefaults").field("origins", &self.origins).finish_non_exhaustive()
     }
 }

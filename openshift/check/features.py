@@ -1,4 +1,4 @@
-"""The chart's values for static websites, a KMS and an LDAP directory, in both deployment modes."""
+"""The chart's values for static websites, a KMS, an LDAP directory and signatures, in both deployment modes."""
 
 import shutil
 
@@ -93,8 +93,17 @@ def ldap():
     must("is a secret" in render({"settings": {"ldap_bind_password": "x"}}), "refuse the bind password in settings")
 
 
+def signatures():
+    for form in WORKLOADS:
+        _, _, env = serving(render({"form": form, "otherRegions": ["minio", "*"]}), form)
+        must(env["OTHER_REGIONS"] == "minio,*", f"accept other regions: {form}")
+    _, _, env = serving(render(), "servers")
+    must("OTHER_REGIONS" not in env, "set nothing by default that an older image refuses")
+
+
 def check():
     if shutil.which("helm"):
         websites()
         kms()
         ldap()
+        signatures()

@@ -13,8 +13,6 @@ pub struct MinioConfig {
     pub directory: PathBuf,
     /// The directory in which the TLS certificate is looked up.
     pub certs: Option<PathBuf>,
-    /// Whether any region is accepted, because none was set.
-    pub any_region: bool,
     /// The origins that may use buckets without CORS rules.
     pub origins: Vec<String>,
     pub buckets: Vec<DefaultBucket>,

@@ -41,6 +41,7 @@ pub use error::ConfigError;
 pub use example::example;
 use holdfast_gateway::access_log::AccessLog;
 use holdfast_gateway::ldap::LdapConfig;
+use holdfast_gateway::region::OtherRegions;
 use holdfast_gateway::sampling::Sampling;
 use holdfast_gateway::sts::oidc::OidcConfig;
 use holdfast_gateway_iam::ownership::Ownership;
@@ -148,6 +149,7 @@ pub struct Config {
     /// Buckets to create at start.
     pub default_buckets: Vec<BucketName>,
     pub region: String,
+    pub other_regions: OtherRegions,
     /// Domains of virtual-host addressing.
     pub s3_domains: Vec<String>,
     pub oidc: Vec<OidcConfig>,
@@ -360,6 +362,7 @@ impl Config {
             customer_keys_over_http: from.customer_keys_over_http()?,
             default_buckets,
             region: from.region(role)?,
+            other_regions: from.other_regions(role)?,
             s3_domains: from.s3_domains(role)?,
             oidc: oidc::providers(&from)?,
             oidc_ca: from.path("oidc-ca"),

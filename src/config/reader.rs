@@ -7,6 +7,7 @@ use std::time::Duration;
 use holdfast_gateway::access_log::AccessLog;
 use holdfast_gateway::guard::host::Domains;
 use holdfast_gateway::http::{REGION_RULE, is_valid_region};
+use holdfast_gateway::region::OtherRegions;
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::policy::TextPosition;
 use holdfast_gateway_iam::policy::value::IpNetwork;
@@ -115,6 +116,16 @@ impl ConfigReader<'_> {
             true => Ok(found.to_owned()),
             false => Err(ConfigError::Choice { name, expected: REGION_RULE, found: found.to_owned() }),
         }
+    }
+
+    pub(super) fn other_regions(&self, role: CommandRole) -> Result<OtherRegions, ConfigError> {
+        let regions = self.list("other-regions");
+        let invalid = regions.iter().find(|region| *region != OtherRegions::WILDCARD && !is_valid_region(region));
+        if let (Some((name, _)), Some(found)) = (self.set("other-regions").filter(|_| role.has_gateway()), invalid) {
+            let expected = "region names of lowercase letters, digits and hyphens, or *";
+            return Err(ConfigError::Choice { name, expected, found: found.clone() });
+        }
+        Ok(OtherRegions(regions))
     }
 
     pub(super) fn s3_domains(&self, role: CommandRole) -> Result<Vec<String>, ConfigError> {

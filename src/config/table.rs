@@ -347,6 +347,14 @@ pub(super) const GENERAL_KEYS: &[ConfigKey] = &[
         "Second secret that is also accepted while `cluster-secret` is being rotated (docs/operations.md)."
     ),
     key!(
+        "other-regions",
+        "NAME,…",
+        "",
+        GATEWAY,
+        "Further regions that clients may use in signatures and when they create a bucket, or `*` for any. Responses \
+         and policies still use `region`."
+    ),
+    key!(
         "customer-keys-over",
         "WHAT",
         "https",

@@ -72,6 +72,15 @@ fn the_delay_before_a_replacement_needs_a_unit_unless_it_is_zero() {
 }
 
 #[test]
+fn other_regions_are_names_or_the_wildcard() {
+    let regions = |flags: &[(&str, &str)]| configure(CommandRole::Server, flags, &[]).unwrap().other_regions;
+    assert!(regions(&[]).is_empty());
+    assert_eq!(regions(&[("other-regions", "minio, eu-west-1")]).0, ["minio", "eu-west-1"]);
+    assert!(regions(&[("other-regions", "*")]).is_any());
+    assert!(refusal(CommandRole::Server, &[("other-regions", "minio,eu-*")], &[]).contains("eu-*"));
+}
+
+#[test]
 fn background_work_is_on_unless_it_is_turned_off() {
     assert!(configure(CommandRole::Server, &[], &[]).unwrap().background);
     assert!(!configure(CommandRole::Server, &[("background", "false")], &[]).unwrap().background);

@@ -257,7 +257,8 @@ fn other_variables_are_reported_without_their_values() {
     let found = minio(&[("MINIO_BUCKET", "hunter2"), ("MINIO_NOTIFY_AMQP_ENABLE", "off"), ("MINIO_REGION", "eu")]);
     let expected = "ignoring flags and variables that have no effect: MINIO_BUCKET, MINIO_NOTIFY_AMQP_ENABLE";
     assert_eq!(found.warnings, [expected]);
-    assert!(!found.any_region && minio(&[]).any_region);
+    assert!(config("server /d", &[("MINIO_REGION", "eu")]).other_regions.is_empty());
+    assert!(config("server /d", &[]).other_regions.is_any());
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_gateway::guard::host::Domains;
 use holdfast_gateway::http::{REGION_RULE, is_valid_region};
+use holdfast_gateway::region::OtherRegions;
 
 use super::arguments::{self, Arguments, Invocation};
 use super::error::MinioError;
@@ -80,6 +81,9 @@ pub fn translate(
         root.is_none() && is_default(&settings, "root-access-key") && is_default(&settings, "root-secret-key");
     let root = root.or(credentials_unset.then(credentials::default));
     let mut config = Config::with_root(CommandRole::Server, &settings, machine.read, root)?;
+    if is_default(&settings, "region") {
+        config.other_regions = OtherRegions::any();
+    }
     from.console(&mut config.console)?;
     let origins = list(variables.get("MINIO_API_CORS_ALLOW_ORIGIN").unwrap_or("*")).map(str::to_owned).collect();
     let mut buckets = buckets::parse(variables.get("MINIO_DEFAULT_BUCKETS").unwrap_or_default())?;
@@ -94,7 +98,6 @@ pub fn translate(
     config.minio = Some(MinioConfig {
         directory,
         certs,
-        any_region: is_default(&settings, "region"),
         origins,
         buckets,
         webhooks,

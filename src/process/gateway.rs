@@ -126,6 +126,7 @@ pub async fn start(
     gateway.domains = config.s3_domains.clone();
     gateway.limits = config.limits.clone();
     gateway.region = config.region.clone();
+    gateway.other_regions = config.other_regions.clone();
     if let Some(faults) = faults {
         gateway.closed = faults.down();
     }
@@ -144,6 +145,7 @@ pub async fn start(
     s3.lifecycle_day_ms = config.lifecycle_day_ms;
     s3.default_ownership = config.default_ownership;
     s3.region = config.region.clone();
+    s3.other_regions = config.other_regions.clone();
     s3.keys = keys.provider();
     s3.customer_keys_over_http = config.customer_keys_over_http;
     // Anyone could derive session credentials from the empty secret, and the S3 port may be public.

@@ -1,6 +1,6 @@
 //! Verifies requests to MinIO's admin API, which s3s cannot do: their signature (version 4) names the empty region.
 //!
-//! No S3 request is signed for that region, so neither kind of request can pass for the other.
+//! A request to its paths with that region never reaches S3, so neither kind of request can pass for the other.
 
 use holdfast_gateway_protocol::sigv4::{self, SigningScope};
 use http::request::Parts;

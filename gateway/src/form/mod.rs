@@ -30,6 +30,7 @@ use self::file::ReceivedFile;
 use self::policy::SizeRange;
 use crate::auth::{Keyring, slashes};
 use crate::call::{Call, FormFields, LargeFormFile};
+use crate::region::OtherRegions;
 
 /// The reason why a form is rejected.
 #[derive(Debug)]
@@ -52,8 +53,9 @@ pub struct FormValidator {
     pub clock: Arc<dyn Clock>,
     /// Generates multipart boundaries.
     pub random: Arc<dyn Random>,
-    /// The region that signatures must name; `None` accepts any.
-    pub region: Option<String>,
+    /// The region that signatures must name, unless they name one of `other_regions`.
+    pub region: String,
+    pub other_regions: OtherRegions,
     /// Whether Signature Version 2 is accepted.
     pub version_2: bool,
 }

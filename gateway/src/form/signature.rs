@@ -59,7 +59,8 @@ pub fn signed(fields: &FormFields) -> Result<Option<FormSignature<'_>>, GuardRef
 impl FormSignature<'_> {
     /// Verifies the signature and identifies the signer.
     pub async fn check(&self, judge: &FormValidator, now_ms: u64) -> Result<CallerIdentity, FormRejection> {
-        self.scope(judge.region.as_deref().unwrap_or(self.credential.aws_region))?;
+        let named = self.credential.aws_region;
+        self.scope(if judge.other_regions.contains(named) { named } else { judge.region.as_str() })?;
         self.age(now_ms)?;
         let access_key_id = self.credential.access_key_id;
         let secret =

@@ -147,10 +147,15 @@ fn exceptions(shared: &GatewayShared, call: &Call, parts: &Parts) -> rules::Exce
 /// Whether the region of the signature is accepted even if it is not the cluster's own.
 fn names_accepted_region(shared: &GatewayShared, call: &Call) -> bool {
     let is_lookup = region::is_lookup(call.operation);
-    match &shared.minio {
-        Some(minio) => minio.any_region || is_lookup,
-        None => is_lookup && call.head.region().is_some_and(|region| region == CLASSIC_REGION),
+    let others = &shared.other_regions;
+    if others.is_any() || (is_lookup && shared.minio.is_some()) {
+        return true;
     }
+    // Most requests need not have their signature parsed twice.
+    if others.is_empty() && !is_lookup {
+        return false;
+    }
+    call.head.region().is_some_and(|region| others.contains(&region) || (is_lookup && region == CLASSIC_REGION))
 }
 
 /// Corrects a local handler's response where s3s differs from S3.

@@ -61,6 +61,7 @@ use crate::iam::{Iam, IamHandler};
 use crate::ldap::LdapService;
 use crate::metrics::GatewayMetrics;
 use crate::minio::{MinioDefaults, RESERVED_BUCKET};
+use crate::region::OtherRegions;
 use crate::s3s::protocol;
 use crate::sampling::Sampling;
 use crate::sts::Sts;
@@ -79,8 +80,9 @@ pub struct GatewayConfig {
     pub listen: String,
     /// Domains under which `bucket.domain` names a bucket. Path style works under any name.
     pub domains: Vec<String>,
-    /// The region that signatures must name.
+    /// The cluster's region, which signatures must name unless they name one of `other_regions`.
     pub region: String,
+    pub other_regions: OtherRegions,
     /// The root key, which has every permission.
     pub root: RootKey,
     /// The keys of all identities; with `None` only the root key exists.
@@ -118,6 +120,7 @@ impl GatewayConfig {
             listen: listen.into(),
             domains: Vec::new(),
             region: "us-east-1".to_owned(),
+            other_regions: OtherRegions::default(),
             root,
             keyring: None,
             secure: false,
@@ -184,6 +187,7 @@ struct GatewayShared {
     minio_admin: OnceLock<Box<dyn MinioAdmin>>,
     iam: Arc<Iam>,
     region: HeaderValue,
+    other_regions: OtherRegions,
     readiness: Readiness,
     closed: Arc<AtomicBool>,
     audit: Auditor,
@@ -217,7 +221,6 @@ impl Gateway {
         metrics: Arc<GatewayMetrics>,
     ) -> Result<Self, GatewayError> {
         let domains = Domains::new(&config.domains)?.reserving(config.minio.as_ref().map(|_| RESERVED_BUCKET));
-        let any_region = config.minio.as_ref().is_some_and(|minio| minio.any_region);
         let keyring = config.keyring.clone().unwrap_or_else(|| {
             Arc::new(Keyring::new(config.root.clone(), &ClusterSecret::new(""), seams.clock.clone(), None))
         });
@@ -275,10 +278,12 @@ impl Gateway {
                 keyring: keyring.clone(),
                 clock: seams.clock.clone(),
                 random: seams.random.clone(),
-                region: (!any_region).then(|| config.region.clone()),
+                region: config.region.clone(),
+                other_regions: config.other_regions.clone(),
                 version_2: config.minio.is_some(),
             },
             region: HeaderValue::try_from(&config.region).map_err(|_| GatewayError::Region(config.region.clone()))?,
+            other_regions: config.other_regions,
             readiness,
             closed: config.closed.clone(),
             audit: config.audit.clone(),

@@ -75,7 +75,7 @@ pub async fn create(s3: &S3Service, mut req: S3Request<CreateBucketInput>) -> S3
     if let Some(location) = configuration.location_constraint
         && !location.as_str().is_empty()
         && location.as_str() != s3.config.region
-        && !minio.is_some_and(|minio| minio.any_region)
+        && !s3.config.other_regions.contains(location.as_str())
     {
         return Err(s3_error!(InvalidLocationConstraint));
     }

@@ -71,12 +71,14 @@ pub use {
 pub(crate) use self::dispatch::Dispatched;
 use self::replication::{CheckedPrimaries, ReplicationRulesCache};
 use crate::minio::MinioDefaults;
+use crate::region::OtherRegions;
 
 /// The settings that S3 operations need.
 #[derive(Clone, Debug)]
 pub struct S3Config {
     /// The region of this endpoint.
     pub region: String,
+    pub other_regions: OtherRegions,
     /// Bodies up to this many bytes are stored inline in the log; larger ones become blobs.
     pub inline_max: u64,
     /// The root user, who sees every bucket.
@@ -98,6 +100,7 @@ impl S3Config {
     pub fn new(root_access_key: String) -> Self {
         Self {
             region: "us-east-1".to_owned(),
+            other_regions: OtherRegions::default(),
             inline_max: 64 << 10,
             root_access_key,
             keys: None,

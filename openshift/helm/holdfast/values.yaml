@@ -203,6 +203,9 @@ ldap:
 # ranges can claim any client address. Never list a proxy that passes TLS through.
 trustedProxies: []
 
+# Further regions that applications may sign for, besides us-east-1 or `settings.region`. ["*"] accepts any, as MinIO does.
+otherRegions: []
+
 # Any key of docs/configuration.md, such as `changes_max: 20GiB`. These override the chart's own. For secrets, use
 # `extraEnv` with a secretKeyRef, or the key's `_file` variant with `extraVolumes`.
 settings: {}

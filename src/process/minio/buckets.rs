@@ -41,8 +41,7 @@ impl BucketCreator {
 
     /// The defaults for the gateway, which reports requests for missing buckets to this creator.
     pub fn gateway_defaults(self: &Arc<Self>) -> MinioDefaults {
-        let MinioConfig { any_region, origins, .. } = &self.config;
-        MinioDefaults { any_region: *any_region, origins: origins.clone(), pending: self.clone() }
+        MinioDefaults { origins: self.config.origins.clone(), pending: self.clone() }
     }
 
     async fn ensure(&self, DefaultBucket { name, policy }: DefaultBucket, activity: Option<&Activity>) {

@@ -156,3 +156,24 @@ async fn a_host_style_request_without_its_domain_is_told_the_cause() {
         assert_eq!(names_cause, is_explained, "{method} {host}{target}: {answer}");
     }
 }
+
+#[tokio::test]
+async fn other_regions_are_accepted_as_far_as_they_are_configured() {
+    for (other_regions, accepts_unlisted) in
+        [(OtherRegions(vec!["minio".to_owned()]), false), (OtherRegions::any(), true)]
+    {
+        let stand = Stand::with(GatewayConfig { other_regions, ..config(Limits::default()) }).await;
+        for (region, is_accepted) in [("us-east-1", true), ("minio", true), ("eu-west-1", accepts_unlisted)] {
+            let status = if is_accepted { 200 } else { 400 };
+            let put = Request { region: region.to_owned(), ..request(&stand, "PUT", "/bucket/k").body("data") };
+            ask(&stand, put.clone(), status).await;
+            assert_eq!(stand.send(&put.presign(60)).await.status, status, "presigned for {region}");
+
+            let location = format!("<LocationConstraint>{region}</LocationConstraint>");
+            let document = format!("<CreateBucketConfiguration>{location}</CreateBucketConfiguration>");
+            ask(&stand, request(&stand, "PUT", &format!("/in-{region}")).body(&document), status).await;
+        }
+        let head = ask(&stand, request(&stand, "HEAD", "/in-minio"), 200).await;
+        assert_eq!(head.header("x-amz-bucket-region"), Some("us-east-1"));
+    }
+}

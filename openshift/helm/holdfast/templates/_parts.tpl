@@ -281,6 +281,7 @@ The environment of a process: the chart's variables (`own`, as YAML), overridden
 {{- with $values.memory }}{{ $_ := set $settings "memory" . }}{{ end }}
 {{- if .s3 }}
 {{- with $values.trustedProxies }}{{ $_ := set $settings "trusted_proxies" . }}{{ end }}
+{{- with $values.otherRegions }}{{ $_ := set $settings "other_regions" . }}{{ end }}
 {{- end }}
 {{- range $key, $value := $values.settings }}{{ $_ := set $settings ($key | replace "-" "_") $value }}{{ end }}
 {{- /* The sidecars of Jobs have a small memory limit of their own. */}}
