@@ -52,6 +52,8 @@ def choices():
     must([one["metadata"]["namespace"] for one in named(made, "RoleBinding").values()] == ["a"], "bind its role in the listed namespaces")
     must(list(named(made, "ClusterRoleBinding")) == ["holdfast:default:shop:provisioner"], "create Secrets in no other namespace")
     must(not named(made, "CustomResourceDefinition"), "install no CRD on request")
+    spread = render({"claims": {"enabled": True, "storageClasses": [{"name": "spread", "placement": "key"}]}})
+    must(spread["StorageClass", "spread"]["parameters"] == {"placement": "key"}, "let a class choose the placement")
     must("namespaces" in render({"claims": {"storageClasses": [{"name": "open", "bucketName": "payroll"}]}}), "refuse to open a bucket to all namespaces")
 
 

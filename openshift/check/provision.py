@@ -17,7 +17,7 @@ def file():
     tables = {
         "policies": [{"name": AWKWARD, "document": {"Statement": [{"Sid": AWKWARD, "Condition": {}}]}}, {"name": "text", "document": AWKWARD}],
         "groups": [{"name": "true", "members": [AWKWARD], "policies": ["text"]}],
-        "buckets": [{"name": "123", "versioning": False, "tags": {AWKWARD: AWKWARD}, "quota": {"objects": 10**12}, "lifecycle": [{"id": "r", "expire_days": 30}]}],
+        "buckets": [{"name": "123", "versioning": False, "placement": "key", "tags": {AWKWARD: AWKWARD}, "quota": {"objects": 10**12}, "lifecycle": [{"id": "r", "expire_days": 30}]}],
     }
     users = [{"name": "app"}, {"name": AWKWARD, "enabled": False, "policies": ["text"], "accessKey": "AKIA1", "secretName": "ours"}]
     made = render({"provision": tables | {"users": users}})

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::claim::text;
 use super::problem::quoted;
 use super::quota;
+use crate::resource::bucket::placement::BucketPlacement;
 
 /// Parameters of Rook's and NooBaa's classes that select a store, and so mean nothing to Holdfast.
 const IGNORED: [&str; 4] = ["objectStoreName", "objectStoreNamespace", "region", "bucketclass"];
@@ -30,6 +31,7 @@ pub struct ClassParameters {
     /// The quota of each bucket, which a claim may lower.
     pub limit: Quota,
     pub versioning: bool,
+    pub placement: BucketPlacement,
 }
 
 impl Class {
@@ -60,6 +62,9 @@ impl ClassParameters {
                 ("versioning", value) => {
                     parsed.versioning = value.parse().map_err(|_| "versioning must be true or false")?;
                 }
+                ("placement", value) => {
+                    parsed.placement = BucketPlacement::parse(value).ok_or("placement must be root or key")?;
+                }
                 (key, _) if IGNORED.contains(&key) => {}
                 (key, _) => return Err(format!("the parameter {} is unknown", quoted(key))),
             }
@@ -70,6 +75,9 @@ impl ClassParameters {
             }
             Some(_) if parsed.versioning || !parsed.limit.is_none() => {
                 Err("maxSize, maxObjects and versioning cannot be combined with bucketName".to_owned())
+            }
+            Some(_) if parsed.placement != BucketPlacement::Root => {
+                Err("placement cannot be combined with bucketName".to_owned())
             }
             _ => Ok(parsed),
         }

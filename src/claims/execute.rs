@@ -166,7 +166,8 @@ async fn change_bucket(admin: &Admin, step: BucketStep, record: &Record) -> Resu
     let change = match step {
         BucketStep::Create => {
             let (owner, policy) = (access::owner(&record.claim), access::with_grant(None, record));
-            let found = bucket::create_with(admin, name, &owner, Some((Document::Policy, policy))).await?;
+            let found =
+                bucket::create_with(admin, name, &owner, record.placement, Some((Document::Policy, policy))).await?;
             return match found.owner == owner {
                 true => Ok(()),
                 false => Err(AdminError::conflict(format!("bucket {name} already exists"))),

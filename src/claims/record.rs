@@ -8,6 +8,7 @@ use holdfast_wire::usage::Quota;
 use serde_json::{Map, Value, json};
 
 use super::claim::{ClaimId, Metadata, NAME_MAX, Phase, text};
+use crate::resource::bucket::placement::BucketPlacement;
 
 /// The prefixes of the two quotas among the keys of `spec.additionalState`.
 const LIMIT: &str = "max";
@@ -32,6 +33,7 @@ pub struct Record {
     /// Whether `reclaimPolicy` is `Delete`. An administrator may change it.
     pub deletes: bool,
     pub versioning: bool,
+    pub placement: BucketPlacement,
     /// The class's quota.
     pub limit: Quota,
     /// The quota that was last set. An operator's own stays until the claim asks for another.
@@ -63,6 +65,7 @@ impl Record {
             is_shared: state["existingBucket"] == "true",
             deletes: spec["reclaimPolicy"] == "Delete",
             versioning: state["versioning"] == "true",
+            placement: state["placement"].as_str().and_then(BucketPlacement::parse).unwrap_or_default(),
             limit: quota(LIMIT),
             applied: quota(APPLIED),
         })
@@ -78,6 +81,7 @@ impl Record {
         set("claimUid", self.claim.uid.clone());
         set("existingBucket", self.is_shared.to_string());
         set("versioning", self.versioning.to_string());
+        set("placement", self.placement.as_str().to_owned());
         for (prefix, quota) in [(LIMIT, self.limit), (APPLIED, self.applied)] {
             for (suffix, limit) in [("Size", quota.bytes), ("Objects", quota.objects)] {
                 set(&format!("{prefix}{suffix}"), limit.map(|limit| limit.to_string()).unwrap_or_default());

@@ -66,6 +66,16 @@ fn with_bucket(bucket: BucketFacts) -> StoreFacts {
 }
 
 #[test]
+fn a_class_chooses_the_placement_of_new_buckets() {
+    let placement = |parameters| stored(&bound(UID), parameters).placement.as_str();
+    assert_eq!([placement(json!({})), placement(json!({ "placement": "key" }))], ["root", "key"]);
+    let shared = json!({ "placement": "key", "bucketName": "shared", "namespaces": "team" });
+    for invalid in [json!({ "placement": "hash" }), shared] {
+        assert!(class(invalid).parameters.unwrap_err().starts_with("placement"));
+    }
+}
+
+#[test]
 fn generated_names_are_valid_and_never_collide() {
     for prefix in ["photo-booth", &"x".repeat(300), "abcdefghijklmnopqrstuvwxy.z"] {
         let record = stored(&claim(UID, json!({ "generateBucketName": prefix, "bucketName": null })), json!({}));

@@ -12,6 +12,7 @@ use super::BucketSpec;
 use super::changes::{ChangesSpec, OFF};
 use super::grant::{GrantRequest, PublishRequest};
 use super::owner::OwnerSpec;
+use super::placement::BucketPlacement;
 use super::quota::QuotaSpec;
 use crate::command::api::{ApiArgs, encode};
 use crate::command::{CommandResult, Program, Run, examples, output};
@@ -22,6 +23,7 @@ use crate::resource::policy::{self, document};
 #[derive(Debug, Args)]
 #[command(after_help = examples(&[
     "holdfast bucket create reports --owner ann",
+    "holdfast bucket create registry --placement key",
     "holdfast bucket create photos --standby-of east/photos --key AKIA… --owner ann",
     "holdfast bucket owner reports bob",
     "holdfast bucket allow reports --key AKIA… --read --write",
@@ -66,6 +68,9 @@ enum BucketAction {
         /// Access key ID in this cluster with which the primary sends; it needs s3:ReplicateObject
         #[arg(long, value_name = "ACCESS-KEY", requires = "standby_of")]
         key: Option<String>,
+        /// How keys are spread over the shards, which cannot be changed later [default: root]
+        #[arg(long, value_enum, conflicts_with = "on")]
+        placement: Option<BucketPlacement>,
     },
     /// Give a bucket to another owner
     Owner {
@@ -163,8 +168,8 @@ impl Run for BucketCommand {
         self.api.run(async |api| match self.action {
             BucketAction::List => api.show_as("/v1/buckets", buckets).await,
             BucketAction::Show { name } => api.show(Method::GET, &path(&name, "")).await,
-            BucketAction::Create { name, owner, on, existing, standby_of, key } => {
-                let request = BucketSpec { owner, on, existing, standby_of, standby_key: key };
+            BucketAction::Create { name, owner, on, existing, standby_of, key, placement } => {
+                let request = BucketSpec { owner, on, existing, standby_of, standby_key: key, placement };
                 api.submit(Method::PUT, &path(&name, ""), &request).await
             }
             BucketAction::Owner { name, user } => {

@@ -4,6 +4,7 @@ pub mod changes;
 pub mod command;
 mod grant;
 pub mod owner;
+pub mod placement;
 pub mod policy;
 pub mod quota;
 pub mod routes;
@@ -14,7 +15,6 @@ use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::id::{BucketName, RequestId};
-use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
@@ -22,6 +22,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::placement::BucketPlacement;
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::resource::cluster::load::{self, least_busy};
@@ -62,6 +63,9 @@ pub struct BucketSpec {
     /// The access key ID in this cluster with which the standby's primary calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby_key: Option<String>,
+    /// The default is `root`. It is an error if the bucket exists with another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<BucketPlacement>,
 }
 
 /// The result of creating a bucket.
@@ -88,6 +92,9 @@ pub struct BucketView {
     /// For a replicated bucket: `source`, `suspended`, `primary`, `demoting`, `standby` or `fenced`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
+    /// Present unless it is the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub placement: Option<BucketPlacement>,
 }
 
 pub fn view(bucket: &Bucket) -> BucketView {
@@ -104,6 +111,7 @@ pub fn view(bucket: &Bucket) -> BucketView {
         policy: bucket.document(Document::Policy).map(document::from_text),
         on: RemoteBucket::of(bucket).map(|at| at.to_string()),
         role: SiteRole::of(bucket).map(|role| role.to_string()),
+        placement: Some(BucketPlacement::of(bucket)).filter(|placement| *placement != BucketPlacement::Root),
     }
 }
 
@@ -115,11 +123,12 @@ pub async fn create(
     owner: &str,
     on: Option<&str>,
     existing: Option<&str>,
+    placement: BucketPlacement,
 ) -> Result<Bucket, AdminError> {
     if on != Some(LEAST_BUSY) {
         return match on {
             Some(remote) => remote::bucket::create(admin, name, owner, remote, existing).await,
-            None => create_local(admin, name, owner).await,
+            None => create_with(admin, name, owner, placement, None).await,
         };
     }
     if existing.is_some() {
@@ -134,20 +143,16 @@ pub async fn create(
     let chosen = chosen.ok_or_else(|| AdminError::conflict(BucketError::NoCapacity))?;
     match &chosen.remote {
         Some(remote) => remote::bucket::create(admin, name, owner, remote, None).await,
-        None => create_local(admin, name, owner).await,
+        None => create_with(admin, name, owner, placement, None).await,
     }
 }
 
-/// Creates a bucket in this cluster, or returns the existing one.
-pub async fn create_local(admin: &Admin, name: &str, owner: &str) -> Result<Bucket, AdminError> {
-    create_with(admin, name, owner, None).await
-}
-
-/// Like [`create_local`], with one more document.
+/// Creates a bucket in this cluster, optionally with one more document, or returns the existing one.
 pub async fn create_with(
     admin: &Admin,
     name: &str,
     owner: &str,
+    placement: BucketPlacement,
     document: Option<(Document, String)>,
 ) -> Result<Bucket, AdminError> {
     let parsed: BucketName = name.parse().map_err(|_| AdminError::BucketName(name.to_owned()))?;
@@ -156,7 +161,7 @@ pub async fn create_with(
         request,
         name: parsed,
         owner: owner.clone(),
-        placement: Placement::default(),
+        placement: placement.into(),
         tags: Vec::new(),
         lock: false,
         documents: Ownership::documents(None, admin.ownership, &Acl::private(&owner))

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
 use http::Method;
 
@@ -75,21 +76,31 @@ pub fn routes() -> Vec<Route> {
 }
 
 async fn create(admin: Arc<Admin>, request: RouteRequest) -> Result<BucketCreation, AdminError> {
-    let (name, BucketSpec { owner: asked, on, existing, standby_of, standby_key }) =
+    let (name, BucketSpec { owner: asked, on, existing, standby_of, standby_key, placement }) =
         (request.parameter(0), request.body()?);
     let owner = asked.as_deref().or(admin.root()).ok_or_else(|| InvalidInput::NoOwner(name.to_owned()))?;
     if on.is_none() && existing.is_some() {
         return Err(InvalidInput::Body("`existing` needs `on`".to_owned()).into());
     }
+    if on.is_some() && placement.is_some() {
+        return Err(InvalidInput::Body("`placement` cannot be combined with `on`".to_owned()).into());
+    }
+    let require_placement = |bucket: &Bucket| match placement.and_then(|wanted| wanted.mismatch(bucket)) {
+        Some(mismatch) => Err(AdminError::conflict(mismatch)),
+        None => Ok(()),
+    };
+    let placement = placement.unwrap_or_default();
     match (standby_of, standby_key) {
         (None, None) => {
-            let bucket = super::create(&admin, name, owner, on.as_deref(), existing.as_deref()).await?;
+            let bucket = super::create(&admin, name, owner, on.as_deref(), existing.as_deref(), placement).await?;
+            require_placement(&bucket)?;
             owner::require(&admin, &bucket, asked.as_deref()).await?;
             Ok(BucketCreation::default())
         }
         (Some(primary), Some(key)) if on.is_none() => {
             let link = standby::link(&primary, &key)?;
-            let bucket = standby::create(&admin, name, owner, &link).await?;
+            let bucket = standby::create(&admin, name, owner, &link, placement).await?;
+            require_placement(&bucket)?;
             owner::require(&admin, &bucket, asked.as_deref()).await?;
             Ok(BucketCreation { warning: standby::warning(&admin, name, owner, &link).await? })
         }

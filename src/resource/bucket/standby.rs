@@ -8,6 +8,7 @@ use holdfast_wire::identity::EntityKind;
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{ReplicationLink, SiteRole};
 
+use super::placement::BucketPlacement;
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::explain::{self, ExplainRequest};
 use crate::resource::remote::{self, destinations};
@@ -30,14 +31,20 @@ pub fn link(primary: &str, key: &str) -> Result<ReplicationLink, AdminError> {
 }
 
 /// Creates a standby, or returns it if it exists with the same primary and key. The primary is not contacted.
-pub async fn create(admin: &Admin, name: &str, owner: &str, link: &ReplicationLink) -> Result<Bucket, AdminError> {
+pub async fn create(
+    admin: &Admin,
+    name: &str,
+    owner: &str,
+    link: &ReplicationLink,
+    placement: BucketPlacement,
+) -> Result<Bucket, AdminError> {
     let site = &link.other.remote;
     let stored = remote::all(admin).await?.stores.remove(site);
     if !stored.ok_or_else(|| AdminError::NoSuchRemote(site.clone()))?.is_store() {
         return Err(remote::not_a_store(site));
     }
     require_key(admin, &link.key).await?;
-    let bucket = super::create_with(admin, name, owner, Some((Document::Link, link.to_string()))).await?;
+    let bucket = super::create_with(admin, name, owner, placement, Some((Document::Link, link.to_string()))).await?;
     match ReplicationLink::of(&bucket) {
         Some(has) if (has.role, &has.other, &has.key) == (link.role, &link.other, &link.key) => Ok(bucket),
         _ => Err(AdminError::conflict(format!(

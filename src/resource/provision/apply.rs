@@ -237,9 +237,10 @@ impl Provisioning<'_> {
                 let owner = spec.owner.as_deref().or(admin.root());
                 let owner = owner.ok_or_else(|| InvalidInput::NoOwner(name.clone()))?;
                 let (on, existing) = (spec.on.as_deref(), spec.existing.as_deref());
+                let placement = spec.placement.unwrap_or_default();
                 let made = match (self.mode, replication::standby_link(spec)?) {
-                    (ApplyMode::Apply, None) => bucket::create(admin, name, owner, on, existing).await?,
-                    (ApplyMode::Apply, Some(link)) => standby::create(admin, name, owner, &link).await?,
+                    (ApplyMode::Apply, None) => bucket::create(admin, name, owner, on, existing, placement).await?,
+                    (ApplyMode::Apply, Some(link)) => standby::create(admin, name, owner, &link, placement).await?,
                     (ApplyMode::DryRun, link) => buckets::blank(name, link)?,
                 };
                 self.result.changed.push(format!("bucket {name}"));
@@ -250,6 +251,9 @@ impl Provisioning<'_> {
                 if let Some(owner) = &spec.owner
                     && let Some(mismatch) = bucket::owner::mismatch(admin, &found, owner).await?
                 {
+                    self.note(mismatch);
+                }
+                if let Some(mismatch) = spec.placement.and_then(|wanted| wanted.mismatch(&found)) {
                     self.note(mismatch);
                 }
                 found

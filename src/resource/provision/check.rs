@@ -103,6 +103,9 @@ fn check_bucket(admin: &Admin, spec: &BucketEntry, there: Option<&Bucket>) -> Re
     if elsewhere && (spec.versioning.is_some() || spec.quota.is_some() || spec.lifecycle.is_some()) {
         return Err(ProvisionError::RemoteBucket(name.clone()).into());
     }
+    if spec.on.is_some() && spec.placement.is_some() {
+        return Err(ProvisionError::RemotePlacement(name.clone()).into());
+    }
     if spec.existing.is_some() && spec.on.as_deref().is_none_or(|on| on == LEAST_BUSY) {
         return Err(ProvisionError::NoRemote(name.clone()).into());
     }

@@ -27,6 +27,7 @@ use serde_json::Value;
 use self::events::EventEntry;
 use self::remotes::RemoteEntry;
 use self::site::SiteEntry;
+use crate::resource::bucket::placement::BucketPlacement;
 use crate::resource::bucket::quota::QuotaSpec;
 use crate::resource::lifecycle::rules::RuleEntry;
 use crate::text::{self, Markup, ReadFile, TextFileError, secret};
@@ -187,6 +188,9 @@ pub struct BucketEntry {
     pub on: Option<String>,
     /// The name of an existing bucket in the remote to attach.
     pub existing: Option<String>,
+    /// The placement of a new bucket, by default `root`. That of an existing bucket does not change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<BucketPlacement>,
     /// The complete set of tags.
     pub tags: Option<BTreeMap<String, String>>,
     /// `true` enables versioning, and `false` suspends it.

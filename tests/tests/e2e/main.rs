@@ -5,6 +5,7 @@ mod access;
 mod backup;
 mod balance;
 mod blob_disk;
+mod bucket_placement;
 mod cache;
 mod claims;
 mod cli;
