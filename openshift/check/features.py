@@ -95,10 +95,11 @@ def ldap():
 
 def signatures():
     for form in WORKLOADS:
-        _, _, env = serving(render({"form": form, "otherRegions": ["minio", "*"]}), form)
+        _, _, env = serving(render({"form": form, "otherRegions": ["minio", "*"], "signatureV2": True}), form)
         must(env["OTHER_REGIONS"] == "minio,*", f"accept other regions: {form}")
+        must(env["SIGNATURE_V2"] == "true", f"accept Signature Version 2: {form}")
     _, _, env = serving(render(), "servers")
-    must("OTHER_REGIONS" not in env, "set nothing by default that an older image refuses")
+    must("OTHER_REGIONS" not in env and "SIGNATURE_V2" not in env, "set nothing by default that an older image refuses")
 
 
 def check():

@@ -150,6 +150,8 @@ pub struct Config {
     pub default_buckets: Vec<BucketName>,
     pub region: String,
     pub other_regions: OtherRegions,
+    /// Whether presigned URLs and forms may use Signature Version 2.
+    pub signature_v2: bool,
     /// Domains of virtual-host addressing.
     pub s3_domains: Vec<String>,
     pub oidc: Vec<OidcConfig>,
@@ -363,6 +365,7 @@ impl Config {
             default_buckets,
             region: from.region(role)?,
             other_regions: from.other_regions(role)?,
+            signature_v2: from.switch("signature-v2")?,
             s3_domains: from.s3_domains(role)?,
             oidc: oidc::providers(&from)?,
             oidc_ca: from.path("oidc-ca"),

@@ -355,6 +355,13 @@ pub(super) const GENERAL_KEYS: &[ConfigKey] = &[
          and policies still use `region`."
     ),
     key!(
+        "signature-v2",
+        "BOOL",
+        "false",
+        GATEWAY,
+        "Accept Signature Version 2 (SigV2) in presigned URLs and forms, which Quay and the defaults of boto3 need."
+    ),
+    key!(
         "customer-keys-over",
         "WHAT",
         "https",

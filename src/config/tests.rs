@@ -72,6 +72,12 @@ fn the_delay_before_a_replacement_needs_a_unit_unless_it_is_zero() {
 }
 
 #[test]
+fn signature_version_2_is_off_unless_it_is_turned_on() {
+    assert!(!configure(CommandRole::Server, &[], &[]).unwrap().signature_v2);
+    assert!(configure(CommandRole::Server, &[], &[("HOLDFAST_SIGNATURE_V2", "true")]).unwrap().signature_v2);
+}
+
+#[test]
 fn other_regions_are_names_or_the_wildcard() {
     let regions = |flags: &[(&str, &str)]| configure(CommandRole::Server, flags, &[]).unwrap().other_regions;
     assert!(regions(&[]).is_empty());

@@ -127,6 +127,7 @@ pub async fn start(
     gateway.limits = config.limits.clone();
     gateway.region = config.region.clone();
     gateway.other_regions = config.other_regions.clone();
+    gateway.signature_v2 = config.signature_v2;
     if let Some(faults) = faults {
         gateway.closed = faults.down();
     }

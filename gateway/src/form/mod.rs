@@ -30,6 +30,7 @@ use self::file::ReceivedFile;
 use self::policy::SizeRange;
 use crate::auth::{Keyring, slashes};
 use crate::call::{Call, FormFields, LargeFormFile};
+use crate::guard::version_2::Version2Support;
 use crate::region::OtherRegions;
 
 /// The reason why a form is rejected.
@@ -56,8 +57,7 @@ pub struct FormValidator {
     /// The region that signatures must name, unless they name one of `other_regions`.
     pub region: String,
     pub other_regions: OtherRegions,
-    /// Whether Signature Version 2 is accepted.
-    pub version_2: bool,
+    pub version_2: Version2Support,
 }
 
 impl FormValidator {
@@ -75,7 +75,7 @@ impl FormValidator {
         let now_ms = self.clock.unix_millis();
         // The policy applies to the original fields.
         let aliased = self.with_root_alias(&fields);
-        let signed = if self.version_2 && fields.is_version_2() {
+        let signed = if self.version_2 != Version2Support::Off && fields.is_version_2() {
             Some(version_2::check(self, &fields).await?)
         } else if let Some(signed) = signature::signed(aliased.as_ref().unwrap_or(&fields))? {
             Some((signed.check(self, now_ms).await?, signed.policy))
@@ -86,6 +86,9 @@ impl FormValidator {
         if let Some((signer, policy)) = signed {
             call.identify(signer);
             let policy = policy::PostPolicy::parse(policy)?;
+            if fields.is_version_2() {
+                self.version_2.check_lifetime(policy.until_ms, now_ms)?;
+            }
             sizes = policy.sizes();
             // Other fields may follow the file, so its size is checked again while it is read.
             let may_fit = file.min_len() <= sizes.most && file.max_len() + LargeFormFile::OPTIONAL_END >= sizes.least;

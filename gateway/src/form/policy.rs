@@ -26,7 +26,7 @@ enum PostCondition {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PostPolicy {
     /// Unix milliseconds.
-    until_ms: i128,
+    pub(super) until_ms: i128,
     conditions: Vec<PostCondition>,
 }
 

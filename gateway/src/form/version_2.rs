@@ -1,5 +1,5 @@
-//! A form's Signature Version 2: HMAC-SHA1 of its policy. Only a gateway with [MinIO's defaults](crate::minio) accepts
-//! it.
+//! A form's Signature Version 2: HMAC-SHA1 of its policy. It is accepted only with
+//! [`Version2Support`](crate::guard::version_2::Version2Support).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

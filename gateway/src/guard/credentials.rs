@@ -217,7 +217,8 @@ fn not_signed(name: &str) -> GuardRefusal {
 pub fn unsupported_version() -> GuardRefusal {
     let message = "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256: set signature_version \
                    to s3v4, in boto3 by Config(signature_version='s3v4'), in the AWS CLI by 'aws configure set \
-                   default.s3.signature_version s3v4'.";
+                   default.s3.signature_version s3v4'. The cluster setting signature-v2 allows Signature Version 2 in \
+                   presigned URLs and forms, but not in the Authorization header.";
     GuardRefusal::invalid_request(message, RefusalCause::Credentials)
 }
 

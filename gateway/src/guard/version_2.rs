@@ -1,4 +1,4 @@
-//! Presigned URLs with Signature Version 2, which only a gateway with [MinIO's defaults](crate::minio) accepts.
+//! Presigned URLs with Signature Version 2, which a gateway accepts only as far as its [`Version2Support`] says.
 //!
 //! s3s verifies the signature and the expiry. The signature covers only a fixed list of query parameters, however, so
 //! the holder of a URL could add others: `?retention` to an upload, or `?Action=AssumeRole` to a listing. This module
@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use holdfast_gateway_protocol::query::{self, QueryPair};
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_wire::seam::Clock;
 use http::request::Parts;
 use http::{Method, header};
 
@@ -49,12 +50,42 @@ const SIGNED: [&str; 25] = [
 /// Signed headers that boto3 also copies into the query, where they have no effect.
 const COPIED_HEADERS: [&str; 2] = ["content-md5", "content-type"];
 
+const PAYLOAD_HASH: &str = "x-amz-content-sha256";
+
+/// The longest lifetime of a version 4 signature, and the 15 minutes by which a client's clock may be ahead.
+const LIFETIME_MAX_MS: i128 = (7 * 24 * 60 + 15) * 60 * 1000;
+
+/// Whether presigned URLs and forms may use version 2. The `Authorization` header never may.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Version2Support {
+    Off,
+    /// A signature lasts no longer than one of version 4, and cannot declare a payload hash.
+    Limited,
+    /// Without those limits, under [MinIO's defaults](crate::minio).
+    Unlimited,
+}
+
+impl Version2Support {
+    /// Checks the expiry of a URL or form, in Unix milliseconds. Version 2 does not sign when it was issued, so the time
+    /// that remains is limited instead.
+    pub fn check_lifetime(self, expires_ms: i128, now_ms: u64) -> Result<(), GuardRefusal> {
+        if self == Self::Limited && expires_ms > i128::from(now_ms) + LIFETIME_MAX_MS {
+            let message = "A presigned URL or form must expire within a week.";
+            return Err(GuardRefusal::access_denied(message, RefusalCause::Credentials));
+        }
+        Ok(())
+    }
+}
+
 /// A request extension: the request has a version 2 signature in its query, which covers all of the query.
 #[derive(Clone, Copy, Debug)]
 pub struct PresignedV2;
 
 /// Marks a request that is presigned with version 2. Other requests pass unchanged.
-pub fn admit(parts: &mut Parts) -> Result<(), GuardRefusal> {
+pub fn admit(parts: &mut Parts, support: Version2Support, clock: &dyn Clock) -> Result<(), GuardRefusal> {
+    if support == Version2Support::Off {
+        return Ok(());
+    }
     let query = parts.uri.query().unwrap_or_default();
     if !query::pairs(query).any(|pair| pair.name == "Signature") || parts.headers.contains_key(header::AUTHORIZATION) {
         return Ok(());
@@ -73,8 +104,26 @@ pub fn admit(parts: &mut Parts) -> Result<(), GuardRefusal> {
         let message = "A form cannot be combined with Signature Version 2 in the query.";
         return Err(GuardRefusal::invalid_argument(message, RefusalCause::Credentials));
     }
+    // s3s rejects a URL whose expiry is missing or not a number.
+    let expires = query::pairs(query).find(|pair| pair.name == "Expires");
+    if let Some(seconds) = expires.and_then(|pair| pair.value.parse::<i64>().ok()) {
+        support.check_lifetime(i128::from(seconds) * 1000, clock.unix_millis())?;
+    }
+    // With version 2, s3s neither verifies the hash nor decodes chunks.
+    if support == Version2Support::Limited && declares_payload(parts) {
+        let message = "Signature Version 2 cannot be combined with x-amz-content-sha256. Use AWS4-HMAC-SHA256 (s3v4).";
+        return Err(GuardRefusal::invalid_request(message, RefusalCause::Credentials));
+    }
     parts.extensions.insert(PresignedV2);
     Ok(())
+}
+
+/// Whether a header or a parameter declares the hash or the encoding of the body.
+fn declares_payload(parts: &Parts) -> bool {
+    const UNSIGNED: &str = "UNSIGNED-PAYLOAD";
+    let mut pairs = query::pairs(parts.uri.query().unwrap_or_default());
+    pairs.any(|pair| pair.name.eq_ignore_ascii_case(PAYLOAD_HASH) && pair.value != UNSIGNED)
+        || parts.headers.get_all(PAYLOAD_HASH).iter().any(|value| value.as_bytes() != UNSIGNED.as_bytes())
 }
 
 fn is_covered(QueryPair { name, value }: &QueryPair<'_>) -> bool {
@@ -90,11 +139,13 @@ fn is_covered(QueryPair { name, value }: &QueryPair<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::seam::SystemClock;
+
     use super::*;
 
     fn admitted(query: &str) -> Result<bool, &'static str> {
         let mut parts = http::Request::get(format!("/b/k?{query}")).body(()).unwrap().into_parts().0;
-        admit(&mut parts).map_err(|refusal| refusal.code)?;
+        admit(&mut parts, Version2Support::Limited, &SystemClock).map_err(|refusal| refusal.code)?;
         Ok(parts.extensions.get::<PresignedV2>().is_some())
     }
 

@@ -26,7 +26,7 @@ use crate::call::{Call, CallerIdentity, SignedHead};
 use crate::front::body::LimitedBody;
 use crate::front::{Client, Handler, Sender, close_delimited};
 use crate::guard::hoisted::{self, HoistedHeaders};
-use crate::guard::{self, InspectedRequest, cors, document, head};
+use crate::guard::{self, InspectedRequest, cors, document, head, version_2};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -197,7 +197,7 @@ async fn admit(
             RefusalCause::Fault,
         ));
     }
-    minio::defaults::admit_version_2(shared, parts)?;
+    version_2::admit(parts, shared.version_2, shared.clock.as_ref())?;
     let lifted = hoisted::lift(parts)?;
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
     completion.operation = inspected.operation.counted();

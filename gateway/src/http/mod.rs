@@ -57,6 +57,7 @@ pub use crate::front::FrontendBody;
 use crate::front::{Front, FrontConfig, Traffic};
 use crate::guard::host::{DomainError, Domains};
 use crate::guard::request_id::RequestIds;
+use crate::guard::version_2::Version2Support;
 use crate::iam::{Iam, IamHandler};
 use crate::ldap::LdapService;
 use crate::metrics::GatewayMetrics;
@@ -83,6 +84,8 @@ pub struct GatewayConfig {
     /// The cluster's region, which signatures must name unless they name one of `other_regions`.
     pub region: String,
     pub other_regions: OtherRegions,
+    /// Whether presigned URLs and forms may use Signature Version 2. Under MinIO's defaults they always may.
+    pub signature_v2: bool,
     /// The root key, which has every permission.
     pub root: RootKey,
     /// The keys of all identities; with `None` only the root key exists.
@@ -121,6 +124,7 @@ impl GatewayConfig {
             domains: Vec::new(),
             region: "us-east-1".to_owned(),
             other_regions: OtherRegions::default(),
+            signature_v2: false,
             root,
             keyring: None,
             secure: false,
@@ -188,6 +192,7 @@ struct GatewayShared {
     iam: Arc<Iam>,
     region: HeaderValue,
     other_regions: OtherRegions,
+    version_2: Version2Support,
     readiness: Readiness,
     closed: Arc<AtomicBool>,
     audit: Auditor,
@@ -221,6 +226,11 @@ impl Gateway {
         metrics: Arc<GatewayMetrics>,
     ) -> Result<Self, GatewayError> {
         let domains = Domains::new(&config.domains)?.reserving(config.minio.as_ref().map(|_| RESERVED_BUCKET));
+        let version_2 = match config.minio {
+            Some(_) => Version2Support::Unlimited,
+            None if config.signature_v2 => Version2Support::Limited,
+            None => Version2Support::Off,
+        };
         let keyring = config.keyring.clone().unwrap_or_else(|| {
             Arc::new(Keyring::new(config.root.clone(), &ClusterSecret::new(""), seams.clock.clone(), None))
         });
@@ -280,10 +290,11 @@ impl Gateway {
                 random: seams.random.clone(),
                 region: config.region.clone(),
                 other_regions: config.other_regions.clone(),
-                version_2: config.minio.is_some(),
+                version_2,
             },
             region: HeaderValue::try_from(&config.region).map_err(|_| GatewayError::Region(config.region.clone()))?,
             other_regions: config.other_regions,
+            version_2,
             readiness,
             closed: config.closed.clone(),
             audit: config.audit.clone(),

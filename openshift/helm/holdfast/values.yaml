@@ -207,6 +207,9 @@ trustedProxies: []
 # Further regions that applications may sign for, besides us-east-1 or `settings.region`. ["*"] accepts any, as MinIO does.
 otherRegions: []
 
+# Accept Signature Version 2 in presigned URLs and forms, which Quay needs. Example: ../forms/quay.yaml.
+signatureV2: false
+
 # Any key of docs/configuration.md, such as `changes_max: 20GiB`. These override the chart's own. For secrets, use
 # `extraEnv` with a secretKeyRef, or the key's `_file` variant with `extraVolumes`.
 settings: {}

@@ -3,23 +3,17 @@
 use std::time::Duration;
 
 use holdfast_gateway_protocol::operation::Operation;
-use holdfast_gateway_protocol::refusal::GuardRefusal;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, header};
 use tokio::time::timeout;
 
 use crate::auth::BucketLookup;
-use crate::guard::{self, version_2};
+use crate::guard;
 use crate::http::GatewayShared;
 use crate::minio::MinioDefaults;
 
 /// The longest time for which a request waits for the process to finish starting.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Admits a URL that is presigned with Signature Version 2.
-pub fn admit_version_2(shared: &GatewayShared, parts: &mut Parts) -> Result<(), GuardRefusal> {
-    if shared.minio.is_some() { version_2::admit(parts) } else { Ok(()) }
-}
 
 /// Marks the response to a request without `Origin` as depending on it. Otherwise a browser that has cached an image
 /// would reuse it, without CORS headers, for a script's request.

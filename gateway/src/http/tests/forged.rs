@@ -87,7 +87,7 @@ impl Stand {
         connection.response(request.method == "HEAD").await.expect("a response")
     }
 
-    fn session(&self, expires_ms: u64) -> SessionKey {
+    pub fn session(&self, expires_ms: u64) -> SessionKey {
         let claims = SessionClaims { role: "role".into(), session: "s".into(), expires_ms, ..SessionClaims::default() };
         self.keyring.sessions().issue(&OsRandom, &claims)
     }

@@ -23,6 +23,7 @@ mod remote;
 mod sites;
 mod slow;
 mod stopping;
+mod version_2;
 mod watch;
 
 use std::sync::Arc;

@@ -282,6 +282,7 @@ The environment of a process: the chart's variables (`own`, as YAML), overridden
 {{- if .s3 }}
 {{- with $values.trustedProxies }}{{ $_ := set $settings "trusted_proxies" . }}{{ end }}
 {{- with $values.otherRegions }}{{ $_ := set $settings "other_regions" . }}{{ end }}
+{{- with $values.signatureV2 }}{{ $_ := set $settings "signature_v2" . }}{{ end }}
 {{- end }}
 {{- range $key, $value := $values.settings }}{{ $_ := set $settings ($key | replace "-" "_") $value }}{{ end }}
 {{- /* The sidecars of Jobs have a small memory limit of their own. */}}

@@ -1,0 +1,524 @@
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: holdfast
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast
+      app.kubernetes.io/instance: holdfast
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: holdfast
+              app.kubernetes.io/instance: holdfast
+      ports: [{port: 9003, protocol: TCP}]
+    - from:
+        - namespaceSelector: {}
+      ports: [{port: ops, protocol: TCP}]
+    - ports: [{port: 9000, protocol: TCP}]
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: holdfast
+              app.kubernetes.io/instance: holdfast
+              app.kubernetes.io/component: replica
+      ports: [{port: 9003, protocol: TCP}]
+    # DNS. There is no `to`, because no selector matches a node-local resolver (NodeLocal DNSCache). OpenShift's
+    # resolver is a pod that listens on 5353.
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+    - to:
+        - namespaceSelector: {}
+      ports:
+        - {port: 5353, protocol: UDP}
+        - {port: 5353, protocol: TCP}
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: holdfast
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast
+      app.kubernetes.io/instance: holdfast
+      app.kubernetes.io/component: replica
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: holdfast
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+automountServiceAccountToken: false
+---
+# Source: holdfast/templates/bootstrap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: holdfast-bootstrap
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: replica
+data: {}
+---
+# Source: holdfast/templates/provision.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: holdfast-provision
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: provision
+data:
+  provision.toml: |-
+    [[buckets]]
+    name = "quay"
+    owner = "quay"
+    placement = "key"
+  
+    [[keys]]
+    access_key = "quay"
+    secret_key_file = "keys/holdfast-user-quay"
+    user = "quay"
+  
+    [[users]]
+    name = "quay"
+    policies = []
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: holdfast-ca
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations: {service.beta.openshift.io/inject-cabundle: "true"}
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: holdfast-peers
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations: {service.beta.openshift.io/serving-cert-secret-name: holdfast-peers-tls}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/component: replica
+  ports:
+    - {name: peers, port: 9003, targetPort: peers, protocol: TCP}
+    - {name: ops, port: 9002, targetPort: ops, protocol: TCP}
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: holdfast
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations:
+    service.beta.openshift.io/serving-cert-secret-name: holdfast-s3-tls
+spec:
+  selector:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/component: replica
+  ports:
+    - {name: s3, port: 9000, targetPort: s3, protocol: TCP}
+---
+# Source: holdfast/templates/replica.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: holdfast
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: replica
+spec:
+  serviceName: holdfast-peers
+  replicas: 3
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  revisionHistoryLimit: 5
+  persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast
+      app.kubernetes.io/instance: holdfast
+      app.kubernetes.io/component: replica
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: replica
+        app.kubernetes.io/instance: holdfast
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: holdfast
+        app.kubernetes.io/part-of: holdfast
+        app.kubernetes.io/version: 0.3.0
+    spec:
+      serviceAccountName: holdfast
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 3600
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+        fsGroupChangePolicy: OnRootMismatch
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: replica
+                app.kubernetes.io/instance: holdfast
+                app.kubernetes.io/name: holdfast
+            topologyKey: kubernetes.io/hostname
+      topologySpreadConstraints:
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: replica
+            app.kubernetes.io/instance: holdfast
+            app.kubernetes.io/name: holdfast
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      containers:
+        - name: holdfast
+          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          imagePullPolicy: IfNotPresent
+          args: [server]
+          envFrom:
+            - configMapRef: {name: holdfast-bootstrap}
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: HOLDFAST_PEERS
+              value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
+            - name: HOLDFAST_LOG
+              value: info
+            - name: HOLDFAST_LOG_FORMAT
+              value: json
+            - name: HOLDFAST_CLUSTER_SECRET_FILE
+              value: /etc/holdfast/secret/cluster-secret
+            - name: HOLDFAST_OTHER_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  key: other-cluster-secret
+                  name: holdfast
+                  optional: true
+            - name: HOLDFAST_PEER_CERT
+              value: /etc/holdfast/peer-tls/tls.crt
+            - name: HOLDFAST_PEER_KEY
+              value: /etc/holdfast/peer-tls/tls.key
+            - name: HOLDFAST_PEER_CA
+              value: /etc/holdfast/ca/service-ca.crt
+            - name: HOLDFAST_NAME
+              value: $(POD_NAME)
+            - name: HOLDFAST_PEER_LISTEN
+              value: '[::]:9003'
+            - name: HOLDFAST_PEER_ADDRESS
+              value: $(POD_NAME).holdfast-peers.$(POD_NAMESPACE).svc:9003
+            - name: HOLDFAST_DATA
+              value: /data
+            - name: HOLDFAST_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: HOLDFAST_SHARDS
+              value: "4"
+            - name: HOLDFAST_REPLICAS
+              value: "3"
+            - name: HOLDFAST_ROOT_ACCESS_KEY_FILE
+              value: /etc/holdfast/secret/root-access-key
+            - name: HOLDFAST_ROOT_SECRET_KEY_FILE
+              value: /etc/holdfast/secret/root-secret-key
+            - name: HOLDFAST_TLS_CERT
+              value: /etc/holdfast/tls/tls.crt
+            - name: HOLDFAST_TLS_KEY
+              value: /etc/holdfast/tls/tls.key
+            - name: HOLDFAST_TLS_PLAIN
+              value: admin,ops
+            - name: HOLDFAST_SIGNATURE_V2
+              value: "true"
+          ports:
+            - {name: peers, containerPort: 9003, protocol: TCP}
+            - {name: ops, containerPort: 9002, protocol: TCP}
+            - {name: s3, containerPort: 9000, protocol: TCP}
+            - {name: console, containerPort: 9004, protocol: TCP}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          startupProbe:
+            httpGet: {path: /health/live, port: ops}
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: {path: /health/live, port: ops}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /health/ready, port: ops}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          lifecycle:
+            preStop:
+              exec: {command: [/usr/bin/holdfast, cluster, drained, --wait]}
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 512Mi
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: secret, mountPath: /etc/holdfast/secret, readOnly: true}
+            - {name: peer-tls, mountPath: /etc/holdfast/peer-tls, readOnly: true}
+            - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
+            - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
+      volumes:
+        - name: secret
+          secret:
+            secretName: holdfast
+            items:
+              - {key: cluster-secret, path: cluster-secret}
+              - {key: root-access-key, path: root-access-key}
+              - {key: root-secret-key, path: root-secret-key}
+        - {name: peer-tls, secret: {secretName: holdfast-peers-tls}}
+        - {name: ca, configMap: {name: holdfast-ca}}
+        - {name: tls, secret: {secretName: holdfast-s3-tls}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        labels:
+          app.kubernetes.io/name: holdfast
+          app.kubernetes.io/instance: holdfast
+          app.kubernetes.io/component: replica
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: 100Gi}}
+---
+# Source: holdfast/templates/services.yaml
+apiVersion: route.openshift.io/v1
+kind: Route
+metadata:
+  name: holdfast
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+  annotations:
+    haproxy.router.openshift.io/timeout: 10m
+    haproxy.router.openshift.io/balance: leastconn
+    haproxy.router.openshift.io/disable_cookies: "true"
+spec:
+  to: {kind: Service, name: holdfast, weight: 100}
+  port: {targetPort: s3}
+  tls: {termination: reencrypt, insecureEdgeTerminationPolicy: None}
+  wildcardPolicy: None
+---
+# Source: holdfast/templates/provision.yaml
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: holdfast-provision
+  labels:
+    app.kubernetes.io/name: holdfast
+    app.kubernetes.io/part-of: holdfast
+    app.kubernetes.io/instance: holdfast
+    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/component: provision
+  annotations:
+    helm.sh/hook: post-install,post-upgrade,post-rollback
+    # After the Job that finishes a scale-down, which an invalid policy must not prevent, and after finalizing.
+    helm.sh/hook-weight: "2"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  # The pods may be restarting meanwhile, and applying the file again is harmless.
+  backoffLimit: 1
+  activeDeadlineSeconds: 900
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: provision
+        app.kubernetes.io/instance: holdfast
+        app.kubernetes.io/managed-by: Helm
+        app.kubernetes.io/name: holdfast
+        app.kubernetes.io/part-of: holdfast
+        app.kubernetes.io/version: 0.3.0
+    spec:
+      restartPolicy: Never
+      serviceAccountName: holdfast
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        - name: gateway
+          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          imagePullPolicy: IfNotPresent
+          restartPolicy: Always
+          args: [gateway, --background=false, --s3-listen, "127.0.0.1:9000", --linger-seconds, "0"]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: HOLDFAST_PEERS
+              value: holdfast-0=holdfast-0.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-1=holdfast-1.holdfast-peers.$(POD_NAMESPACE).svc:9003,holdfast-2=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:9003
+            - name: HOLDFAST_LOG
+              value: info
+            - name: HOLDFAST_LOG_FORMAT
+              value: json
+            - name: HOLDFAST_CLUSTER_SECRET_FILE
+              value: /etc/holdfast/secret/cluster-secret
+            - name: HOLDFAST_OTHER_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef:
+                  key: other-cluster-secret
+                  name: holdfast
+                  optional: true
+            - name: HOLDFAST_PEER_CERT
+              value: /etc/holdfast/peer-tls/tls.crt
+            - name: HOLDFAST_PEER_KEY
+              value: /etc/holdfast/peer-tls/tls.key
+            - name: HOLDFAST_PEER_CA
+              value: /etc/holdfast/ca/service-ca.crt
+            - name: HOLDFAST_ROOT_ACCESS_KEY_FILE
+              value: /etc/holdfast/secret/root-access-key
+            - name: HOLDFAST_ROOT_SECRET_KEY_FILE
+              value: /etc/holdfast/secret/root-secret-key
+            - name: HOLDFAST_TLS_CERT
+              value: /etc/holdfast/tls/tls.crt
+            - name: HOLDFAST_TLS_KEY
+              value: /etc/holdfast/tls/tls.key
+            - name: HOLDFAST_TLS_PLAIN
+              value: admin,ops
+            - name: HOLDFAST_SIGNATURE_V2
+              value: "true"
+          ports:
+            - {name: ops, containerPort: 9002, protocol: TCP}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          # A gateway can be ready before the cluster has a quorum, as after a cold start. This read needs one.
+          startupProbe:
+            exec: {command: [/usr/bin/holdfast, bucket, list]}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 150
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
+          volumeMounts:
+            - {name: secret, mountPath: /etc/holdfast/secret, readOnly: true}
+            - {name: peer-tls, mountPath: /etc/holdfast/peer-tls, readOnly: true}
+            - {name: ca, mountPath: /etc/holdfast/ca, readOnly: true}
+            - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
+      containers:
+        - name: provision
+          image: "ghcr.io/holdfast-s3/holdfast:0.3.0"
+          imagePullPolicy: IfNotPresent
+          args: [provision, /etc/holdfast/provision/provision.toml]
+          ports: []
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            requests: {cpu: 100m, memory: 128Mi}
+            limits: {memory: 512Mi}
+          volumeMounts:
+            - {name: provision, mountPath: /etc/holdfast/provision, readOnly: true}
+      volumes:
+        - name: provision
+          projected:
+            sources:
+              - configMap: {name: holdfast-provision}
+              - secret:
+                  name: "holdfast-user-quay"
+                  items: [{key: AWS_SECRET_ACCESS_KEY, path: "keys/holdfast-user-quay"}]
+        - name: secret
+          secret:
+            secretName: holdfast
+            items:
+              - {key: cluster-secret, path: cluster-secret}
+              - {key: root-access-key, path: root-access-key}
+              - {key: root-secret-key, path: root-secret-key}
+        - {name: peer-tls, secret: {secretName: holdfast-peers-tls}}
+        - {name: ca, configMap: {name: holdfast-ca}}
+        - {name: tls, secret: {secretName: holdfast-s3-tls}}
