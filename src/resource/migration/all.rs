@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::report::{POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, findings, mebibytes};
+use super::report::{CLIENT_SETTINGS, POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, findings, mebibytes};
 use super::settings::SettingsView;
 use super::{FinishMigrationRequest, MigrationView, StartMigrationRequest};
 use crate::admin::client::{AdminClient, ClientError};
@@ -130,6 +130,7 @@ impl StoreReport {
             let is_new = |line: &String| !settings.notes.iter().any(|note| line.ends_with(note));
             lines.extend(migration.iter().flat_map(findings).filter(is_new).map(|line| format!("  {line}")));
         }
+        lines.push(CLIENT_SETTINGS.to_owned());
         lines.push(self.progress());
         if self.migrations().any(MigrationView::is_complete) {
             lines.push(
@@ -147,5 +148,16 @@ impl StoreReport {
         };
         let count = self.buckets.values().filter(failed).count();
         (count > 0).then(|| format!("{count} of {} buckets need attention; see the report", self.buckets.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_report_names_the_settings_that_applications_may_need() {
+        let text = StoreReport { remote: "old".to_owned(), buckets: BTreeMap::new() }.text();
+        assert!(text.contains("other-regions") && text.contains("signature-v2"), "{text}");
     }
 }

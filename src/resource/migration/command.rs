@@ -10,7 +10,7 @@ use holdfast_wire::id::BucketName;
 use tokio::time::{Instant, sleep};
 
 use super::all::StoreMigration;
-use super::report::{POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, progress, report};
+use super::report::{CLIENT_SETTINGS, POLL_INTERVAL, RECONNECT_TIMEOUT, REPORT_INTERVAL, failure, progress, report};
 use super::{AbortMigrationRequest, FinishMigrationRequest, MigrationView, StartMigrationRequest};
 use crate::admin::client::{AdminClient, ClientError};
 use crate::command::api::{ApiArgs, ApiConnection};
@@ -23,12 +23,12 @@ const ACCEPT_MAX: usize = 32 << 10;
 
 /// Migrate a bucket from a remote without downtime
 #[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = examples(&[
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = format!("{CLIENT_SETTINGS}\n\n{}", examples(&[
     "holdfast migrate photos               # migrate a remote bucket that is already attached",
     "holdfast migrate photos --from old    # attach it first",
     "holdfast migrate finish photos",
     "holdfast migrate --all --from old     # every bucket, with its settings",
-]))]
+])))]
 pub struct MigrateCommand {
     #[command(subcommand)]
     action: Option<MigrateAction>,

@@ -12,6 +12,10 @@ pub const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// A migration takes hours, so the command must survive an election or a restart of the node that it polls.
 pub const RECONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// What other stores accept from applications, and a cluster only with a setting.
+pub const CLIENT_SETTINGS: &str = "If applications sign for another region than this cluster's, set other-regions.\n\
+                                   If they presign URLs with Signature Version 2, as Quay does, set signature-v2.";
+
 pub fn mebibytes(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
@@ -43,6 +47,9 @@ pub fn findings(view: &MigrationView) -> Vec<String> {
 pub fn report(view: &MigrationView) -> String {
     let mut lines = vec![progress(view)];
     lines.extend(findings(view));
+    if view.working || view.is_complete() {
+        lines.push(CLIENT_SETTINGS.to_owned());
+    }
     if view.is_complete() {
         lines.push(format!(
             "Everything is here. Run `holdfast migrate finish {}` to complete the migration.",
