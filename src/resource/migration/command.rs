@@ -23,7 +23,8 @@ const ACCEPT_MAX: usize = 32 << 10;
 
 /// Migrate a bucket from a remote without downtime
 #[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = format!("{CLIENT_SETTINGS}\n\n{}", examples(&[
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+#[command(after_help = format!("{CLIENT_SETTINGS}\n\n{}", examples(&[
     "holdfast migrate photos               # migrate a remote bucket that is already attached",
     "holdfast migrate photos --from old    # attach it first",
     "holdfast migrate finish photos",
