@@ -5,8 +5,10 @@
 
 use std::time::Duration;
 
-use holdfast_gateway::auth::rights::decide_without_bucket;
 use holdfast_gateway::call::CallerIdentity;
+use holdfast_gateway::iam::{IamPermission, IamResource, IamSubject};
+use holdfast_gateway_iam::records::details::Details;
+use holdfast_wire::identity::EntityKind;
 use http::{Response, StatusCode};
 use serde::Deserialize;
 use serde_json::json as object;
@@ -14,6 +16,7 @@ use serde_json::json as object;
 use super::reply::ConsoleError;
 use super::session::{Session, SignInMethod};
 use super::{ConsoleCall, ConsoleInner};
+use crate::admin::AdminError;
 use crate::http::{HttpBody, json};
 use crate::resource::key::own::{KeyOwner, MAX_KEYS};
 
@@ -44,7 +47,7 @@ impl ConsoleInner {
         CreateOwnKey { expires }: CreateOwnKey,
     ) -> Result<Response<HttpBody>, ConsoleError> {
         let create = async {
-            self.check_not_denied(call, session, "iam:CreateAccessKey")?;
+            self.check_not_denied(call, session, "CreateAccessKey").await?;
             Ok::<_, ConsoleError>(owner(session)?.create(self.api.admin(), &expires, self.longest_key()?).await?)
         };
         let created = create.await;
@@ -60,7 +63,7 @@ impl ConsoleInner {
         RevokeOwnKey { access_key }: RevokeOwnKey,
     ) -> Result<Response<HttpBody>, ConsoleError> {
         let revoked = async {
-            self.check_not_denied(call, session, "iam:DeleteAccessKey")?;
+            self.check_not_denied(call, session, "DeleteAccessKey").await?;
             Ok::<_, ConsoleError>(owner(session)?.revoke(self.api.admin(), &access_key).await?)
         }
         .await;
@@ -68,12 +71,20 @@ impl ConsoleInner {
         revoked.map(|()| json(StatusCode::OK, &object!({})))
     }
 
-    fn check_not_denied(&self, call: &ConsoleCall<'_>, session: &Session, action: &str) -> Result<(), ConsoleError> {
-        let context = self.rights.context(call.to_requester(&session.who));
-        if decide_without_bucket(&context, action, &session.who.arn()).is_denied() {
-            return Err(ConsoleError::forbidden(format!("A policy denies you {action}")));
-        }
-        Ok(())
+    /// Applies the user's denials of the IAM action that does the same.
+    async fn check_not_denied(
+        &self,
+        call: &ConsoleCall<'_>,
+        session: &Session,
+        action: &str,
+    ) -> Result<(), ConsoleError> {
+        let now = self.api.admin().identities().await?;
+        let details = Details::of(&now, EntityKind::User, owner(session)?.name).map_err(AdminError::from)?;
+        let user = IamResource { arn: session.who.arn(), tags: details.tags };
+
+        let permission = IamPermission::granted(self.rights.context(call.to_requester(&session.who)), action);
+        let subject = IamSubject { resources: vec![user], ..IamSubject::default() };
+        permission.check(&subject).map_err(|error| ConsoleError::forbidden(error.message))
     }
 
     fn longest_key(&self) -> Result<Option<Duration>, ConsoleError> {

@@ -7,8 +7,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use holdfast_gateway_iam::policy::action::{ADMIN_READ, ADMIN_WRITE, IAM_ACTIONS};
-use holdfast_gateway_iam::policy::condition::fold;
+use holdfast_gateway_iam::policy::condition::{Condition, fold};
+use holdfast_gateway_iam::policy::document::Scope;
 use holdfast_gateway_iam::policy::keys::{ActionKey, ConditionKey};
+use holdfast_gateway_iam::policy::pattern::Pattern;
+use holdfast_gateway_iam::policy::principal::ACCOUNT;
 use holdfast_gateway_iam::policy::{AccessQuery, ConditionFacts, Decision, Effect, PolicySet, Statement, evaluate};
 use http::StatusCode;
 
@@ -54,7 +57,7 @@ pub struct IamPermission<'a> {
 
 impl<'a> IamPermission<'a> {
     pub fn of(context: CallerContext<'a>, action: &'a str) -> Result<Self, IamError> {
-        let administrator = Self { context, action, self_service: None };
+        let administrator = Self::granted(context, action);
         if context.who.is_root() {
             return Ok(administrator);
         }
@@ -74,6 +77,11 @@ impl<'a> IamPermission<'a> {
             return Err(administrator.needs_admin(decision, " in a session, or with a key that has its own policy"));
         }
         Ok(Self { self_service: Some(decision), ..administrator })
+    }
+
+    /// For an action that the caller needs no grant for, so that only denials apply.
+    pub fn granted(context: CallerContext<'a>, action: &'a str) -> Self {
+        Self { context, action, self_service: None }
     }
 
     pub fn who(&self) -> &'a CallerIdentity {
@@ -135,17 +143,39 @@ fn admin_action(action: &str) -> &'static str {
     if only_reads(action) { ADMIN_READ } else { ADMIN_WRITE }
 }
 
-/// Whether the caller has a denial of some `iam:` action that needs `admin`, other than a denial of `admin` itself. Only
+/// Whether the caller has a denial of some `iam:` action that needs `admin`, which would not deny `admin` itself. Only
 /// the IAM API can tell which requests such a denial is about.
 pub fn has_own_denial(who: &CallerIdentity, admin: &str) -> bool {
     let needs_admin = |action: &&&str| admin_action(action.trim_start_matches("iam:")) == admin;
     let denies = |statement: &Statement| {
         statement.effect == Effect::Deny
-            && !statement.covers_action(admin)
             && IAM_ACTIONS.iter().filter(needs_admin).any(|action| statement.covers_action(action))
+            && (selects_entities(statement) || !statement.covers_action(admin))
     };
     let (identity, limits) = who.policies();
     identity.iter().chain(limits).any(|(_, policy)| policy.statements.iter().any(denies))
+}
+
+/// Whether a statement can tell one request of the IAM API from another by its resource or its parameters.
+fn selects_entities(statement: &Statement) -> bool {
+    let covers_all = |resource: &Pattern| resource.could_match("*");
+    let is_of_iam = |resource: &Pattern| !resource.after(&format!("arn:aws:iam::{ACCOUNT}:"), &AnyValue).is_empty();
+    let by_resource = match &statement.resources {
+        Some(Scope::Only(listed)) if !listed.iter().any(covers_all) => listed.iter().any(is_of_iam),
+        // What a denial of all but some entities does not exempt includes the admin actions.
+        _ => false,
+    };
+    let is_parameter = |condition: &Condition| matches!(ConditionKey::parse(&condition.key), Some(ConditionKey::Action(key, _)) if IAM_ACTIONS.iter().any(|action| key.applies_to(action)));
+    by_resource || statement.conditions.iter().any(is_parameter)
+}
+
+/// Gives every policy variable a value.
+struct AnyValue;
+
+impl ConditionFacts for AnyValue {
+    fn values(&self, _: &str) -> Option<Vec<Cow<'_, str>>> {
+        Some(vec![ACCOUNT.into()])
+    }
 }
 
 struct IamFacts<'a> {
@@ -175,5 +205,42 @@ impl ConditionFacts for IamFacts<'_> {
     fn is_unknown(&self, key: &str) -> bool {
         (self.permission.is_self_service() && ConditionKey::parse(key).is_none())
             || self.permission.context.is_unknown(key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use holdfast_gateway_iam::policy::Policy;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn denials_that_only_the_iam_api_can_apply_are_recognized() {
+        let by_policy = json!({ "ArnEquals": { "iam:PolicyARN": "arn:aws:iam::aws:policy/AmazonS3FullAccess" } });
+        let by_address = json!({ "NotIpAddress": { "aws:SourceIp": "10.0.0.0/8" } });
+        for (action, resource, condition, expected) in [
+            ("iam:DeleteUser", "*", json!({}), true),
+            ("*", "arn:aws:iam::*:user/prod/*", json!({}), true),
+            ("*", "*", by_policy, true),
+            ("iam:List*", "*", json!({}), false),
+            ("*", "arn:aws:s3:::secret/*", json!({}), false),
+            ("*", "*", by_address, false),
+        ] {
+            let statement = json!({ "Effect": "Deny", "Action": action, "Resource": resource, "Condition": condition });
+            let policy = Policy::identity(&json!({ "Statement": statement }).to_string()).unwrap();
+            let who = CallerIdentity::User {
+                name: "desk".into(),
+                path: "/".into(),
+                id: "desk".into(),
+                access_key: "AK".into(),
+                policies: Arc::new(vec![("own".to_owned(), Arc::new(policy))]),
+                limits: Arc::default(),
+                session: None,
+            };
+            assert_eq!(has_own_denial(&who, ADMIN_WRITE), expected, "{statement}");
+        }
     }
 }

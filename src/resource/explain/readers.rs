@@ -9,7 +9,7 @@ use holdfast_gateway::auth::directory::PolicyCompiler;
 use holdfast_gateway::auth::facts::CallerContext;
 use holdfast_gateway::auth::rights::decide_without_bucket;
 use holdfast_gateway::call::{CallerIdentity, Policies};
-use holdfast_gateway_iam::ldap;
+use holdfast_gateway_iam::ldap::{self, LdapBlock, LdapState};
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::policy::action::ADMIN_WRITE;
 use holdfast_gateway_iam::policy::document::Scope;
@@ -103,9 +103,17 @@ impl Survey<'_> {
         readers.extend(self.rows("public", &CallerIdentity::Anonymous, |_| true));
 
         for (name, user) in &now.users {
-            let has_access = user.enabled && ldap::block(now, name, self.now_ms).is_none();
-            if let Some(who) = compiler.named(name, "", Policies::default(), None).filter(|_| has_access) {
-                readers.extend(self.rows(&format!("user {name}"), &who, |_| true));
+            // A sign-in lifts some blocks by itself.
+            let block = ldap::block(now, name, self.now_ms);
+            let needs_sign_in = matches!(block, Some(LdapBlock::Stale | LdapBlock::Directory(LdapState::Pending)));
+            let has_access = user.enabled && (block.is_none() || needs_sign_in);
+            let Some(who) = compiler.named(name, "", Policies::default(), None).filter(|_| has_access) else {
+                continue;
+            };
+
+            for mut row in self.rows(&format!("user {name}"), &who, |_| true) {
+                row.conditions.extend(needs_sign_in.then(|| "a sign-in with the directory".to_owned()));
+                readers.push(row);
             }
         }
 

@@ -2,7 +2,7 @@
 
 use super::kms::KeyPattern;
 use super::pattern::Pattern;
-use super::principal::{Principals, canonical_arn, has_wildcard, without_path};
+use super::principal::{ACCOUNT, Principals, canonical_arn, has_wildcard, without_path};
 use super::value::arn;
 
 /// The resource types of S3 features that Holdfast does not have. No request can be about one of them.
@@ -60,6 +60,10 @@ impl Arns {
             Some([_, partition, "s3", region, account, _]) => {
                 (partition != "aws" && !has_wildcard(partition)) || differs(region, "") || differs(account, "")
             }
+            // Requests name the built-in policies under the account `aws`.
+            Some([_, _, "iam", region, account, _]) => {
+                differs(region, "") || !(has_wildcard(account) || [ACCOUNT, "aws"].contains(&account))
+            }
             Some([_, _, "kms", ..]) => Pattern::new(&text, true, true).is_ok_and(|it| KeyPattern::of(&it).is_none()),
             _ => false,
         };
@@ -68,8 +72,13 @@ impl Arns {
     }
 }
 
-/// Whether a resource that never matches was probably meant to name a bucket or its objects.
-pub fn is_meant_for_bucket(resource: &str) -> bool {
-    let Some([_, _, "s3", _, _, name]) = arn(resource) else { return false };
-    !name.split_once('/').is_some_and(|(kind, _)| FOREIGN_TYPES.contains(&kind))
+/// Whether a resource that never matches was probably meant to name something that `action` applies to.
+pub fn is_meant_for(resource: &str, action: &str) -> bool {
+    let Some([_, partition, service, _, _, name]) = arn(resource) else { return false };
+    match (service, action.split_once(':').map_or("", |(service, _)| service)) {
+        ("s3", "s3") => !name.split_once('/').is_some_and(|(kind, _)| FOREIGN_TYPES.contains(&kind)),
+        ("iam", "iam" | "sts") => true,
+        ("kms", "kms") => partition != "minio",
+        _ => false,
+    }
 }

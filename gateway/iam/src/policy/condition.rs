@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::keys::ConditionKey;
 use super::pattern::Pattern;
-use super::principal::{PRINCIPAL_ARN, without_path};
+use super::principal::{POLICY_ARN, PRINCIPAL_ARN, without_path};
 use super::value::{self, IpNetwork, Number};
 
 /// A condition key as it is looked up. Case does not matter in any part of it, including a tag key and an issuer.
@@ -167,7 +167,9 @@ impl Condition {
         };
         let passes = |text: &str| tests.iter().any(|test| test.holds(text, facts));
         let matched = |value: &Cow<'_, str>| {
-            passes(value) || (self.key == PRINCIPAL_ARN && without_path(value).is_some_and(|arn| passes(&arn)))
+            passes(value)
+                || ([POLICY_ARN, PRINCIPAL_ARN].contains(&self.key.as_str())
+                    && without_path(value).is_some_and(|arn| passes(&arn)))
         };
         match (quantifier, negated) {
             (Quantifier::All, _) => values.iter().all(|value| matched(value) != negated),

@@ -199,7 +199,7 @@ impl Statement {
 
     /// "AWS account principals" and "NotPrincipal" in the IAM User Guide: the account stands for its users only where
     /// it denies.
-    fn names(&self, AccessQuery { caller, facts, .. }: &AccessQuery<'_>) -> bool {
+    pub(super) fn names(&self, AccessQuery { caller, facts, .. }: &AccessQuery<'_>) -> bool {
         let itself = |principal: &Principals| *principal != Principals::Account && principal.names(caller, *facts);
         match (&self.principals, self.effect) {
             (None, _) => true,

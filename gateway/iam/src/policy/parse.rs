@@ -13,7 +13,7 @@ use super::json::Json;
 use super::kms::KeyPattern;
 use super::pattern::Pattern;
 use super::position::TextPosition;
-use super::principal::{PRINCIPAL_ARN, Principals};
+use super::principal::{POLICY_ARN, PRINCIPAL_ARN, Principals};
 use super::review::{Finding, review};
 use super::value::arn;
 
@@ -337,7 +337,7 @@ impl PolicyParser<'_> {
                     return Err(wrong(at, PolicyProblem::ConditionKey(key)));
                 }
                 let mut values = scalars(values, &at)?;
-                if matches!(lower.as_str(), PRINCIPAL_ARN | "aws:federatedprovider" | "iam:policyarn") {
+                if matches!(lower.as_str(), PRINCIPAL_ARN | "aws:federatedprovider" | POLICY_ARN) {
                     let on_match = match_effect(effect, operator.is_negated());
                     values = values.into_iter().map(|value| arns.entity(value, on_match)).collect();
                 }

@@ -10,6 +10,8 @@ pub const ACCOUNT: &str = "000000000000";
 
 /// The condition key for the ARN of the calling user or role, in lower case.
 pub const PRINCIPAL_ARN: &str = "aws:principalarn";
+/// The condition key for the ARN of a policy that is attached or detached, in lower case.
+pub const POLICY_ARN: &str = "iam:policyarn";
 
 /// The caller of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,11 +141,11 @@ pub fn canonical_arn(text: &str) -> Option<String> {
     Some(format!("arn:{partition}:{service}:{region}:{account}:{name}")).filter(|canonical| canonical != text)
 }
 
-/// The ARN of a user, group or role with its path left out; `None` if it has none. Names are unique whatever the path,
+/// The ARN of a user, group, role or policy with its path left out; `None` if it has none. Names are unique whatever the path,
 /// so policies may use this spelling too.
 pub fn without_path(arn: &str) -> Option<String> {
     let [_, partition, "iam", region, account, resource] = value::arn(arn)? else { return None };
-    let (kind @ ("group" | "role" | "user"), rest) = resource.split_once('/')? else { return None };
+    let (kind @ ("group" | "policy" | "role" | "user"), rest) = resource.split_once('/')? else { return None };
     let (_, name) = rest.rsplit_once('/')?;
     Some(format!("arn:{partition}:iam:{region}:{account}:{kind}/{name}"))
 }

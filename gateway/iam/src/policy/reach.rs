@@ -14,6 +14,9 @@ pub const ANY_TEXT: &str = "\u{fdd1}";
 /// Takes the place of each wildcard in a sample key. It is a noncharacter too.
 const ANY_CHARACTER: char = '\u{fdd0}';
 
+/// The most patterns that are tried for one caller. Whoever owns a bucket can write thousands.
+const PATTERNS_MAX: usize = 200;
+
 /// Access to some keys, or to the bucket itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reach {
@@ -44,7 +47,10 @@ struct ExtremeFacts<'a> {
 
 impl ConditionFacts for ExtremeFacts<'_> {
     fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
-        if (self.query.varies)(key) { Some(vec![ANY_TEXT.into()]) } else { self.query.access.facts.values(key) }
+        // The ID of a session varies only in its name, and principals can select the role by it.
+        let is_open = || (self.query.varies)(key).then(|| vec![ANY_TEXT.into()]);
+        let known = self.query.access.facts.values(key);
+        if key == "aws:userid" { known } else { is_open().or(known) }
     }
 
     fn assumed_result(&self, condition: &Condition, denies: bool) -> Option<bool> {
@@ -60,18 +66,26 @@ impl ReachQuery<'_> {
 
     /// The access to objects. Narrower patterns are left out where a wider one says the same.
     pub fn objects(&self) -> Vec<Reach> {
-        let mut allowed: Vec<(Pattern, Reach)> = Vec::new();
+        let Some(patterns) = self.key_patterns() else { return Vec::from_iter(self.some_keys()) };
+        let mut probed = Vec::new();
         let mut denied = Vec::new();
-        for pattern in self.key_patterns() {
+        for pattern in patterns {
             let sample = pattern.spelled(ANY_CHARACTER, ANY_CHARACTER);
             let keys = pattern.spelled('*', '?').replace(ANY_TEXT, "*");
-            let Some(reach) = self.probe(&format!("{}/{sample}", self.access.resource), &keys) else {
-                denied.push((sample, keys));
-                continue;
-            };
+            match self.probe(&format!("{}/{sample}", self.access.resource), &keys) {
+                Some(reach) => probed.push((pattern, sample, reach)),
+                None => denied.push((pattern, sample, keys)),
+            }
+        }
 
+        let covers = |pattern: &Pattern, sample: &str| pattern.matches(sample, &NoFacts) == Some(true);
+        let mut allowed: Vec<(Pattern, Reach)> = Vec::new();
+        for (pattern, sample, reach) in probed {
             let says_the_same = |(wider, known): &(Pattern, Reach)| {
-                known.depends_on == reach.depends_on && wider.matches(&sample, &NoFacts) == Some(true)
+                let is_exception = |(other, its_sample, _): &(Pattern, String, String)| {
+                    covers(wider, its_sample) && covers(other, &sample)
+                };
+                known.depends_on == reach.depends_on && covers(wider, &sample) && !denied.iter().any(is_exception)
             };
             if !allowed.iter().any(says_the_same) {
                 allowed.push((pattern, reach));
@@ -79,14 +93,15 @@ impl ReachQuery<'_> {
         }
 
         let with_exceptions = |(pattern, reach): (Pattern, Reach)| {
-            let inside = denied.iter().filter(|(sample, _)| pattern.matches(sample, &NoFacts) == Some(true));
-            Reach { except: inside.map(|(_, keys)| keys.clone()).collect(), ..reach }
+            let inside = denied.iter().filter(|(_, sample, _)| covers(&pattern, sample));
+            Reach { except: inside.map(|(.., keys)| keys.clone()).collect(), ..reach }
         };
         allowed.into_iter().map(with_exceptions).collect()
     }
 
     /// Every key, and each pattern that a statement about the action has for this bucket. Short patterns come first.
-    fn key_patterns(&self) -> Vec<Pattern> {
+    /// `None` if there are too many.
+    fn key_patterns(&self) -> Option<Vec<Pattern>> {
         let facts = &ExtremeFacts { query: self, is_favourable: true };
         let prefix = format!("{}/", self.access.resource);
         let of = |statement: &Statement| -> Vec<Pattern> {
@@ -100,6 +115,9 @@ impl ReachQuery<'_> {
         let is_exempting =
             |it: &&Statement| it.effect == Effect::Deny && matches!(it.resources, Some(Scope::AllBut(_)));
         let exempt: Vec<Pattern> = self.statements().filter(is_exempting).flat_map(of).collect();
+        if patterns.len() * (1 + exempt.len()) > PATTERNS_MAX {
+            return None;
+        }
         let shared: Vec<Pattern> =
             exempt.iter().flat_map(|one| patterns.iter().filter_map(|other| one.overlap(other))).collect();
         patterns.extend(shared);
@@ -109,7 +127,26 @@ impl ReachQuery<'_> {
             (text != "*", text.len(), text)
         });
         patterns.dedup();
-        patterns
+        Some(patterns)
+    }
+
+    /// The access that the first grant would give, as conditional access to every key. It may list too much.
+    fn some_keys(&self) -> Option<Reach> {
+        let facts = &ExtremeFacts { query: self, is_favourable: true };
+        let prefix = format!("{}/", self.access.resource);
+        let grants = self.statements().filter(|statement| statement.effect == Effect::Allow);
+        let granted =
+            grants.flat_map(|it| it.resources.iter().flat_map(Scope::items)).flat_map(|it| it.after(&prefix, facts));
+        let samples = granted.map(|pattern| pattern.spelled(ANY_CHARACTER, ANY_CHARACTER));
+
+        let source = [ANY_CHARACTER.to_string()].into_iter().chain(samples).find_map(|sample| {
+            let query = AccessQuery { resource: &format!("{prefix}{sample}"), facts, ..self.access };
+            match evaluate_statements(&query, &self.policies, |statement| statement.effect == Effect::Allow) {
+                Decision::Allowed(source) => Some(source),
+                _ => None,
+            }
+        })?;
+        Some(Reach { keys: "*".to_owned(), except: Vec::new(), source, depends_on: ["the key".to_owned()].into() })
     }
 
     fn probe(&self, resource: &str, keys: &str) -> Option<Reach> {
@@ -150,7 +187,9 @@ impl ReachQuery<'_> {
 
     fn statements(&self) -> impl Iterator<Item = &Statement> {
         let policies = self.policies.identity.iter().map(|(_, policy)| *policy).chain(self.policies.bucket);
-        policies.flat_map(|policy| &policy.statements).filter(|statement| statement.covers_action(self.access.action))
+        policies
+            .flat_map(|policy| &policy.statements)
+            .filter(|statement| statement.names(&self.access) && statement.covers_action(self.access.action))
     }
 }
 
@@ -215,6 +254,11 @@ mod tests {
             (vec![from_office(allow("team-a/*")), allow("team-a/open/*")], &["* if aws:SourceIp", "open/*"]),
             (vec![allow("team-a/*"), from_office(deny("*"))], &["* if aws:SourceIp"]),
             (vec![allow("team-a/*"), deny("team-a/?")], &["* if the request"]),
+            (
+                vec![statement("Allow", "NotResource", "team-a/secret/*"), allow("team-a/secret/hr/*")],
+                &["* but secret/*", "secret/hr/*"],
+            ),
+            ((0..PATTERNS_MAX).map(|number| allow(&format!("team-a/{number}"))).collect(), &["* if the key"]),
             (vec![allow("team-a/${aws:SourceIp}/x")], &["*/x"]),
         ] {
             assert_eq!(readable(&statements), expected, "{statements:?}");

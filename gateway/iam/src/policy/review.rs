@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use holdfast_gateway_protocol::operation::{Operation, OperationSupport};
 
-use super::arns::is_meant_for_bucket;
+use super::arns::is_meant_for;
 use super::condition::{Condition, ConditionCheck, NoFacts, ValueTest};
 use super::document::{Effect, Policy, PolicyKind, Scope, Statement};
 use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
@@ -51,6 +51,8 @@ pub enum Issue {
     UndeniedResource(String),
     #[error("the admin actions apply to the resource \"*\" only, so the statement denies nothing")]
     UndeniedAdministration,
+    #[error("the action {written} does not exist, so it denies nothing")]
+    MisspeltAction { written: String, meant: &'static str },
     #[error("the condition key {0} has a value only for iam: actions")]
     IamOnlyKey(String),
 }
@@ -71,6 +73,7 @@ impl Issue {
             Self::UnsupportedKey(_)
                 | Self::KeyForOtherActions { .. }
                 | Self::IamOnlyKey(_)
+                | Self::MisspeltAction { .. }
                 | Self::UndeniedResource(_)
                 | Self::UndeniedAdministration
         )
@@ -80,6 +83,7 @@ impl Issue {
     pub fn element(&self) -> &'static str {
         match self {
             Self::UndeniedResource(_) | Self::UndeniedAdministration => "resource",
+            Self::MisspeltAction { .. } => "action",
             _ => "condition key",
         }
     }
@@ -103,13 +107,17 @@ impl Issue {
                 "Name the users or roles in Principal, or allow the action in their own policies.".to_owned()
             }
             Self::AccountExempted => "Name each exempt user or role in NotPrincipal.".to_owned(),
-            Self::UnmatchedResource(resource) if resource.contains(":kms:") => {
+            Self::UnmatchedResource(resource) | Self::UndeniedResource(resource) if resource.contains(":kms:") => {
                 "Write arn:aws:kms:*:*:key/NAME.".to_owned()
+            }
+            Self::UnmatchedResource(resource) | Self::UndeniedResource(resource) if resource.contains(":iam:") => {
+                "Write the account 000000000000 and no region.".to_owned()
             }
             Self::UnmatchedResource(_) | Self::UndeniedResource(_) => {
                 "Write arn:aws:s3:::BUCKET or arn:aws:s3:::BUCKET/KEY, without a region or an account.".to_owned()
             }
             Self::UndeniedAdministration => "Write \"Resource\": \"*\".".to_owned(),
+            Self::MisspeltAction { meant, .. } => format!("Write {meant}."),
             Self::IamOnlyKey(_) => "Restrict other actions by Resource, in a separate statement.".to_owned(),
         }
     }
@@ -137,6 +145,7 @@ pub fn review(policy: &Policy, kind: PolicyKind) -> Vec<Finding> {
         let of_iam = if statement.effect == Effect::Deny { IAM_ACTIONS } else { &[] };
         let all = enforced.iter().chain(of_iam).copied();
         let actions: Vec<&str> = all.filter(|action| relevant(action) && statement.covers_action(action)).collect();
+        findings.extend(misspelt_denials(statement).map(|issue| Finding { statement: index, issue }));
         // A statement about other services decides nothing here.
         if actions.is_empty() {
             continue;
@@ -147,6 +156,22 @@ pub fn review(policy: &Policy, kind: PolicyKind) -> Vec<Finding> {
         findings.extend(issues.map(|issue| Finding { statement: index, issue }));
     }
     findings
+}
+
+/// Finds the denied actions outside S3 that differ from one of ours in a single letter. No other action of AWS does.
+fn misspelt_denials(statement: &Statement) -> impl Iterator<Item = Issue> {
+    let denied = match &statement.actions {
+        Scope::Only(listed) if statement.effect == Effect::Deny => &listed[..],
+        _ => &[],
+    };
+    denied.iter().filter(|pattern| pattern.is_fixed()).filter_map(|pattern| {
+        let written = pattern.spelled('*', '?');
+        let lower = Some(written.to_ascii_lowercase()).filter(|action| !action.starts_with("s3:"))?;
+        let ours = IAM_ACTIONS.iter().chain(&[ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE, DECRYPT, GENERATE_DATA_KEY]);
+        let near = ours.filter(|action| action.len().abs_diff(lower.len()) <= 1);
+        let (slips, meant) = near.map(|it| (strsim::osa_distance(&lower, &it.to_ascii_lowercase()), *it)).min()?;
+        (slips == 1).then_some(Issue::MisspeltAction { written, meant })
+    })
 }
 
 struct Review<'a> {
@@ -182,8 +207,7 @@ impl Review<'_> {
     }
 
     fn unmatched(&self, resource: &str) -> Issue {
-        let is_about_s3 = self.actions.iter().any(|action| action.starts_with("s3:"));
-        if self.denied_resources().is_some() && is_about_s3 && is_meant_for_bucket(resource) {
+        if self.denied_resources().is_some() && self.actions.iter().any(|action| is_meant_for(resource, action)) {
             Issue::UndeniedResource(resource.to_owned())
         } else {
             Issue::UnmatchedResource(resource.to_owned())
@@ -385,6 +409,13 @@ mod tests {
             ("s3:*", "arn:aws:s3:us-east-1::b/*", json!({}), true),
             ("s3:*", "arn:aws-cn:s3:::b/*", json!({}), true),
             ("admin:*", "arn:aws:s3:::*", json!({}), true),
+            ("iam:*", "arn:aws:iam::111122223333:user/boss", json!({}), true),
+            ("sts:AssumeRole", "arn:aws:iam:us-east-1::role/admin", json!({}), true),
+            ("admin:Wirte", "*", json!({}), true),
+            ("iam:DeleteUsers", "*", json!({}), true),
+            ("iam:ListUserTag", "*", json!({}), true),
+            ("iam:DeleteSAMLProvider", "*", json!({}), false),
+            ("iam:GetUserPolicy", "*", json!({}), false),
         ] {
             let statement = json!({ "Effect": "Deny", "Action": action, "Resource": resource, "Condition": condition });
             let text = json!({ "Statement": statement }).to_string();
