@@ -99,18 +99,18 @@ impl Worker for DivergenceCheck {
     }
 }
 
-/// A log index at which the state of node `own` differs from that of most live voters. `peers` are the heartbeats of the
-/// other live voters, and one that reports no comparable hash counts as agreeing. A tie goes to the leader, unless that
-/// has stopped serving itself.
+/// A log index at which the state of node `own` differs from that of more than half of all voters. `peers` are the
+/// heartbeats of the other live voters. A voter that is down or reports no comparable hash may agree. Of two voters, the
+/// leader is right, unless it has stopped serving itself.
 fn outvoted_at(own: NodeId, status: &GroupStatus, hashes: &[AppliedHash], peers: &[Arc<Heartbeat>]) -> Option<u64> {
     let differing: Vec<_> = peers.iter().filter_map(|peer| Some((peer, differs_at(hashes, peer)?))).collect();
-    let agreeing = peers.len() - differing.len() + usize::from(status.voters.contains(&own));
+    let is_one_of_two = status.voters.len() == 2 && status.voters.contains(&own);
     let leader_differs = differing.iter().any(|(peer, _)| {
         let has_stopped = peer.not_ready.as_ref().is_some_and(|reason| reason.starts_with(DIVERGED));
         status.leader == Some(peer.node.id) && !has_stopped
     });
 
-    let is_outvoted = differing.len() + usize::from(leader_differs) > agreeing;
+    let is_outvoted = 2 * differing.len() > status.voters.len() || (is_one_of_two && leader_differs);
     differing.iter().map(|(_, index)| *index).min().filter(|_| is_outvoted)
 }
 
@@ -144,14 +144,14 @@ mod tests {
         }
     }
 
-    /// Whether node 1 of three voters has to stop.
-    fn stops(leader: u64, peers: Vec<Heartbeat>) -> bool {
+    /// Whether node 1 of this many voters has to stop.
+    fn stops(voters: u64, leader: u64, peers: Vec<Heartbeat>) -> bool {
         let status = GroupStatus {
             group: SHARD,
             role: if leader == 1 { RaftRole::Leader } else { RaftRole::Follower },
             leader: Some(NodeId(leader)),
             term: 1,
-            voters: [1, 2, 3].map(NodeId).to_vec(),
+            voters: (1..=voters).map(NodeId).collect(),
             last_log: 32,
             committed: 32,
             applied: 32,
@@ -165,17 +165,23 @@ mod tests {
     #[test]
     fn the_minority_stops_even_if_it_leads() {
         for leader in [1, 2] {
-            assert!(stops(leader, vec![peer(2, 32, 8), peer(3, 32, 8)]));
-            assert!(!stops(leader, vec![peer(2, 32, 8), peer(3, 32, OWN)]));
-            assert!(!stops(leader, vec![peer(2, 32, 8), peer(3, 33, 8)]), "node 3 may agree");
-            assert!(!stops(leader, Vec::new()));
+            assert!(stops(3, leader, vec![peer(2, 32, 8), peer(3, 32, 8)]));
+            assert!(!stops(3, leader, vec![peer(2, 32, 8), peer(3, 32, OWN)]));
+            assert!(!stops(3, leader, vec![peer(2, 32, 8), peer(3, 33, 8)]), "node 3 may agree");
+            assert!(!stops(3, leader, Vec::new()));
         }
     }
 
     #[test]
-    fn a_tie_goes_to_a_leader_that_still_serves() {
-        assert!(stops(2, vec![peer(2, 32, 8)]));
-        assert!(!stops(1, vec![peer(2, 32, 8)]));
-        assert!(!stops(2, vec![Heartbeat { not_ready: Some(DIVERGED.to_owned()), ..peer(2, 32, 8) }]));
+    fn a_voter_that_is_down_may_agree() {
+        assert!(!stops(3, 2, vec![peer(2, 32, 8)]));
+        assert!(!stops(5, 2, vec![peer(2, 32, 8), peer(3, 32, 8)]));
+    }
+
+    #[test]
+    fn a_tie_of_two_voters_goes_to_a_leader_that_still_serves() {
+        assert!(stops(2, 2, vec![peer(2, 32, 8)]));
+        assert!(!stops(2, 1, vec![peer(2, 32, 8)]));
+        assert!(!stops(2, 2, vec![Heartbeat { not_ready: Some(DIVERGED.to_owned()), ..peer(2, 32, 8) }]));
     }
 }
