@@ -115,8 +115,8 @@ impl StartupGate {
                 let waived = match obstacle {
                     Obstacle::NoQuorum => waives_quorum,
                     Obstacle::Blobs => own.full || now >= self.blobs[&place.group].0 + BLOB_TIMEOUT,
-                    Obstacle::NoLeader | Obstacle::NotReached | Obstacle::NotVoter | Obstacle::Log => false,
-                    Obstacle::FewVoters => false,
+                    Obstacle::NoLeader | Obstacle::NotVoter | Obstacle::Log => false,
+                    Obstacle::NotReached | Obstacle::FewVoters => timed_out && group.waits_for_absent_newcomer(),
                     // The node cannot acknowledge writes, so stopping another voter would stop them.
                     Obstacle::DiskFull => false,
                 };
@@ -146,9 +146,8 @@ impl StartupGate {
         now: Instant,
     ) -> Option<Obstacle> {
         let (id, node) = (group.place.group, group.own.node.id);
-        let own = group.own.groups.iter().find(|status| status.group == id);
-        let reported = group.leader.or(own).map(|status| &status.voters).filter(|voters| !voters.is_empty());
-        let voters = reported.unwrap_or(&group.place.voters);
+        let own = group.own_status();
+        let voters = group.voters();
         let is_gone = |voter: &NodeId| view.layout.nodes.iter().all(|node| node.id != *voter);
         let is_placed = group.place.voters.contains(&node);
         let replaces = is_placed && voters.iter().any(is_gone);
@@ -187,6 +186,25 @@ struct GroupFacts<'a> {
     leader: Option<&'a GroupStatus>,
     own: &'a Heartbeat,
     live: &'a LiveNodes<'a>,
+}
+
+impl GroupFacts<'_> {
+    fn own_status(&self) -> Option<&GroupStatus> {
+        self.own.groups.iter().find(|status| status.group == self.place.group)
+    }
+
+    /// The voters that the group reports, or else those of its placement.
+    fn voters(&self) -> &[NodeId] {
+        let reported = self.leader.or(self.own_status()).map(|status| &status.voters);
+        reported.filter(|voters| !voters.is_empty()).unwrap_or(&self.place.voters).as_slice()
+    }
+
+    /// Whether the node cannot reinforce the group, because a change of the voters needs all new ones to be live.
+    fn waits_for_absent_newcomer(&self) -> bool {
+        let voters = self.voters();
+        let is_absent = |node: &NodeId| !voters.contains(node) && !self.live.contains_key(node);
+        voters.len() < TOLERANT_VOTERS && !voters.contains(&self.own.node.id) && self.place.voters.iter().any(is_absent)
+    }
 }
 
 type LiveNodes<'a> = BTreeMap<NodeId, &'a Heartbeat>;

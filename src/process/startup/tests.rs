@@ -110,6 +110,18 @@ fn a_new_node_waits_without_a_limit_while_a_group_cannot_spare_a_voter() {
 }
 
 #[test]
+fn a_new_node_waits_only_briefly_for_another_one_that_is_down() {
+    let mut scene = Scene::of(Some("n3"));
+    (1..=3).for_each(|node| scene.shard(node).voters = vec![NodeId(2)]);
+    scene.view.layout.map.groups[1].voters = [2, 3, 4].map(NodeId).to_vec();
+    assert!(scene.waiting_at(0).starts_with("waiting to become a voter"));
+    assert_eq!(scene.waiting_at(40), "");
+
+    scene.reached.pop();
+    assert_eq!(scene.waiting_at(41), "", "the leader may not have added it yet");
+}
+
+#[test]
 fn the_node_with_the_only_copy_is_ready_and_a_move_delays_no_node() {
     let mut scene = Scene::of(Some("n2"));
     (1..=3).for_each(|node| scene.shard(node).voters = vec![NodeId(2)]);
