@@ -135,9 +135,9 @@ impl ClusterStatus {
             ));
         }
 
-        // Nothing shows that an operator has removed the objects, so the problem ends with the next pass.
-        let follows_gap = observed.progress.last_pass.as_ref().is_some_and(|pass| pass.cause == PassCause::Gap);
-        if let Some(count @ 1..) = observed.dropped_deletes().filter(|_| follows_gap) {
+        // Nothing shows that an operator has removed the objects, so a verification or a weekly pass ends the problem.
+        let is_unverified = observed.progress.last_pass.as_ref().is_none_or(|pass| pass.cause.is_repair());
+        if let Some(count @ 1..) = observed.dropped_deletes().filter(|_| is_unverified) {
             self.problem(Health::Degraded, format!("{subject} has dropped up to {count} deletes in gaps"));
             self.todo(format!(
                 "remove from {other} what was deleted from {bucket} during the gap, then run `holdfast replicate verify \

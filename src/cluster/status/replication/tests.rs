@@ -183,6 +183,9 @@ fn dropped_deletes_show_after_the_pass_that_has_repaired_the_gap() {
     assert!(ReplicationStatus::of(&repaired).to_string().contains("up to 4 deletes"));
     assert!(diagnosed(&repaired).problems[0].contains("has dropped up to 4 deletes"));
 
+    let edited = after(SiteRole::Source, PassCause::Start);
+    assert!(diagnosed(&edited).problems[0].contains("has dropped up to 4 deletes"));
+
     let verified = after(SiteRole::Source, PassCause::Verify);
     assert_eq!((verified.dropped_deletes(), diagnosed(&verified).health), (Some(4), Health::Ok));
     let paired = after(SiteRole::Primary, PassCause::Gap);
