@@ -38,7 +38,7 @@ pub use self::error::ReplicationError;
 use self::gate::history::HistoryChecks;
 pub use self::partner::PartnerRefusal;
 use self::settings::SiteLinkReads;
-use self::store::KnownMarks;
+use self::store::{KnownMarks, RecordedSkips};
 
 /// A gateway's access to both sides of replication. Cheap to clone.
 #[derive(Clone)]
@@ -48,11 +48,19 @@ pub struct Replicator {
     history_checks: Arc<HistoryChecks>,
     site_reads: Arc<SiteLinkReads>,
     known_marks: Arc<KnownMarks>,
+    recorded_skips: Arc<RecordedSkips>,
 }
 
 impl Replicator {
     pub fn new(stores: Stores, seams: Seams) -> Self {
-        Self { stores, seams, history_checks: Arc::default(), site_reads: Arc::default(), known_marks: Arc::default() }
+        Self {
+            stores,
+            seams,
+            history_checks: Arc::default(),
+            site_reads: Arc::default(),
+            known_marks: Arc::default(),
+            recorded_skips: Arc::default(),
+        }
     }
 
     /// Replaces the stores, and keeps what is known about the standbys.

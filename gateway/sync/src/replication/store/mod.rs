@@ -34,6 +34,7 @@ use self::drift::AttributeDrift;
 use self::mark::CopyRelation;
 use self::plan::{StoreStep, UploadPolicy};
 pub use self::removal::KnownMarks;
+pub use self::skipped::RecordedSkips;
 use self::source::ViewedVersion;
 use super::gate::COPY_LOCKED;
 use super::rules::ReplicationRules;
