@@ -67,6 +67,13 @@ impl Provisioning<'_> {
             self.note(format!("this restored site has no secret for {name} until `holdfast site accept {name}`"));
             return Ok(());
         }
+        if partner.would_revive_key(admin).await? {
+            self.note(format!(
+                "the key with which site {name} calls was revoked, and is not created again; give `[site]` a new secret \
+                 at both sites, or run `holdfast site accept {name}`"
+            ));
+            return Ok(());
+        }
         if link.key != partner.key() || partner.differs(admin).await? {
             if self.mode == ApplyMode::Apply {
                 pairing::connect(admin, &partner).await?;
@@ -87,6 +94,15 @@ impl Provisioning<'_> {
     /// Returns why the pair has not begun, if a later attempt may succeed.
     async fn begin_pair(&mut self, entry: &SiteEntry) -> Result<Option<AdminError>, AdminError> {
         let (admin, request, name) = (self.admin, entry.request()?, &entry.partner);
+        if request.partner.would_revive_key(admin).await? {
+            self.note(format!(
+                "the pair with {name} does not begin, because its secret was revoked or belongs to a pair that was \
+                 stopped; remove `[site]`, give it a new secret at both sites, or run `holdfast site accept` and \
+                 `holdfast site start`"
+            ));
+            return Ok(None);
+        }
+
         let role = match (self.mode, entry.begins_as) {
             (ApplyMode::DryRun, role) => role,
             (ApplyMode::Apply, InitialRole::Standby) => InitialRole::Standby,

@@ -2,6 +2,7 @@
 //!
 //! Both sites share one secret. Each has an access key with that secret, and a remote that signs with the same key.
 
+use holdfast_gateway_iam::records::revoked_keys::RevokedKeys;
 use holdfast_gateway_store::remote::endpoint::Endpoint;
 use holdfast_wire::identity::{Identities, IdentityChange};
 use holdfast_wire::remote::Remote;
@@ -116,6 +117,13 @@ impl PartnerSpec {
         let planned = remote::plan(admin, &self.name, &wanted, &remotes)?;
         let key_changes = self.key_changes(admin, &admin.identities().await?)?;
         Ok(remote::differs(admin, &self.name, &planned, &remotes)? || !key_changes.is_empty())
+    }
+
+    /// Whether [`set_key`](Self::set_key) would undo a revocation, which includes the end of an earlier pair.
+    pub async fn would_revive_key(&self, admin: &Admin) -> Result<bool, AdminError> {
+        let Some(secret) = self.secret.as_deref() else { return Ok(false) };
+        let now = admin.identities().await?;
+        Ok(admin.would_revive(&now, &RevokedKeys::of(&now), SITE_USER, SITE_KEY, secret))
     }
 
     /// Lets this site call the other one, which need not know the secret yet.

@@ -12,7 +12,11 @@ const PROVISION: &str = "provision provision.toml";
 
 /// Both files have the same user, key and bucket, and differ only in `[site]`.
 fn declare(site: &Site, begins_as: &str, other: &Site) -> std::io::Result<()> {
-    let (name, endpoint, secret) = (other.name, other.relay.endpoint(), "s".repeat(32));
+    declare_with_secret(site, begins_as, other, &"s".repeat(32))
+}
+
+fn declare_with_secret(site: &Site, begins_as: &str, other: &Site, secret: &str) -> std::io::Result<()> {
+    let (name, endpoint) = (other.name, other.relay.endpoint());
     let text = format!(
         "[site]\nbegins_as = '{begins_as}'\npartner = '{name}'\nendpoint = '{endpoint}'\nsecret = '{secret}'\n\
          [[users]]\nname = 'ann'\n[[keys]]\nuser = 'ann'\naccess_key = 'ANN'\nsecret_key = 'the-secret-of-ann'\n\
@@ -92,6 +96,30 @@ async fn neither_site_provisions_a_revoked_key_again() {
         must(output.contains("key ANN was revoked"), output)?;
         let keys = west.run("key list").await?;
         must(!keys.contains("ANN"), keys)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_revoked_or_stopped_pair_needs_a_new_secret() {
+    on_sites(small(), small(), async |sites| -> Test {
+        let east = &sites.east;
+        let west = &sites.west;
+        declare(west, "standby", east)?;
+        west.run(PROVISION).await?;
+
+        west.run("key remove holdfast-site").await?;
+        says(west, PROVISION, 0, &["site east calls was revoked"]).await?;
+        let keys = west.run("key list").await?;
+        must(!keys.contains("holdfast-site"), keys)?;
+
+        west.run("site stop --force").await?;
+        says(west, PROVISION, 0, &["the pair with east does not begin"]).await?;
+
+        declare_with_secret(west, "standby", east, &"n".repeat(32))?;
+        says(west, PROVISION, 0, &["standby of site east"]).await?;
+        let keys = west.run("key list").await?;
+        must(keys.contains("holdfast-site"), keys)
     })
     .await;
 }
