@@ -10,17 +10,23 @@ use super::{read_text, write_text};
 
 /// The number of keys that are remembered for one name. It limits what users can store by rotating their own keys.
 const REMEMBERED_MAX: usize = 1000;
+/// So many of the oldest are never forgotten, so that rotations cannot displace a provisioned key.
+const PERMANENT: usize = REMEMBERED_MAX / 2;
 
 /// The change that adds to the revoked keys of `user`. An unreadable record stays, and goes on covering every key.
 pub fn remember(identities: &Identities, user: &str, fingerprints: &[String]) -> Option<IdentityChange> {
     let record = RecordName::RevokedKeys(user);
     let stored = read_text(identities, record).ok()?.unwrap_or_default();
 
-    let added: Vec<&str> = fingerprints.iter().map(String::as_str).collect();
-    let mut all: Vec<&str> = stored.split_whitespace().filter(|known| !added.contains(known)).collect();
+    let mut all: Vec<&str> = stored.split_whitespace().collect();
+    let added: Vec<&str> = fingerprints.iter().map(String::as_str).filter(|new| !all.contains(new)).collect();
     all.extend(added);
-    let forgotten = all.len().saturating_sub(REMEMBERED_MAX);
-    Some(write_text(record, &all[forgotten..].join(" ")))
+
+    if all.len() > REMEMBERED_MAX {
+        let forgotten = all.len() - REMEMBERED_MAX;
+        all.drain(PERMANENT..PERMANENT + forgotten);
+    }
+    Some(write_text(record, &all.join(" ")))
 }
 
 /// The revoked keys of all users, because a file may give a key to another user than the one who has lost it.
@@ -60,14 +66,16 @@ mod tests {
     }
 
     #[test]
-    fn only_the_oldest_keys_are_forgotten() {
+    fn the_oldest_and_the_newest_keys_are_remembered() {
         let fingerprints: Vec<String> = (0..REMEMBERED_MAX).map(|number| number.to_string()).collect();
         let full = after_revoking(&Identities::default(), &fingerprints);
-        let revoked = RevokedKeys::of(&after_revoking(&full, &["0".to_owned(), "new".to_owned()]));
+        let rotated: Vec<String> = (0..REMEMBERED_MAX).map(|number| format!("new{number}")).collect();
+        let repeated = after_revoking(&full, &["0".to_owned()]);
+        let revoked = RevokedKeys::of(&after_revoking(&repeated, &rotated));
 
         assert_eq!(
-            ["0", "1", "2", "new"].map(|fingerprint| revoked.covers("bob", fingerprint)),
-            [true, false, true, true]
+            ["0", "499", "500", "new499", "new500", "new999"].map(|fingerprint| revoked.covers("bob", fingerprint)),
+            [true, true, false, false, true, true]
         );
     }
 

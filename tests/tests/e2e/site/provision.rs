@@ -90,10 +90,18 @@ async fn neither_site_provisions_a_revoked_key_again() {
         must(output.contains("key ANN was revoked"), output)?;
         comes_to(&mut west.client_with(&renewed), list(BUCKET), 200, "").await?;
 
+        // A file may return to an earlier secret, but only while the key exists.
+        let replaced = "the-third-secret-of-ann";
+        provision_key(west, "", replaced).await?;
+        let output = provision_key(west, "", &renewed.secret).await?;
+        must(!output.contains("was revoked"), output)?;
+
         // The key must not pass to the next person at a DN either.
         west.run("user remove ann").await?;
-        let output = provision_key(west, "ldap = 'uid=ann,dc=example'", &renewed.secret).await?;
-        must(output.contains("key ANN was revoked"), output)?;
+        for secret in [renewed.secret.as_str(), replaced] {
+            let output = provision_key(west, "ldap = 'uid=ann,dc=example'", secret).await?;
+            must(output.contains("key ANN was revoked"), output)?;
+        }
         let keys = west.run("key list").await?;
         must(!keys.contains("ANN"), keys)
     })
