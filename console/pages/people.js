@@ -179,8 +179,10 @@ function groupsOf({ groups, users, policies, ldap }, done) {
     const dn = el("input", { value: group?.ldap ?? "", spellcheck: "false", autocapitalize: "off" });
     const mapping = !!(ldap?.servers.length || group?.ldap) && el("label", {}, "LDAP group", dn, el("small", {}, "Optional. The members of the group with this distinguished name get the policies."));
     const chosen = choice("Policies", policies.map(({ name }) => name), group?.policies ?? []);
+    // To repeat the DN of a lost LDAP group would accept its successor.
+    const changedDn = () => dn.value.trim() === (group?.ldap ?? "") ? undefined : dn.value.trim();
     edit("Group", group?.name ?? null, [mapping, members.field, chosen.field, inlineNote(group)],
-      (name) => call("PUT", way("groups", name), { members: members.value(), policies: chosen.value(), ldap: mapping ? dn.value.trim() : undefined }),
+      (name) => call("PUT", way("groups", name), { members: members.value(), policies: chosen.value(), ldap: changedDn() }),
       group && (() => call("DELETE", way("groups", group.name))), done);
   };
   const rows = groups.map((group) => [[opener(group.name, () => open(group)), ldapBadges(group)], list(group.members), held(group)]);

@@ -182,7 +182,9 @@ def an_operator_sees_who_has_left_and_that_the_directory_is_down(world):
     world.open(root, "people", "groups")
     named(root, "button", "analysts").click()
     expect(root.get_by_label("LDAP group")).to_have_value(group_dn("analysts"))
-    named(root, "button", "Save").click()
+    with root.expect_request(lambda request: request.method == "PUT") as saved:
+        named(root, "button", "Save").click()
+    assert "ldap" not in saved.value.post_data_json, "an unchanged DN would accept the successor of a lost group"
     expect(root.get_by_role("dialog")).to_have_count(0)
     (group,) = call(root, "GET", "v1/groups")
     assert group["ldap"] == group_dn("analysts") and {"ann", "bob"} <= set(group["members"]), group
