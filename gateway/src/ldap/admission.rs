@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_gateway_iam::ldap::{self, DirectoryGroup, LdapBlock, LdapState, LdapUser};
+use holdfast_gateway_iam::ldap::{self, DirectoryGroup, LdapBlock, LdapMapping, LdapState, LdapUser};
 use holdfast_gateway_iam::records::UnreadableRecord;
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
@@ -29,6 +29,8 @@ pub struct Admission {
     pub groups: BTreeSet<String>,
     /// Those of them in which the directory has found the person, with their entries.
     pub found: BTreeMap<String, DirectoryGroup>,
+    /// Those that the user [inherits](IdentityView::inherited).
+    pub inherited: BTreeSet<String>,
 }
 
 /// Why a person who is in the directory cannot sign in.
@@ -85,11 +87,27 @@ impl IdentityView {
         mapped
     }
 
-    /// The mapped groups in which the person was found, and those of the user that the person has not evidently left.
+    /// The groups with denials that the user could join, and that are bound to another entry than the one at their DN.
+    pub fn denying_groups_at(&self, name: &str, entry: &DirectoryGroup) -> BTreeMap<String, LdapMapping> {
+        let is_member = |group: &str| self.now.groups.get(group).is_some_and(|group| group.members.contains(name));
+        let mut groups = ldap::denying_groups_at(&self.now, entry);
+        groups.retain(|group, _| self.is_local(group) == self.is_local(name) && !is_member(group.as_str()));
+        groups
+    }
+
+    /// The lost groups that the user joins through their successors. The same change must suspend them.
+    pub fn inherited(&self, name: &str, memberships: &Memberships) -> BTreeSet<String> {
+        let mut successors = memberships.successors.clone();
+        successors.retain(|group, entry| self.denying_groups_at(name, entry).contains_key(group));
+        successors.into_keys().collect()
+    }
+
+    /// The mapped groups in which the person was found, the inherited ones, and those of the user that the person has
+    /// not evidently left.
     pub fn groups_after(&self, name: &str, memberships: &Memberships) -> BTreeSet<String> {
         let kept =
             ldap::mapped_groups_of(&self.now, name).into_keys().filter(|group| !memberships.left.contains(group));
-        kept.chain(self.mapped(name, &memberships.found).into_keys()).collect()
+        kept.chain(self.mapped(name, &memberships.found).into_keys()).chain(self.inherited(name, memberships)).collect()
     }
 
     /// The user that belongs to a person's entry.
@@ -161,7 +179,8 @@ impl IdentityView {
         if self.is_primary() && self.renewed(until_ms) != until_ms {
             link.confirmed_until_ms = self.renewed(until_ms);
         }
-        Ok(Admission { name, link, groups, found })
+        let inherited = self.inherited(&name, memberships);
+        Ok(Admission { name, link, groups, found, inherited })
     }
 
     /// Whether a user that this site cannot change may sign in as it is stored, which must not be with a group that the

@@ -58,12 +58,13 @@ impl LdapService {
         let decide = |view: &IdentityView| {
             let mut edit = LdapEdit::new(&view.now);
             let outcome = admit(view).and_then(|admission| {
-                let Admission { name, link, groups, found } = &admission;
+                let Admission { name, link, groups, found, inherited } = &admission;
                 let what = if view.now.users.contains_key(name) { "UpdateUser" } else { "CreateUser" };
                 let phrases = match view.manages(name) {
                     true => {
                         // A group may be renamed before a round has seen it.
                         found.iter().for_each(|(group, entry)| edit.bind(group, entry));
+                        edit.suspend(inherited);
                         edit.set(name, link, Some(groups))
                     }
                     false if view.admits_unchanged(&admission) => Vec::new(),

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | is found, under any name | follow its members | follow its members |
 //! | cannot be checked | stay until `ldap-stale-max` | stay |
-//! | is lost | end | stay |
+//! | is lost | end | stay, and pass to the members of a successor at its DN |
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ impl GroupUsage {
         for survey in surveys {
             let Some(memberships) = survey.memberships() else { continue };
             usage.matched.extend(view.mapped(&survey.name, &memberships.found).into_keys());
-            usage.unconfirmed.extend(memberships.unconfirmed.iter().cloned());
+            usage.unconfirmed.extend(memberships.unconfirmed.iter().chain(memberships.successors.keys()).cloned());
         }
         usage
     }

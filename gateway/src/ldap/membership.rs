@@ -3,7 +3,7 @@
 //! A search omits a group that the person has left exactly like one that is hidden or was moved out of reach. Leaving can
 //! end a denial, so it counts only if the group's own entry says so.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_gateway_iam::ldap::{self, DirectoryGroup, Dn, LdapMapping};
 
@@ -27,6 +27,8 @@ pub struct Memberships {
     pub left: BTreeSet<String>,
     /// Those about which the directory says neither.
     pub unconfirmed: BTreeSet<String>,
+    /// The lost groups with denials that the user is not in yet, each with the successor that has the person.
+    pub successors: BTreeMap<String, DirectoryGroup>,
 }
 
 /// Why a mapping has no entry.
@@ -56,7 +58,10 @@ impl Lookup<'_> {
     /// Doubt about one group is no error, so that it does not hold up the person's other groups.
     pub async fn memberships(&self, view: &IdentityView, person: &Person) -> Result<Memberships, LdapError> {
         let mut memberships = Memberships { found: self.groups(person).await?, ..Memberships::default() };
-        let Ok(Some((user, _))) = view.user_of(person) else { return Ok(memberships) };
+        let user = view.user_of(person).ok().flatten().map(|(name, _)| name);
+        memberships.successors =
+            self.successors(view, user.as_ref().unwrap_or(&person.name), &memberships.found).await?;
+        let Some(user) = user else { return Ok(memberships) };
 
         let mapped = view.mapped(&user, &memberships.found);
         for (name, mapping) in ldap::mapped_groups_of(&view.now, &user) {
@@ -70,6 +75,28 @@ impl Lookup<'_> {
             };
         }
         Ok(memberships)
+    }
+
+    /// An entry at the DN of a mapping is a successor only if the mapped entry is lost, and not merely renamed.
+    async fn successors(
+        &self,
+        view: &IdentityView,
+        user: &str,
+        found: &[DirectoryGroup],
+    ) -> Result<BTreeMap<String, DirectoryGroup>, LdapError> {
+        let mut successors = BTreeMap::new();
+        for entry in found {
+            for (name, mapping) in view.denying_groups_at(user, entry) {
+                match self.locate(&mapping).await {
+                    Ok(Err(_)) => {
+                        successors.insert(name, entry.clone());
+                    }
+                    Err(error) if error.is_outage() => return Err(error),
+                    Ok(Ok(_)) | Err(_) => {}
+                }
+            }
+        }
+        Ok(successors)
     }
 
     /// All groups of a person, sorted by DN.

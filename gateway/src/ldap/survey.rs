@@ -104,7 +104,10 @@ impl Survey {
             Finding::Active(person, _) | Finding::Inactive(person, _) if conflict(view, &link, person).is_some() => {}
             Finding::Active(person, memberships) => {
                 link = view.confirmed(link, person);
-                groups = self.has_same_groups(view).then(|| view.groups_after(name, memberships));
+                if self.has_same_groups(view) {
+                    edit.suspend(&view.inherited(name, memberships));
+                    groups = Some(view.groups_after(name, memberships));
+                }
             }
             Finding::Inactive(person, state) => {
                 (link.dn, link.id, link.state) = (person.dn.clone(), Some(person.id.clone()), *state);

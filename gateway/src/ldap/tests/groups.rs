@@ -89,11 +89,10 @@ async fn a_renamed_group_is_followed_and_its_successor_inherits_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lost_group_keeps_its_denials_and_grants_nothing() {
-    let losses: [fn(&World); 6] = [
+    let losses: [fn(&World); 5] = [
         |world| world.directory.delete(TEMPS),
         |world| world.directory.rename(TEMPS, "cn=temps,dc=org"),
         |world| world.directory.0.lock().hidden = Some(UNIT),
-        |world| world.add_group(TEMPS, &["bob"]),
         |world| {
             world.directory.0.lock().omits_subordinates = true;
             world.directory.0.lock().hidden = Some(TEMPS);
@@ -174,6 +173,43 @@ async fn a_new_mapping_keeps_the_denials_until_a_round_has_found_the_members() {
     world.add_group(MOVED, &["bob"]);
     assert_eq!(world.group_doubts().await, "");
     assert_eq!((world.applied("ann").await, world.applied("bob").await), (Applied::Nothing, Applied::DenialAndGrant));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_members_of_a_recreated_group_get_only_its_denials() {
+    for signs_in in [false, true] {
+        let world = World::with_temps().await;
+        world.add_group(TEMPS, &["bob"]);
+        if signs_in {
+            world.session("bob").await.unwrap();
+            assert_eq!(world.applied("bob").await, Applied::Denial, "before any round");
+        }
+
+        for _ in 0..2 {
+            assert!(world.group_doubts().await.contains("has another ID"));
+            assert_eq!((world.applied("ann").await, world.applied("bob").await), (Applied::Denial, Applied::Denial));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_user_gets_the_denials_of_a_lost_group_without_members_until_it_returns() {
+    let world = World::with_temps().await;
+    world.set_members(TEMPS, &[]);
+    world.group_doubts().await;
+    world.directory.rename(TEMPS, "cn=temps,dc=org");
+    world.group_doubts().await;
+
+    world.hire(&person_dn("cai"), "cai");
+    world.members("readers", &["ann", "bob", "cai"]);
+    world.add_group(TEMPS, &["cai"]);
+    world.session("cai").await.unwrap();
+    world.give_key("cai");
+    assert_eq!(world.applied("cai").await, Applied::Denial);
+
+    world.directory.rename("cn=temps,dc=org", MOVED);
+    assert_eq!(world.group_doubts().await, "");
+    assert_eq!(world.applied("cai").await, Applied::Nothing);
 }
 
 #[tokio::test(start_paused = true)]

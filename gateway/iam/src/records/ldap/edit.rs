@@ -6,18 +6,19 @@ use holdfast_wire::identity::{Identities, IdentityChange, User, UserGroup};
 
 use super::mapping::set_mapping;
 use super::user::set_user;
-use super::{DirectoryGroup, LdapUser, mapped_groups_of, mapping, user};
+use super::{DirectoryGroup, LdapUser, MappedEntry, mapped_groups_of, mapping, user};
 
 /// Changes to directory users. Only what differs from `now` is changed.
 pub struct LdapEdit<'a> {
     now: &'a Identities,
     changes: Vec<IdentityChange>,
     groups: BTreeMap<String, UserGroup>,
+    lost: BTreeSet<String>,
 }
 
 impl<'a> LdapEdit<'a> {
     pub fn new(now: &'a Identities) -> Self {
-        Self { now, changes: Vec::new(), groups: BTreeMap::new() }
+        Self { now, changes: Vec::new(), groups: BTreeMap::new(), lost: BTreeSet::new() }
     }
 
     /// Stores a user's link, and creates the user if necessary. `groups` replaces its mapped groups. Returns a phrase for
@@ -65,7 +66,19 @@ impl<'a> LdapEdit<'a> {
         }
     }
 
+    /// Suspends groups whose entries are lost, so that a user can join them for their denials alone.
+    pub fn suspend(&mut self, groups: &BTreeSet<String>) {
+        self.lost.extend(groups.iter().cloned());
+    }
+
     pub fn finish(mut self) -> Vec<IdentityChange> {
+        for name in &self.lost {
+            let Ok(Some(mut next)) = mapping(self.now, name) else { continue };
+            next.entry.deadline_ms = Some(MappedEntry::LOST);
+            next.entry.is_suspended = true;
+            self.changes.extend(set_mapping(self.now, name, Some(&next)));
+        }
+
         self.changes.extend(self.groups.into_iter().map(|(name, group)| IdentityChange::Group(name, Some(group))));
         self.changes
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use holdfast_wire::identity::{Identities, IdentityChange, RecordName, UserGroup};
 
 use super::mapping::set_mapping;
-use super::{Dn, LdapMapping, MappedEntry, is_directory_user, mapping};
+use super::{DirectoryGroup, Dn, LdapMapping, MappedEntry, groups_at, is_directory_user, mapping};
 use crate::policy::document::Scope;
 use crate::policy::{Effect, Policy};
 use crate::records::{UnreadableRecord, read_json};
@@ -36,6 +36,15 @@ pub fn mappings(now: &Identities) -> BTreeMap<String, LdapMapping> {
 /// leave and which [block](super::LdapUser::access) the user.
 pub fn mapped_groups_of(now: &Identities, user: &str) -> BTreeMap<String, LdapMapping> {
     now.groups_of(user).filter_map(|(group, _)| Some((group.clone(), mapping(now, group).ok()??))).collect()
+}
+
+/// The groups with denials that were given the DN of `entry`, but are bound to another entry.
+pub fn denying_groups_at(now: &Identities, entry: &DirectoryGroup) -> BTreeMap<String, LdapMapping> {
+    let denying = groups_at(now, &entry.dn).into_iter().filter_map(|name| {
+        let known = mapping(now, &name).ok()??;
+        (known.excludes(entry) && may_deny(now, now.groups.get(&name)?)).then_some((name, known))
+    });
+    denying.collect()
 }
 
 /// Whether a member gets only the [denials](only_denials) of a group.
@@ -110,15 +119,18 @@ pub fn forget_group(now: &Identities, name: &str) -> Vec<IdentityChange> {
 /// Takes the directory users out of a group, unless that could end a denial. Returns whether any of them stay, so that
 /// the group must be suspended.
 fn end_grants(now: &Identities, group: &mut UserGroup) -> bool {
+    if !may_deny(now, group) {
+        group.members = group.members.iter().filter(|member| !is_directory_user(now, member)).cloned().collect();
+    }
+    group.members.iter().any(|member| is_directory_user(now, member))
+}
+
+fn may_deny(now: &Identities, group: &UserGroup) -> bool {
     let only_allows = |name: &String| {
         let policy = now.policy_document(name).and_then(|text| Policy::identity(text).ok());
         policy.is_some_and(|policy| policy.statements.iter().all(|statement| statement.effect == Effect::Allow))
     };
-
-    if group.policies.iter().all(only_allows) {
-        group.members = group.members.iter().filter(|member| !is_directory_user(now, member)).cloned().collect();
-    }
-    group.members.iter().any(|member| is_directory_user(now, member))
+    !group.policies.iter().all(only_allows)
 }
 
 fn store(now: &Identities, name: &str, group: UserGroup, next: Option<&LdapMapping>) -> Vec<IdentityChange> {

@@ -1,7 +1,7 @@
 //! The link between a group and a group in the directory.
 //!
 //! The DN that the operator gave only selects the entry. Once that has been seen, its permanent ID counts, so a renamed
-//! group keeps its mapping and a successor at the same DN inherits nothing.
+//! group keeps its mapping and a successor at the same DN inherits no grants.
 //!
 //! ```text
 //! LdapGroup(NAME)            the DN that the operator gave
