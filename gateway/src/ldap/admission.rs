@@ -131,6 +131,13 @@ impl IdentityView {
         if until_ms >= self.now_ms + self.stale_max_ms / 2 { until_ms } else { self.now_ms + self.stale_max_ms }
     }
 
+    /// Whether the user has the grants of a group that the directory does not confirm. A sign-in must not prolong them,
+    /// because a round that is stopped gives the group no deadline.
+    fn has_unconfirmed_grants(&self, name: &str, memberships: &Memberships) -> bool {
+        let mut groups = self.now.groups_of(name).map(|(group, _)| group);
+        groups.any(|group| memberships.unconfirmed.contains(group) && !ldap::is_suspended_for(&self.now, group, name))
+    }
+
     /// Like [`identify`](Self::identify), but the user must have a policy or a group.
     pub fn admit(
         &self,
@@ -139,6 +146,11 @@ impl IdentityView {
         is_valid: impl Fn(&str) -> bool,
     ) -> Result<Admission, AdmissionError> {
         let (now, admission) = (&self.now, self.identify(person, memberships, is_valid)?);
+        let is_stale = self.manages(&admission.name) && self.now_ms >= admission.link.until_ms(now);
+        if is_stale && self.has_unconfirmed_grants(&admission.name, memberships) {
+            return Err(AdmissionError::Blocked(LdapBlock::Stale));
+        }
+
         let has_policy = now.users.get(&admission.name).is_some_and(|user| !user.policies.is_empty());
         let is_in_other_group = now.groups_of(&admission.name).any(|(group, _)| !ldap::is_mapped_group(now, group));
         let has_access = has_policy || is_in_other_group || !admission.found.is_empty();
@@ -174,11 +186,17 @@ impl IdentityView {
         for group in now.groups_of(&name).map(|(group, _)| group).chain(&groups) {
             ldap::group_dn(now, group)?;
         }
+        let stored_deadline_ms = link.deadline_ms;
         let mut link = if self.manages(&name) { self.confirmed(link, person) } else { link };
         let until_ms = link.until_ms(now);
-        if self.is_primary() && self.renewed(until_ms) != until_ms {
+        let is_in_doubt = self.has_unconfirmed_grants(&name, memberships);
+        if self.is_primary() && !is_in_doubt && self.renewed(until_ms) != until_ms {
             link.confirmed_until_ms = self.renewed(until_ms);
         }
+        if !self.is_primary() && is_in_doubt {
+            link.deadline_ms = stored_deadline_ms.or(link.deadline_ms);
+        }
+
         let inherited = self.inherited(&name, memberships);
         Ok(Admission { name, link, groups, found, inherited })
     }

@@ -263,3 +263,19 @@ async fn the_loss_of_most_users_only_group_needs_force() {
     world.service.synchronize(true).await.unwrap();
     assert_eq!(world.block("ann").await, Some(LdapBlock::NoPolicy));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_sign_in_does_not_prolong_the_grants_of_a_lost_group() {
+    let world = World::with_keys(&["ann", "bob", "cai"]).await;
+    world.change(vec![user("ann", true, &["writers"])]);
+    world.directory.delete(&format!("cn=readers,{GROUPS}"));
+    for is_admitted in [true, false] {
+        world.wait(13 * HOUR);
+        assert!(matches!(world.round().await, Err(RoundError::TooMany { .. })));
+        assert_eq!(world.session("ann").await.is_ok(), is_admitted);
+    }
+    assert_eq!(world.block("ann").await, Some(LdapBlock::Stale));
+
+    world.service.synchronize(true).await.unwrap();
+    assert_eq!(world.policies("ann").await.as_deref(), Some("writers"));
+}
