@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
 use crate::id::BucketName;
-use crate::identity::{Identities, IdentityChange, RecordName};
+use crate::identity::{EntityKind, Identities, IdentityChange, RecordName};
 use crate::replication::SiteRole;
 
 impl SiteSettings {
@@ -47,7 +47,46 @@ fn may_grant(change: &IdentityChange, before: &Identities, after: &Identities) -
             None | Some(RecordName::Inline { .. } | RecordName::LdapUser(_) | RecordName::LdapUserIndex { .. }) => {
                 text.is_some() && before.policies.contains_key(name)
             }
+            // Policies select users and roles by their paths and tags.
+            Some(RecordName::Details { kind: kind @ (EntityKind::User | EntityKind::Role), name }) => {
+                after.has(kind, name)
+            }
+            // The record may have said that the group is suspended.
+            Some(RecordName::LdapGroupIndex { name: group, .. }) => {
+                before.policies.contains_key(name) && after.groups.contains_key(group)
+            }
             Some(_) => false,
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::{User, UserGroup};
+
+    #[test]
+    fn a_path_or_the_end_of_a_suspension_may_grant() {
+        let details = |name: &'static str| RecordName::Details { kind: EntityKind::User, name };
+        let entry = |name: &'static str| RecordName::LdapGroupIndex { key: "entry", name };
+        let changes = vec![
+            IdentityChange::User("ann".to_owned(), Some(User { enabled: true, policies: [].into() })),
+            IdentityChange::Group("team".to_owned(), Some(UserGroup::default())),
+            entry("team").set(Some("{}".to_owned())),
+            entry("removed").set(Some("{}".to_owned())),
+        ];
+        let now = Identities::default().change(changes).unwrap();
+
+        for (record, grants) in [
+            (details("ann"), true),
+            (details("removed"), false),
+            (RecordName::RevokedKeys("ann"), false),
+            (entry("team"), true),
+            (entry("removed"), false),
+        ] {
+            for text in [None, Some("[]".to_owned())] {
+                assert_eq!(may_grant(&record.set(text), &now, &now), grants, "{record}");
+            }
+        }
     }
 }
