@@ -73,7 +73,7 @@ pub async fn entities(call: &Call<'_>) -> Reply {
     let user_mappings: Vec<_> = users.iter().filter_map(|name| of_user(stored_user(&now, name).ok()?)).collect();
     let dns = groups.iter().map(|written| parse(written)).collect::<Result<Vec<_>, _>>()?;
     let group_mappings: Vec<_> =
-        dns.iter().flat_map(|dn| ldap::groups_at(&now, dn)).filter_map(|name| of_group(&name)).collect();
+        dns.iter().flat_map(|dn| ldap::groups_seen_at(&now, dn)).filter_map(|name| of_group(&name)).collect();
     let all = users.is_empty() && groups.is_empty() && policies.is_empty();
     let names = if all { now.named_policies().map(|(name, _)| name.clone()).collect() } else { policies };
     let policy_mappings: Vec<_> = names.iter().filter_map(|name| holders(&now, name)).collect();
@@ -112,7 +112,7 @@ pub fn holds(now: &Identities, policy: &str) -> bool {
 impl LdapGroup {
     /// The name of the group that is mapped to it.
     pub fn find(&self, now: &Identities) -> Result<Option<String>, AdminError> {
-        let mut names = ldap::groups_at(now, &self.dn).into_iter();
+        let mut names = ldap::groups_seen_at(now, &self.dn).into_iter();
         match (names.next(), names.next()) {
             (Some(one), Some(other)) => Err(AdminError::conflict(MappedTwice(one, other))),
             (name, _) => Ok(name),
@@ -133,7 +133,13 @@ impl LdapGroup {
             None if policies.is_empty() => return Ok(Vec::new()),
             None => naming::unused(&naming::of_entry(&self.written), |name| now.groups.contains_key(name)),
         };
-        let spec = GroupSpec { ldap: Some(self.written.clone()), policies: Some(policies), ..GroupSpec::default() };
+        // A renamed group keeps the DN that it was given, which a provision file may repeat.
+        let is_mapped = matches!(ldap::group_dn(now, &name), Ok(Some(_)));
+        let spec = GroupSpec {
+            ldap: (!is_mapped).then(|| self.written.clone()),
+            policies: Some(policies),
+            ..GroupSpec::default()
+        };
         group::changes(now, &name, &spec)
     }
 }
@@ -177,7 +183,7 @@ pub fn is_of_directory(now: &Identities, kind: EntityKind, name: &str) -> bool {
 fn dn_of(now: &Identities, kind: EntityKind, name: &str) -> Option<Dn> {
     match kind {
         EntityKind::User => ldap::user(now, name).ok()?.map(|user| user.dn),
-        EntityKind::Group => ldap::group_dn(now, name).ok()?,
+        EntityKind::Group => ldap::mapping(now, name).ok()?.map(|mapping| mapping.current_dn().clone()),
         _ => None,
     }
 }
@@ -195,4 +201,36 @@ fn holders(now: &Identities, policy: &str) -> Option<Value> {
 
 fn visible(policies: &BTreeSet<String>) -> Vec<String> {
     identity::named_policies(policies).into_iter().filter(|name| !managed::is_managed(name)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_gateway_iam::ldap::{DirectoryGroup, LdapEdit};
+
+    use super::*;
+
+    fn at(written: &str) -> LdapGroup {
+        LdapGroup { written: written.to_owned(), dn: written.parse().unwrap() }
+    }
+
+    #[test]
+    fn a_renamed_group_is_known_only_by_its_new_dn() {
+        let old = at("cn=old,dc=org");
+        let new = at("cn=new,dc=org");
+        let policies = BTreeSet::from(["read".to_owned()]);
+        let policy = IdentityChange::Policy("read".to_owned(), Some("{}".to_owned()));
+        let now = Identities::default().change(vec![policy]).unwrap();
+        let now = now.change(old.changes(&now, policies.clone()).unwrap()).unwrap();
+        let name = old.find(&now).unwrap().unwrap();
+
+        let mut edit = LdapEdit::new(&now);
+        edit.bind(&name, &DirectoryGroup { dn: new.dn.clone(), id: Some("entryuuid=1".to_owned()) });
+        let renamed = now.change(edit.finish()).unwrap();
+
+        assert_eq!(old.find(&renamed).unwrap(), None);
+        assert_eq!(dn_of(&renamed, EntityKind::Group, &name).as_ref(), Some(&new.dn));
+        assert!(new.changes(&renamed, policies).unwrap().is_empty());
+        let detached = renamed.change(new.changes(&renamed, BTreeSet::new()).unwrap()).unwrap();
+        assert!(!detached.groups.contains_key(&name));
+    }
 }

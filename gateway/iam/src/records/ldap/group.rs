@@ -38,6 +38,15 @@ pub fn mapped_groups_of(now: &Identities, user: &str) -> BTreeMap<String, LdapMa
     now.groups_of(user).filter_map(|(group, _)| Some((group.clone(), mapping(now, group).ok()??))).collect()
 }
 
+/// The groups whose entries were last seen at this DN, or are expected there. It reads all mappings.
+pub fn groups_seen_at(now: &Identities, dn: &Dn) -> Vec<String> {
+    let mut unreadable = groups_at(now, dn);
+    unreadable.retain(|name| mapping(now, name).is_err());
+
+    let readable = mappings(now).into_iter().filter(|(_, known)| known.current_dn() == dn);
+    readable.map(|(name, _)| name).chain(unreadable).collect()
+}
+
 /// The groups with denials that were given the DN of `entry`, but are bound to another entry.
 pub fn denying_groups_at(now: &Identities, entry: &DirectoryGroup) -> BTreeMap<String, LdapMapping> {
     let denying = groups_at(now, &entry.dn).into_iter().filter_map(|name| {
