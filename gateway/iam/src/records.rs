@@ -162,7 +162,7 @@ pub fn unreadable(identities: &Identities) -> impl Iterator<Item = RecordName<'_
         RecordName::Details { .. } => read_json::<Details>(identities, name).is_err(),
         RecordName::LdapUser(_) => read_json::<ldap::LdapUser>(identities, name).is_err(),
         RecordName::LdapGroup(_) => read_json::<ldap::Dn>(identities, name).is_err(),
-        RecordName::LdapGroupIndex { .. } => read_json::<Option<ldap::MappedEntry>>(identities, name).is_err(),
+        RecordName::LdapGroupIndex { .. } => read_json::<Option<ldap::LdapMapping>>(identities, name).is_err(),
         RecordName::LdapRound => read_json::<ldap::LdapRound>(identities, name).is_err(),
         RecordName::KeyPolicy(_)
         | RecordName::Inline { .. }

@@ -4,12 +4,13 @@
 //! group keeps its mapping and a successor at the same DN inherits no grants.
 //!
 //! ```text
-//! LdapGroup(NAME)            the DN that the operator gave
-//! LdapGroupIndex(DN, NAME)   the MappedEntry, or null while nothing is known
-//! LdapGroupIndex(ID, NAME)   null
+//! LdapGroup(NAME)                 the DN that the operator gave
+//! LdapGroupIndex(DN, NAME)        null
+//! LdapGroupIndex(ID, NAME)        null
+//! LdapGroupIndex("entry", NAME)   the LdapMapping, once anything is known about the entry
 //! ```
-//! Release 0.2.0 ignores the values of the index. It resets the second record whenever it sets the mapping, so what is
-//! known about one entry never passes to another.
+//! Release 0.2.0 rewrites the first two records whenever it stores a group, and leaves the others alone. The last one
+//! therefore counts only while it has the DN of the first.
 
 use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,9 @@ use serde::{Deserialize, Serialize};
 use super::Dn;
 use super::index::LdapIndex;
 use crate::records::{UnreadableRecord, read_json, remove, update_json};
+
+/// The key of the record about a group's entry. Unlike a DN or an ID, it has no `=`.
+const ENTRY_KEY: &str = "entry";
 
 /// A group as the directory shows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +30,7 @@ pub struct DirectoryGroup {
     pub id: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LdapMapping {
     /// The DN that the operator gave.
     pub dn: Dn,
@@ -78,8 +82,8 @@ pub fn mapping(now: &Identities, group: &str) -> Result<Option<LdapMapping>, Unr
 fn stored(now: &Identities, group: &str) -> Result<Option<LdapMapping>, UnreadableRecord> {
     let Some(dn) = read_json::<Dn>(now, RecordName::LdapGroup(group))? else { return Ok(None) };
 
-    let entry = match LdapIndex::Groups.value::<MappedEntry>(now, dn.as_str(), group) {
-        Ok(entry) => entry.unwrap_or_default(),
+    let entry = match LdapIndex::Groups.value::<LdapMapping>(now, ENTRY_KEY, group) {
+        Ok(known) => known.filter(|known| known.dn == dn).map(|known| known.entry).unwrap_or_default(),
         Err(_) => MappedEntry { is_suspended: true, ..MappedEntry::default() },
     };
     Ok(Some(LdapMapping { dn, entry }))
@@ -113,21 +117,18 @@ pub(super) fn set_mapping(now: &Identities, name: &str, next: Option<&LdapMappin
     let new_id = next.and_then(|next| next.entry.id.as_deref());
     let (before, mut changes) = match stored(now, name) {
         Ok(before) => (before, Vec::new()),
-        Err(_) => (None, LdapIndex::Groups.clear(now, name, &[new_dn, new_id])),
+        Err(_) => (None, LdapIndex::Groups.clear(now, name, &[new_dn, new_id, Some(ENTRY_KEY)])),
     };
 
-    let old_dn = before.as_ref().map(|before| before.dn.as_str()).filter(|old| Some(*old) != new_dn);
+    let old_dn = before.as_ref().map(|before| before.dn.as_str());
     let old_id = before.as_ref().and_then(|before| before.entry.id.as_deref());
-    changes.extend(LdapIndex::Groups.replace(now, name, old_dn, None));
+    changes.extend(LdapIndex::Groups.replace(now, name, old_dn, new_dn));
     changes.extend(LdapIndex::Groups.replace(now, name, old_id, new_id));
 
-    match next {
-        Some(LdapMapping { dn, entry }) => {
-            let known = (*entry != MappedEntry::default()).then_some(entry);
-            changes.extend(LdapIndex::Groups.set_value(now, dn.as_str(), name, &known));
-            changes.extend(update_json(now, record, dn));
-        }
-        None => changes.extend(remove(now, record)),
+    match next.filter(|next| next.entry != MappedEntry::default()) {
+        Some(known) => changes.extend(LdapIndex::Groups.set_value(now, ENTRY_KEY, name, known)),
+        None => changes.extend(LdapIndex::Groups.replace(now, name, Some(ENTRY_KEY), None)),
     }
+    changes.extend(next.map_or_else(|| remove(now, record), |next| update_json(now, record, &next.dn)));
     changes
 }

@@ -195,17 +195,20 @@ fn a_mapping_keeps_its_entry_under_its_old_and_its_new_dn_and_leaves_no_record_b
 }
 
 #[test]
-fn a_mapping_that_release_0_2_0_has_set_forgets_its_entry() {
+fn a_mapping_keeps_its_entry_unless_release_0_2_0_gives_it_another_dn() {
     let index = RecordName::LdapGroupIndex { key: "cn=team%2Cdc=org", name: "team" };
-    let now = moved_team().change(vec![index.set(team().record(index).map(str::to_owned))]).unwrap();
+    let repeated = moved_team().change(vec![index.set(team().record(index).map(str::to_owned))]).unwrap();
+    assert_eq!(groups_mapped_to(&repeated, &entry("cn=moved,dc=org", "entryuuid=7")), ["team"]);
 
-    assert!(groups_mapped_to(&now, &entry("cn=moved,dc=org", "entryuuid=7")).is_empty());
-    assert_eq!(groups_mapped_to(&now, &entry("cn=team,dc=org", "entryuuid=8")), ["team"]);
+    let other = records::update_json(&repeated, RecordName::LdapGroup("team"), &dn("cn=other,dc=org"));
+    let remapped = repeated.change(Vec::from_iter(other)).unwrap();
+    assert_eq!(mapping(&remapped, "team").unwrap().unwrap().entry, MappedEntry::default());
+    assert!(groups_mapped_to(&remapped, &entry("cn=moved,dc=org", "entryuuid=7")).is_empty());
 }
 
 #[test]
 fn an_unreadable_entry_suspends_the_group_for_its_directory_users() {
-    for now in damaged(&moved_team(), RecordName::LdapGroupIndex { key: "cn=team%2Cdc=org", name: "team" }) {
+    for now in damaged(&moved_team(), RecordName::LdapGroupIndex { key: "entry", name: "team" }) {
         assert!(is_suspended_for(&now, "team", "ann") && !is_suspended_for(&now, "team", "bob"));
         assert_eq!(block(&now, "ann", 0), Some(LdapBlock::NoPolicy));
     }
