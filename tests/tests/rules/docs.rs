@@ -51,13 +51,31 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// The anchors of a page's headings, as GitHub makes them.
+fn headings(text: &str) -> impl Iterator<Item = &str> {
+    prose(text).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim())
+}
+
+/// The anchors of a page's headings, as GitHub makes them, and those of its `<a id="…">` elements.
 fn anchors(text: &str) -> BTreeSet<String> {
-    let headings = prose(text).filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
     let kept = |c: char| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_');
-    headings
+    let explicit =
+        prose(text).flat_map(|line| line.split("<a id=\"").skip(1)).filter_map(|rest| rest.split('"').next());
+    headings(text)
         .map(|heading| heading.to_lowercase().chars().filter(|c| kept(*c)).collect::<String>().replace(' ', "-"))
+        .chain(explicit.map(str::to_owned))
         .collect()
+}
+
+/// Whether a reference of the form `PAGE`, `PAGE#ANCHOR` or `PAGE "HEADING"` exists in the repository.
+fn resolves(reference: &str) -> bool {
+    let page = reference.split(['#', ' ']).next().unwrap();
+    let Ok(text) = fs::read_to_string(root().join(page)) else { return false };
+
+    let place = &reference[page.len()..];
+    match place.strip_prefix('#') {
+        Some(anchor) => anchors(&text).contains(anchor),
+        None => place.is_empty() || headings(&text).any(|heading| heading == place.trim().trim_matches('"')),
+    }
 }
 
 /// The targets of `](…)` links, except external ones.
@@ -93,6 +111,21 @@ fn links_lead_to_pages_and_headings() {
         }
     }
     assert!(dead.is_empty(), "dead links:\n{}", dead.join("\n"));
+}
+
+/// Released programs and alerts cannot be changed, and the URLs that they print cannot be redirected.
+#[test]
+fn links_of_released_versions_still_work() {
+    let list = fs::read_to_string(root().join("tests/golden/links.txt")).unwrap();
+    let released: Vec<_> = list.lines().filter(|line| !line.starts_with('#')).collect();
+    assert!(released.len() > 100);
+
+    let dead: Vec<_> = released.into_iter().filter(|reference| !resolves(reference)).collect();
+    assert!(dead.is_empty(), "leave an anchor or a heading with a link to the new place of:\n{}", dead.join("\n"));
+
+    for missing in ["docs/absent.md", "docs/runbooks.md#absent", "docs/runbooks.md \"Absent\""] {
+        assert!(!resolves(missing), "{missing}");
+    }
 }
 
 #[test]
