@@ -18,6 +18,7 @@ export function to(page, bucket, path = "") {
 
 const main = el("main", { id: "main", tabindex: "-1" });
 const links = el("nav", { "aria-label": "Pages" });
+const manual = el("a", { href: "https://github.com/holdfast-s3/holdfast/blob/main/docs/README.md", target: "_blank", rel: "noopener noreferrer" }, "Manual");
 
 /** @type {[string, string, () => boolean][]} */
 const PAGES = [
@@ -62,7 +63,7 @@ function self() {
 export function page(name, title, ...children) {
   document.title = `${title} · Holdfast`;
   const shown = PAGES.filter(([, , may]) => may());
-  replace(links, shown.map(([id, label]) => el("a", { href: to(id), "aria-current": id === name && "page" }, label)));
+  replace(links, shown.map(([id, label]) => el("a", { href: to(id), "aria-current": id === name && "page" }, label)), manual);
   replace(main, children);
 }
 

@@ -109,12 +109,15 @@ impl Cli {
 
 /// The definition of all commands, for parsing, help, manual pages and completions.
 pub fn definition() -> clap::Command {
-    help::with_sections(Cli::command(), SECTIONS).after_help(examples(&[
+    let examples = examples(&[
         "holdfast dev                     # run a whole cluster in one process",
         "holdfast cluster status          # check cluster health",
         "holdfast bucket create reports",
         "holdfast user set ann",
         "holdfast key create ann",
         "holdfast bucket allow reports --key AKIA… --read",
-    ]))
+    ]);
+    let manual = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/README.md");
+    let footer = format!("{examples}\n\nManual: {manual}\nPackages install it in /usr/share/doc/holdfast/docs.");
+    help::with_sections(Cli::command(), SECTIONS).after_help(footer)
 }

@@ -89,6 +89,26 @@ fn help_groups_all_commands_by_task() {
 }
 
 #[test]
+fn help_points_to_the_manual() {
+    assert!(help(&[]).contains("/docs/README.md"));
+}
+
+#[test]
+fn short_help_of_a_process_has_the_usual_settings_and_long_help_has_all() {
+    let mut root = definition();
+    root.build();
+    for name in ["dev", "server", "replica", "gateway"] {
+        let mut command = root.find_subcommand(name).unwrap().clone().term_width(120);
+        let short = command.render_help().to_string();
+        assert!(short.lines().count() <= 50, "{short}");
+        assert!(short.contains("--log <") && !short.contains("--log-format"), "{short}");
+
+        let long = command.render_long_help().to_string();
+        assert!(long.contains("--log-format") && long.contains("HOLDFAST_LOG_FORMAT"), "{long}");
+    }
+}
+
+#[test]
 fn examples_are_valid_command_lines() {
     let definition = definition();
     let texts = all(&definition).into_iter().filter_map(clap::Command::get_after_help);

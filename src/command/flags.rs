@@ -79,6 +79,21 @@ pub fn of_role(role: CommandRole) -> impl Iterator<Item = Arg> {
     KEYS.iter().filter(move |key| key.roles.contains(&role)).map(flag)
 }
 
+/// Like [`of_role`], but `-h` shows only the usual settings, in one sentence each. `--help` shows all of them in full.
+pub fn of_process(role: CommandRole) -> impl Iterator<Item = Arg> {
+    KEYS.iter().filter(move |key| key.roles.contains(&role)).map(|key| {
+        let flag = flag(key);
+        let full = flag.get_help().cloned().unwrap_or_default();
+        flag.long_help(full).help(summary(key)).hide_short_help(!key.usual)
+    })
+}
+
+/// The first sentence of a setting's description, and its default.
+fn summary(key: &ConfigKey) -> String {
+    let sentence = key.about.split(". ").next().unwrap_or(key.about).trim_end_matches('.').replace('`', "");
+    if key.default.is_empty() { sentence } else { format!("{sentence} [default: {}]", key.default) }
+}
+
 /// The flags of these settings.
 pub fn named(names: &[&str]) -> Vec<Arg> {
     KEYS.iter().filter(|key| names.contains(&key.name)).map(flag).collect()

@@ -9,7 +9,7 @@ use crate::config::key::CommandRole;
 
 /// Run a whole cluster and a gateway in one process, for development
 #[derive(Debug, Args)]
-#[command(args = flags::of_role(CommandRole::Dev), after_help = examples(&[
+#[command(args = flags::of_process(CommandRole::Dev), after_help = examples(&[
     "holdfast dev --data /tmp/try --nodes 1",
     "holdfast dev --listen 127.0.0.1:7000    # admin API on port 7001, metrics on 7002",
 ]))]
@@ -33,7 +33,7 @@ impl Run for DevCommand {
 
 /// Run a storage node and an S3 gateway in one process
 #[derive(Debug, Args)]
-#[command(args = flags::of_role(CommandRole::Server), after_help = examples(&[
+#[command(args = flags::of_process(CommandRole::Server), after_help = examples(&[
     "holdfast server --data /var/lib/holdfast    # a single-node cluster",
     "holdfast server --name n1 --data /data --peers n1=host1:9003,n2=host2:9003,n3=host3:9003",
 ]))]
@@ -50,7 +50,7 @@ impl Run for ServerCommand {
 
 /// Run a storage node without an S3 gateway
 #[derive(Debug, Args)]
-#[command(args = flags::of_role(CommandRole::Replica))]
+#[command(args = flags::of_process(CommandRole::Replica))]
 pub struct ReplicaCommand {
     #[command(flatten)]
     flags: Flags,
@@ -64,7 +64,7 @@ impl Run for ReplicaCommand {
 
 /// Run a stateless S3 gateway
 #[derive(Debug, Args)]
-#[command(args = flags::of_role(CommandRole::Gateway), after_help = examples(&[
+#[command(args = flags::of_process(CommandRole::Gateway), after_help = examples(&[
     "holdfast gateway --peers n1=host1:9003,n2=host2:9003,n3=host3:9003",
 ]))]
 pub struct GatewayCommand {
