@@ -11,23 +11,24 @@
 ##   make test-times        list the slowest tests (requires cargo-nextest); ARGS is a filter
 ##
 ## Search for bugs
-##   make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/reliability.md
+##   make prove             run 3,000 simulated clusters, planted bugs, real faults and a soak test; writes docs/results/reliability.md
 ##                          ARGS='teeth' or 'seeds --runs 500' runs a part. SIM_CPU_SECONDS limits one run, and the
 ##                          next one resumes if the simulator is unchanged
 ##   make fuzz              fuzz the parsers of network and disk input, SECONDS (20) for each target
 ##   make mutants           run mutation tests on the pure cores; MUTANTS='-f FILE' selects a file
 ##
 ## Measure
-##   make bench             benchmark a local cluster (docs/performance.md). ARGS begins with one of these:
+##   make bench             benchmark a local cluster (docs/results/benchmarks.md). ARGS begins with one of these:
 ##                          peers, scale, identities, cache, erasure, rebuild, events, kms or replication; peers and kms use
 ##                            the servers that the suite `interop` installs, and PLOT=FILE draws peers or erasure
 ##                          measure: optimized microbenchmarks of the log, index, blobs and gateway
-##                          parsers: the CPU time and peak memory of every parser at two sizes of input (docs/limits.md)
-##                          flood: the latency of GETs while each listener is flooded, under a memory cap (docs/limits.md)
-##                          growth: three nodes become six under load; draws docs/growth.svg
+##                          parsers: the CPU time and peak memory of every parser at two sizes of input
+##                          flood: the latency of GETs while each listener is flooded, under a memory cap
+##                          growth: three nodes become six under load; draws docs/results/growth.svg
 ##                          disk-swap: the time to swap a disk, beside the MinIO of the suite `interop` (requires root)
 ##
 ## Generate files
+##   make docs              build the manual as a book with search, in $CARGO_TARGET_DIR/book; ARGS=serve previews it
 ##   make manifests         render the manifests in openshift/ (requires helm, and kubectl or kustomize)
 ##   make manifests-check   validate the rendered manifests: schemas, restricted-v2, references
 ##   make golden            write a golden data directory for a new format version to tests/golden; never overwrites
@@ -73,6 +74,7 @@ build-tests build-slow-tests clippy check-tests test-slow test-times: export EXT
 CARGO_DENY := 0.20.2
 CARGO_CYCLONEDX := 0.5.9
 CARGO_MUTANTS := 27.1.0
+MDBOOK := 0.5.2
 KUBERNETES_VALIDATE := 1.37.0
 HELM := 3.17.3.post1
 
@@ -158,10 +160,15 @@ flood: toolchain build-slow-tests
 	python3 -B tests/front/flood.py "$$CARGO_TARGET_DIR/debug/holdfast" $(ARGS)
 
 growth: toolchain tools build-slow-tests
-	PLOT="$(CURDIR)/docs/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
+	PLOT="$(CURDIR)/docs/results/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture
 
 disk-swap: toolchain tools build-slow-tests
 	"$(TOOLS)/clients/bin/python" -B tests/machines/swap.py "$$CARGO_TARGET_DIR/debug/holdfast" "$(TOOLS)/interop/bin/minio" $(ARGS)
+
+.PHONY: docs
+docs:
+	@command -v mdbook >/dev/null || cargo install mdbook --version $(MDBOOK) --locked --root "$(TOOLS)"
+	mdbook $(or $(ARGS),build) --dest-dir "$$CARGO_TARGET_DIR/book"
 
 .PHONY: console-pictures
 console-pictures: toolchain tools build-slow-tests

@@ -3,12 +3,13 @@
 use super::definition;
 use crate::config::key::ConfigKey;
 
-const SOURCES: [&str; 5] = [
+const SOURCES: [&str; 6] = [
     include_str!("../mc/advice.rs"),
     include_str!("../mc/replication.rs"),
     include_str!("../minio/error.rs"),
     include_str!("../minio/features.rs"),
     include_str!("../../docs/minio.md"),
+    include_str!("../../docs/results/conformance.md"),
 ];
 
 /// The first word of a command line that is neither a subcommand, a flag nor an argument.

@@ -170,16 +170,19 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 30] = [
+const PAGES: [&str; 45] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
     include_str!("../../docs/backup.md"),
     include_str!("../../docs/bucket-claims.md"),
+    include_str!("../../docs/buckets.md"),
     include_str!("../../docs/cache.md"),
+    include_str!("../../docs/concepts.md"),
     include_str!("../../docs/configuration.md"),
     include_str!("../../docs/console.md"),
     include_str!("../../docs/disaster-recovery.md"),
+    include_str!("../../docs/encryption.md"),
     include_str!("../../docs/erasure.md"),
     include_str!("../../docs/events.md"),
     include_str!("../../docs/getting-started.md"),
@@ -187,6 +190,17 @@ const PAGES: [&str; 30] = [
     include_str!("../../docs/install-kubernetes.md"),
     include_str!("../../docs/install-linux.md"),
     include_str!("../../docs/install-openshift.md"),
+    include_str!("../../docs/internals/authorization.md"),
+    include_str!("../../docs/internals/backup.md"),
+    include_str!("../../docs/internals/encryption.md"),
+    include_str!("../../docs/internals/migration.md"),
+    include_str!("../../docs/internals/placement.md"),
+    include_str!("../../docs/internals/replication.md"),
+    include_str!("../../docs/internals/requests.md"),
+    include_str!("../../docs/internals/storage.md"),
+    include_str!("../../docs/known-issues.md"),
+    include_str!("../../docs/ldap.md"),
+    include_str!("../../docs/monitoring.md"),
     include_str!("../../docs/moving-in.md"),
     include_str!("../../docs/one-service-per-disk.md"),
     include_str!("../../docs/operations.md"),
@@ -201,6 +215,7 @@ const PAGES: [&str; 30] = [
     include_str!("../../docs/sizing.md"),
     include_str!("../../docs/tls.md"),
     include_str!("../../docs/troubleshooting.md"),
+    include_str!("../../docs/upgrade.md"),
 ];
 
 /// The words after `holdfast` in every line of code. Variables or `kubectl exec … --` may precede it.

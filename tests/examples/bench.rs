@@ -28,7 +28,7 @@ struct Arguments {
     #[arg(value_enum)]
     figure: Option<Figure>,
     /// File to write the chart to.
-    #[arg(long, default_value = "docs/cache.svg")]
+    #[arg(long, default_value = "docs/results/cache.svg")]
     plot: PathBuf,
     /// Seconds per case.
     #[arg(

@@ -1,6 +1,7 @@
 """Measures ordinary GETs while each listener in turn gets 400 hostile requests: `flood.py BINARY [SECONDS]`.
 
-Prints the table of docs/limits.md. Fails if a GET or a health probe fails, or if the server exceeds its memory.
+Prints a table of latencies (docs/results/benchmarks.md).
+Fails if a GET or a health probe fails, or if the server exceeds its memory.
 """
 
 import asyncio

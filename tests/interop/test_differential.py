@@ -1,4 +1,4 @@
-"""The differential test against MinIO, and the table of differences in docs/minio.md."""
+"""The differential test against MinIO, and the table of differences in docs/results/conformance.md."""
 
 import sys
 
@@ -13,7 +13,7 @@ class Differential(Test):
         results = differential.compare()
         print(f"\nCompared with MinIO, {differential.summary(results)}", file=sys.stderr)
         if problems := table.problems(results, table.listed()):
-            self.fail("\n".join(["docs/minio.md does not match:", *problems]))
+            self.fail("\n".join(["docs/results/conformance.md does not match:", *problems]))
 
     def test_the_table_must_match_in_both_directions(self):
         results = [Result("a-1", "refused", []), Result("a-2", "different", []), Result("b", "same", [])]

@@ -1,7 +1,8 @@
 """Sends the same requests to a real MinIO and to Holdfast under the name `minio`, and compares responses and state.
 
 The cases follow the headers, query parameters and documents in the sources of minio-go, minio-py and `mc`. Every case
-that differs must be in the table of docs/minio.md. `make suite NAME=interop ARGS='differential [PATTERN…]'` shows the details.
+that differs must be in the table of docs/results/conformance.md.
+`make suite NAME=interop ARGS='differential [PATTERN…]'` shows the details.
 """
 
 from collections import Counter

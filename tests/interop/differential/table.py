@@ -1,15 +1,18 @@
-"""The table of differences in docs/minio.md. Its last column has entries such as "refused: `select`, `replica-*`"."""
+"""The table of differences in docs/results/conformance.md.
+
+Its last column has entries such as "refused: `select`, `replica-*`".
+"""
 
 import re
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-PAGE = Path(__file__).parents[3] / "docs/minio.md"
+PAGE = Path(__file__).parents[3] / "docs/results/conformance.md"
 
 
 def listed():
     """The patterns of case names, each with its kind of difference."""
-    section = PAGE.read_text().split("\n## What differs\n")[1].split("\n## ")[0]
+    section = PAGE.read_text().split("\n## Differences from MinIO\n")[1].split("\n## ")[0]
     cells = [line.split("|")[-2] for line in section.splitlines() if line.startswith("|")][2:]
     entries = [entry.partition(":") for cell in cells for entry in cell.split(";")]
     return [(pattern, kind.strip()) for kind, _, names in entries for pattern in re.findall("`(.+?)`", names)]

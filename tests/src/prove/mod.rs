@@ -1,8 +1,8 @@
 //! The long test suite, which runs all reliability tests and records their results and confidence bounds.
 //!
 //! [`seeds`] (simulated clusters), [`planted_bugs`] (planted bugs, each of which must be found), [`real`] (processes
-//! and file systems), [`ledger`] (what was run already), [`page`] (the table in `docs/reliability.md`). The fuzz targets
-//! have their own runner in `fuzz/src/search.rs`.
+//! and file systems), [`ledger`] (what was run already), [`page`] (the table in `docs/results/reliability.md`). The
+//! fuzz targets have their own runner in `fuzz/src/search.rs`.
 
 use std::fmt;
 use std::process::{Command, Output};

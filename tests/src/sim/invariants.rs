@@ -1,5 +1,5 @@
-//! The invariants that are checked after every tick, named as in `docs/invariants.md`. They are observed externally,
-//! across all replicas and over time.
+//! The invariants that are checked after every tick, named as in `docs/internals/invariants.md`. They are observed
+//! externally, across all replicas and over time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

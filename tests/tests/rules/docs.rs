@@ -32,11 +32,22 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("this crate is in a folder of the repository")
 }
 
-/// The pages: the READMEs, changelog, and all of `docs`.
+/// The pages in one folder.
+fn pages_in(folder: &str) -> Vec<PathBuf> {
+    let files = fs::read_dir(root().join(folder)).unwrap().map(|entry| entry.unwrap().path());
+    files.filter(|path| path.extension().is_some_and(|end| end == "md")).collect()
+}
+
+/// The pages of the book.
+fn manual() -> Vec<PathBuf> {
+    ["docs", "docs/internals", "docs/results"].into_iter().flat_map(pages_in).collect()
+}
+
+/// The manual, and the pages outside it.
 fn pages() -> Vec<PathBuf> {
-    let docs = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    let mut pages: Vec<_> = docs.filter(|path| path.extension().is_some_and(|end| end == "md")).collect();
-    pages.extend(["README.md", "CHANGELOG.md", "openshift/README.md"].map(|name| root().join(name)));
+    let mut pages = manual();
+    pages.extend(pages_in("."));
+    pages.push(root().join("openshift/README.md"));
     assert!(pages.len() > 20);
     pages
 }
@@ -140,18 +151,18 @@ fn files_that_pages_name_exist() {
 }
 
 #[test]
-fn every_page_is_in_the_table_of_pages() {
-    let table = fs::read_to_string(root().join("docs/README.md")).unwrap();
-    let listed: BTreeSet<_> = links(&table).into_iter().collect();
-    for page in pages().iter().filter(|page| page.parent() == Some(&root().join("docs"))) {
-        let name = page.file_name().unwrap().to_str().unwrap();
-        assert!(name == "README.md" || listed.contains(name), "docs/README.md does not list {name}");
+fn every_page_is_in_the_table_of_contents() {
+    let docs = root().join("docs");
+    let table = fs::read_to_string(docs.join("SUMMARY.md")).unwrap();
+    let listed: BTreeSet<_> = links(&table).into_iter().map(|link| docs.join(link)).collect();
+    for page in manual() {
+        assert!(page.ends_with("SUMMARY.md") || listed.contains(&page), "docs/SUMMARY.md lacks {}", page.display());
     }
 }
 
 #[test]
 fn the_reliability_page_lists_every_scenario_planted_bug_suite_and_fuzz_target() {
-    let page = fs::read_to_string(root().join("docs/reliability.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/reliability.md")).unwrap();
     let corpus = fs::read_dir(root().join("fuzz/corpus")).unwrap().map(|entry| entry.unwrap().file_name());
     let lists: [(&str, Vec<String>); 4] = [
         ("Scenarios and planted bugs", Scenario::ALL.map(|scenario| scenario.to_string()).into()),
@@ -162,7 +173,7 @@ fn the_reliability_page_lists_every_scenario_planted_bug_suite_and_fuzz_target()
     for (heading, names) in lists {
         let section = page.split("\n### ").find(|section| section.starts_with(heading)).expect(heading);
         let missing: Vec<_> = names.iter().filter(|name| !section.contains(&format!("`{name}`"))).collect();
-        assert!(missing.is_empty(), "\"{heading}\" in docs/reliability.md lacks {missing:?}");
+        assert!(missing.is_empty(), "\"{heading}\" in docs/internals/reliability.md lacks {missing:?}");
     }
 }
 

@@ -99,7 +99,7 @@ fn kib(field: &str) -> Option<u64> {
     status.lines().find_map(|line| line.strip_prefix(field))?.split_whitespace().next()?.parse().ok()
 }
 
-/// Run it alone and with `--nocapture` for the figures in docs/performance.md.
+/// Run it alone and with `--nocapture` for the figures in docs/results/benchmarks.md.
 #[test]
 fn a_dead_disk_of_48_with_1280_shards_is_rebuilt_by_all_others() {
     let before = kib("VmRSS:");

@@ -1,4 +1,4 @@
-//! The invariants of erasure coding that need no disk, named as in `docs/invariants.md`. Pure.
+//! The invariants of erasure coding that need no disk, named as in `docs/internals/invariants.md`. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
