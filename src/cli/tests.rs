@@ -170,7 +170,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 45] = [
+const PAGES: [&str; 44] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -182,7 +182,6 @@ const PAGES: [&str; 45] = [
     include_str!("../../docs/configuration.md"),
     include_str!("../../docs/console.md"),
     include_str!("../../docs/disaster-recovery.md"),
-    include_str!("../../docs/encryption.md"),
     include_str!("../../docs/erasure.md"),
     include_str!("../../docs/events.md"),
     include_str!("../../docs/getting-started.md"),
