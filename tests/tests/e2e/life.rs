@@ -1,4 +1,4 @@
-//! Runs the commands of docs/life-of-a-cluster.md verbatim, with real processes.
+//! Runs the commands of docs/life-of-a-cluster.md and docs/getting-started.md, with real processes.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -26,8 +26,17 @@ async fn the_documented_life_of_a_cluster() {
     walk_through(&binary::find().expect("a program"), None).await;
 }
 
-/// Runs the page with `program`. Without the program of a `next` release, its upgrade is a rolling restart.
+#[tokio::test]
+async fn the_tutorial() {
+    follow("getting-started.md", &binary::find().expect("a program"), None).await;
+}
+
+/// Runs the life of a cluster. Without the program of a `next` release, its upgrade is a rolling restart.
 pub async fn walk_through(program: &Path, next: Option<&Path>) {
+    follow("life-of-a-cluster.md", program, next).await;
+}
+
+async fn follow(page: &str, program: &Path, next: Option<&Path>) {
     let (dir, ports) = (TempDir::with_prefix("holdfast-life-").expect("a directory"), Ports::take().expect("ports"));
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("operate/run");
     let log = dir.path().join("log");
@@ -35,6 +44,7 @@ pub async fn walk_through(program: &Path, next: Option<&Path>) {
     // A process group of its own, so that nothing of it outlives a test that took too long.
     let mut running = Command::new(script)
         .arg(dir.path())
+        .env("WALKTHROUGH", page)
         .env("HOLDFAST", program)
         .env("NEXT", next.unwrap_or(Path::new("")))
         .env("BASE", ports.of(0).peer.to_string())
