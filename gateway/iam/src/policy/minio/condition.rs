@@ -144,9 +144,10 @@ fn source(condition: &Condition, action: &str) -> KeyMapping {
         Some(ConditionKey::Action(..)) => KeyMapping::Constant,
         // These have a value only for users of an identity provider or a directory.
         None if condition.key.starts_with("jwt:") || condition.key.starts_with("ldap:") => KeyMapping::Constant,
-        Some(ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly) | None => {
-            KeyMapping::Different
-        }
+        Some(
+            ConditionKey::Global(_) | ConditionKey::Claim(..) | ConditionKey::ServiceOnly | ConditionKey::UnusedFeature,
+        )
+        | None => KeyMapping::Different,
     }
 }
 
