@@ -360,7 +360,7 @@ mod tests {
     fn a_list_is_never_joined_into_one_value() {
         const WITH_SEMICOLONS: &str = "ldap-user-base ldap-group-base";
         const WITH_COMMAS: &str = "cache default-buckets disks encryption-keys ldap-ca ldap-url log oidc-audience \
-            oidc-issuer oidc-jwks oidc-scopes peers s3-domains tls-plain trusted-proxies website-domains";
+            oidc-issuer oidc-jwks oidc-scopes other-regions peers s3-domains tls-plain trusted-proxies website-domains";
 
         for key in KEYS.iter().filter(|key| key.name != "config") {
             let is_in = |names: &str| names.split(' ').any(|name| name == key.name);

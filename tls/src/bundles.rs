@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::{ClientConfig, RootCertStore};
+use holdfast_wire::seam::Clock;
+use rustls::RootCertStore;
 
-use super::dial::client_config;
 use super::reload::print;
 use super::{Sources, TlsError, authorities};
 
@@ -21,17 +21,21 @@ impl CaBundles {
         Self { sources: sources.clone(), paths: paths.to_vec(), seen: print(sources, &Vec::from_iter(paths)) }
     }
 
-    /// A configuration that trusts the CAs of all the files.
-    pub fn load(&self) -> Result<ClientConfig, TlsError> {
+    /// The CAs of all the files.
+    pub fn load(&self) -> Result<Arc<RootCertStore>, TlsError> {
         let mut all = RootCertStore::empty();
         for path in &self.paths {
             all.roots.extend(authorities(&self.sources, path)?.roots.iter().cloned());
         }
-        Ok(client_config(&self.sources.clock, Arc::new(all), None))
+        Ok(Arc::new(all))
     }
 
-    /// The new configuration, if the files have changed and are usable.
-    pub fn reload(&mut self) -> Option<ClientConfig> {
+    pub fn clock(&self) -> &Arc<dyn Clock> {
+        &self.sources.clock
+    }
+
+    /// The new CAs, if the files have changed and are usable.
+    pub fn reload(&mut self) -> Option<Arc<RootCertStore>> {
         let current = print(&self.sources, &Vec::from_iter(&self.paths));
         if current == self.seen {
             return None;
@@ -39,9 +43,9 @@ impl CaBundles {
         self.seen = current;
 
         match self.load() {
-            Ok(config) => {
+            Ok(roots) => {
                 tracing::info!(paths = ?self.paths, "reloaded a rotated CA bundle");
-                Some(config)
+                Some(roots)
             }
             Err(error) => {
                 tracing::warn!(%error, "failed to load a rotated CA bundle; keeping the old one");

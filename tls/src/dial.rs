@@ -39,7 +39,7 @@ impl Dialer {
     /// Trusts the CAs that are in these files when a connection is made.
     pub fn from_bundles(sources: &Sources, paths: &[PathBuf]) -> Result<Self, TlsError> {
         let bundles = CaBundles::new(sources, paths);
-        let dialer = Self::with(bundles.load()?);
+        let dialer = Self::new(&sources.clock, bundles.load()?, None);
         Ok(Self { bundles: Some(Mutex::new(bundles)), ..dialer })
     }
 
@@ -56,8 +56,8 @@ impl Dialer {
 
         // The lock stays, so that a concurrent handshake does not use the old CAs.
         let mut bundles = bundles.lock();
-        if let Some(config) = bundles.reload() {
-            self.replace(config);
+        if let Some(roots) = bundles.reload() {
+            self.replace(client_config(bundles.clock(), roots, None));
         }
     }
 

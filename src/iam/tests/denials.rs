@@ -109,8 +109,7 @@ fn every_accepted_denial_denies_a_request() {
             expect("*", json!({ "StringLike": { key.name(): "*desk" } }), true);
         }
     }
-    println!("{combinations} denials of IAM actions");
-    assert!(combinations > 600, "{combinations}");
+    assert!(combinations >= 639, "only {combinations} denials were accepted");
 }
 
 #[test]

@@ -34,11 +34,13 @@ fn each_action_has_the_condition_keys_of_the_reference() {
     for action in enforced_actions().into_iter().filter(is_in_extract) {
         let listed = reference["actions"][action].as_str().unwrap_or_else(|| panic!("AWS has no action {action}"));
         let listed: Vec<&str> = listed.split_whitespace().collect();
+        // The tags of entities are supplied only in the IAM API.
+        let outside_iam = || ActionKey::ALL.iter().filter(|key| !key.name().ends_with(":ResourceTag/"));
         // Session tags are refused as parameters, and the claims of identity providers are not action keys.
         let compared = |key: &&ActionKey| {
             !key.name().starts_with("holdfast:") && (action.starts_with("s3:") || !key.name().starts_with("aws:"))
         };
-        for key in ActionKey::ALL.iter().filter(compared) {
+        for key in outside_iam().filter(compared) {
             // The reference lists this key for every other bucket action.
             let omitted = *key == ActionKey::ContentSha256 && action.ends_with("BucketObjectLockConfiguration");
             // The requests of a paired bucket have no encryption headers, so such a condition could never match.
@@ -49,7 +51,7 @@ fn each_action_has_the_condition_keys_of_the_reference() {
             }
         }
         for listed in listed.iter().filter(|_| action.starts_with("s3:")) {
-            let is_supplied = ActionKey::ALL.iter().any(|key| is_same(listed, *key));
+            let is_supplied = outside_iam().any(|key| is_same(listed, *key));
             if is_supplied == NOT_SUPPLIED.iter().any(|start| listed.starts_with(start)) {
                 differences.push(format!("{action}: {listed} must be either supplied or listed as not supplied"));
             }

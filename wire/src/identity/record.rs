@@ -1,7 +1,7 @@
 //! The names of the records that are stored among the policies. Each has a comma, which no policy's name can have.
 //! `holdfast_gateway_iam::records` encodes and decodes their contents.
 //!
-//! The names are stored, so they never change. A new fact about an identity gets a field under a new data format.
+//! The names are stored, so they never change. `docs/internals/development.md` says when a new one may be added.
 
 use std::fmt;
 

@@ -89,7 +89,7 @@ mod tests {
 
     fn policy(statement: &Value) -> Policy {
         let text = json!({ "Version": "2012-10-17", "Statement": statement }).to_string();
-        Policy::parse_new(&text, PolicyKind::Identity, "").unwrap()
+        Policy::identity(&text).unwrap()
     }
 
     /// Whether the statement applies to decrypting with the key `red`, as a grant and as a denial.

@@ -117,6 +117,10 @@ impl Pattern {
         // A star that has been reached stands for every earlier position.
         let mut found = Vec::new();
         for at in rests {
+            // It also stands for the position directly after it.
+            if steps[at] == PatternToken::Many {
+                found.retain(|rest: &Self| rest.steps != steps[at + 1..]);
+            }
             found.push(Self { steps: steps[at..].to_vec(), variables: Vec::new() });
             if steps[at] == PatternToken::Many {
                 break;
