@@ -38,10 +38,10 @@ fn limit_own_key(
         return Err(ActionError::Limit { what: "access keys", max: MAX_KEYS });
     }
 
-    let signing_key = find(now, request.who.access_key().unwrap_or_default())?;
+    let expires_ms = signing_key(request, now)?.expires_ms;
     for change in changes {
         if let IdentityChange::Key(_, Some(created)) = change {
-            created.expires_ms = signing_key.expires_ms;
+            created.expires_ms = expires_ms;
         }
     }
     Ok(())
@@ -55,8 +55,19 @@ pub fn list(request: &Request<'_>, now: &Identities) -> Result<Xml, ActionError>
 /// Enables or disables a key.
 pub fn update(request: &Request<'_>, admin: &Admin, now: &Identities) -> Result<Changed, ActionError> {
     request.one_of("Status", &["Active", "Inactive"])?;
-    let update = KeyUpdate { enabled: Some(request.required("Status")? == "Active"), ..KeyUpdate::default() };
-    Ok(Changed::new(key::changes(admin, now, to_change(request, now)?, update)?))
+    let enables = request.required("Status")? == "Active";
+    let id = to_change(request, now)?;
+
+    let lasts_until = |key: &AccessKey| key.expires_ms.unwrap_or(u64::MAX);
+    if enables && request.is_self_service && lasts_until(find(now, id)?) > lasts_until(signing_key(request, now)?) {
+        return Err(ActionError::invalid(
+            "AccessKeyId",
+            "a key that expires no later than the one that signs the request",
+        ));
+    }
+
+    let update = KeyUpdate { enabled: Some(enables), ..KeyUpdate::default() };
+    Ok(Changed::new(key::changes(admin, now, id, update)?))
 }
 
 pub fn delete(request: &Request<'_>, now: &Identities) -> Result<Changed, ActionError> {
@@ -84,6 +95,10 @@ fn to_change<'a>(request: &Request<'a>, now: &Identities) -> Result<&'a str, Act
         true => Ok(id),
         false => Err(ActionError::NotFound(format!("The access key {id:?} of user {:?}", user.name))),
     }
+}
+
+fn signing_key<'a>(request: &Request<'_>, now: &'a Identities) -> Result<&'a AccessKey, AdminError> {
+    find(now, request.who.access_key().unwrap_or_default())
 }
 
 fn find<'a>(now: &'a Identities, id: &str) -> Result<&'a AccessKey, AdminError> {

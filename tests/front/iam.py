@@ -144,7 +144,9 @@ class Iam(unittest.TestCase):
 
         (self.server.path / "rotate").write_text(usual)
         self.assertEqual(code(key("--policy", self.server.path / "rotate").create_access_key), "AccessDenied")
-        successor = key("--expires", "2999-01-01T00:00:00Z").create_access_key()["AccessKey"]["AccessKeyId"]
+        expiring = key("--expires", "2999-01-01T00:00:00Z")
+        self.assertEqual(code(expiring.update_access_key, AccessKeyId=made["AccessKeyId"], Status="Active"), "ValidationError")
+        successor = expiring.create_access_key()["AccessKey"]["AccessKeyId"]
         listed = json.loads(self.server.run("key", "list", "-o", "json"))
         self.assertIn("2999-01-01", json.dumps([it for it in listed if it["access_key"] == successor]))
         self.assertEqual([code(iam.create_access_key) for _ in range(7)], [None] * 6 + ["LimitExceeded"])

@@ -23,6 +23,7 @@ use holdfast_wire::remote::RemoteBucket;
 use http::{HeaderMap, Uri};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
+pub use self::standby::is_fenced;
 pub(super) use self::standby::withholds_names;
 pub use self::standing::{FeedGrant, StandingAccess, StandingCaller};
 use super::authorize::{Authorizer, BucketLookup, BucketSource, RecordUnavailable};

@@ -69,8 +69,11 @@ impl<'a> IamPermission<'a> {
         let own_name = format!("iam:{action}");
         let grants = |statement: &Statement| statement.effect == Effect::Allow && statement.covers_action(&own_name);
         let is_granted = context.who.policies().0.iter().any(|(_, policy)| policy.statements.iter().any(grants));
-        if !SELF_SERVICE.contains(&action) || !is_granted {
+        if !SELF_SERVICE.contains(&action) {
             return Err(administrator.needs_admin(decision, ""));
+        }
+        if !is_granted {
+            return Err(administrator.needs_admin(decision, &format!(", or for your own user a grant of {own_name}")));
         }
         // A new key would have neither the policy nor the lifetime of these credentials.
         if context.who.is_session() || !context.who.policies().1.is_empty() {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_gateway::audit::place;
+use holdfast_gateway::auth::access::is_fenced;
 use holdfast_gateway::auth::authorize::Authorizer;
 use holdfast_gateway::auth::directory::PolicyCompiler;
 use holdfast_gateway::auth::facts::CallerContext;
@@ -100,6 +101,10 @@ impl Survey<'_> {
             why: "the root key has full access".to_owned(),
             ..BucketReader::default()
         }];
+        if is_fenced(self.bucket) {
+            let note = "This copy of the bucket is fenced, so only the root key has access.";
+            return BucketReaders { readers, notes: vec![note.to_owned()] };
+        }
         readers.extend(self.rows("public", &CallerIdentity::Anonymous, |_| true));
 
         for (name, user) in &now.users {
@@ -120,7 +125,12 @@ impl Survey<'_> {
         for name in now.groups.keys() {
             let Some(policies) = compiler.group(name) else { continue };
             let is_of_group = |source: &StatementSource| matches!(source, StatementSource::Identity { .. });
-            readers.extend(self.rows(&format!("group {name}"), &any_member(policies), is_of_group));
+            let is_suspended = ldap::mapping(now, name).is_ok_and(|it| it.is_some_and(|it| it.entry.is_suspended));
+            for mut row in self.rows(&format!("group {name}"), &any_member(policies), is_of_group) {
+                row.conditions
+                    .extend(is_suspended.then(|| "a local membership, while the group is suspended".to_owned()));
+                readers.push(row);
+            }
         }
 
         let sessions = self.named_sessions();

@@ -57,12 +57,18 @@ impl Arns {
         let text = self.entity(written, effect);
         let differs = |part: &str, from: &str| part != from && !part.chars().all(|c| c == '*');
         let unmatched = match arn(&text) {
-            Some([_, partition, "s3", region, account, _]) => {
-                (partition != "aws" && !has_wildcard(partition)) || differs(region, "") || differs(account, "")
+            Some([_, partition, "s3", region, account, name]) => {
+                let bucket = name.split(['/', '$']).next().unwrap_or_default();
+                bucket.contains(|c: char| c.is_ascii_uppercase())
+                    || (partition != "aws" && !has_wildcard(partition))
+                    || differs(region, "")
+                    || differs(account, "")
             }
             // Requests name the built-in policies under the account `aws`.
-            Some([_, _, "iam", region, account, _]) => {
-                differs(region, "") || !(has_wildcard(account) || [ACCOUNT, "aws"].contains(&account))
+            Some([_, _, "iam", region, account, name]) => {
+                ["groups/", "policies/", "roles/", "users/"].iter().any(|plural| name.starts_with(plural))
+                    || differs(region, "")
+                    || !(has_wildcard(account) || [ACCOUNT, "aws"].contains(&account))
             }
             Some([_, _, "kms", ..]) => Pattern::new(&text, true, true).is_ok_and(|it| KeyPattern::of(&it).is_none()),
             _ => false,

@@ -67,36 +67,28 @@ impl ReachQuery<'_> {
     /// The access to objects. Narrower patterns are left out where a wider one says the same.
     pub fn objects(&self) -> Vec<Reach> {
         let Some(patterns) = self.key_patterns() else { return Vec::from_iter(self.some_keys()) };
-        let mut probed = Vec::new();
+        let mut allowed = Vec::new();
         let mut denied = Vec::new();
         for pattern in patterns {
             let sample = pattern.spelled(ANY_CHARACTER, ANY_CHARACTER);
-            let keys = pattern.spelled('*', '?').replace(ANY_TEXT, "*");
-            match self.probe(&format!("{}/{sample}", self.access.resource), &keys) {
-                Some(reach) => probed.push((pattern, sample, reach)),
-                None => denied.push((pattern, sample, keys)),
+            match self.probe(&format!("{}/{sample}", self.access.resource), &shown(&pattern)) {
+                Some(reach) => allowed.push((pattern, reach)),
+                None => denied.push(pattern),
             }
         }
 
-        let covers = |pattern: &Pattern, sample: &str| pattern.matches(sample, &NoFacts) == Some(true);
-        let mut allowed: Vec<(Pattern, Reach)> = Vec::new();
-        for (pattern, sample, reach) in probed {
-            let says_the_same = |(wider, known): &(Pattern, Reach)| {
-                let is_exception = |(other, its_sample, _): &(Pattern, String, String)| {
-                    covers(wider, its_sample) && covers(other, &sample)
-                };
-                known.depends_on == reach.depends_on && covers(wider, &sample) && !denied.iter().any(is_exception)
-            };
-            if !allowed.iter().any(says_the_same) {
-                allowed.push((pattern, reach));
-            }
-        }
-
-        let with_exceptions = |(pattern, reach): (Pattern, Reach)| {
-            let inside = denied.iter().filter(|(_, sample, _)| covers(&pattern, sample));
-            Reach { except: inside.map(|(.., keys)| keys.clone()).collect(), ..reach }
+        let is_implied = |pattern: &Pattern, reach: &Reach| {
+            allowed.iter().any(|(wider, known)| {
+                let is_exception = |other: &Pattern| includes(wider, other) && includes(other, pattern);
+                is_wider(wider, pattern) && known.depends_on == reach.depends_on && !denied.iter().any(is_exception)
+            })
         };
-        allowed.into_iter().map(with_exceptions).collect()
+        let with_exceptions = |(pattern, reach): &(Pattern, Reach)| {
+            let inside: Vec<&Pattern> = denied.iter().filter(|other| includes(pattern, other)).collect();
+            let widest = inside.iter().filter(|one| !inside.iter().any(|other| is_wider(other, one)));
+            Reach { except: widest.map(|pattern| shown(pattern)).collect(), ..reach.clone() }
+        };
+        allowed.iter().filter(|(pattern, reach)| !is_implied(pattern, reach)).map(with_exceptions).collect()
     }
 
     /// Every key, and each pattern that a statement about the action has for this bucket. Short patterns come first.
@@ -111,23 +103,23 @@ impl ReachQuery<'_> {
         let mut patterns = Vec::from_iter(Pattern::new("*", false, true));
         patterns.extend(self.statements().flat_map(of));
 
-        // A denial of all but some keys leaves only what both its pattern and that of a grant match.
-        let is_exempting =
-            |it: &&Statement| it.effect == Effect::Deny && matches!(it.resources, Some(Scope::AllBut(_)));
-        let exempt: Vec<Pattern> = self.statements().filter(is_exempting).flat_map(of).collect();
-        if patterns.len() * (1 + exempt.len()) > PATTERNS_MAX {
-            return None;
+        // What a denial takes away or exempts may overlap the other patterns only in part.
+        for denial in self.statements().filter(|statement| statement.effect == Effect::Deny) {
+            let own = of(denial);
+            if patterns.len() * own.len() > PATTERNS_MAX * PATTERNS_MAX {
+                return None;
+            }
+            let shared: Vec<Pattern> =
+                own.iter().flat_map(|one| patterns.iter().filter_map(|other| shared_keys(one, other))).collect();
+            patterns.extend(shared);
+            put_in_order(&mut patterns);
+            if patterns.len() > PATTERNS_MAX {
+                return None;
+            }
         }
-        let shared: Vec<Pattern> =
-            exempt.iter().flat_map(|one| patterns.iter().filter_map(|other| one.overlap(other))).collect();
-        patterns.extend(shared);
 
-        patterns.sort_by_cached_key(|pattern| {
-            let text = pattern.spelled('*', '?');
-            (text != "*", text.len(), text)
-        });
-        patterns.dedup();
-        Some(patterns)
+        put_in_order(&mut patterns);
+        (patterns.len() <= PATTERNS_MAX).then_some(patterns)
     }
 
     /// The access that the first grant would give, as conditional access to every key. It may list too much.
@@ -191,6 +183,33 @@ impl ReachQuery<'_> {
             .flat_map(|policy| &policy.statements)
             .filter(|statement| statement.names(&self.access) && statement.covers_action(self.access.action))
     }
+}
+
+fn put_in_order(patterns: &mut Vec<Pattern>) {
+    patterns.sort_by_cached_key(|pattern| {
+        let text = pattern.spelled('*', '?');
+        (text != "*", text.len(), text)
+    });
+    patterns.dedup();
+}
+
+/// A pattern for keys that both match, unless one of them includes the other.
+fn shared_keys(one: &Pattern, other: &Pattern) -> Option<Pattern> {
+    if includes(one, other) || includes(other, one) { None } else { one.overlap(other) }
+}
+
+fn shown(pattern: &Pattern) -> String {
+    pattern.spelled('*', '?').replace(ANY_TEXT, "*")
+}
+
+fn is_wider(wider: &Pattern, narrower: &Pattern) -> bool {
+    // `?` matches the sample for `*`.
+    let is_exact = |pattern: &Pattern| !pattern.can_single_out(ANY_CHARACTER);
+    includes(wider, narrower) && (!includes(narrower, wider) || (is_exact(wider) && !is_exact(narrower)))
+}
+
+fn includes(wider: &Pattern, narrower: &Pattern) -> bool {
+    wider.matches(&narrower.spelled(ANY_CHARACTER, ANY_CHARACTER), &NoFacts) == Some(true)
 }
 
 /// A denial of `?` covers the sample for `*`, but not the other keys, so it must not hide a reader.
@@ -259,6 +278,11 @@ mod tests {
                 &["* but secret/*", "secret/hr/*"],
             ),
             ((0..PATTERNS_MAX).map(|number| allow(&format!("team-a/{number}"))).collect(), &["* if the key"]),
+            (vec![allow("team-a/a/*"), deny("team-a/*.csv")], &["a/* but a/*.csv"]),
+            (
+                vec![allow("team-a/a/*"), deny_all_but("team-a/*.csv"), deny_all_but("team-a/*/pub/*")],
+                &["a/*/pub/*.csv"],
+            ),
             (vec![allow("team-a/${aws:SourceIp}/x")], &["*/x"]),
         ] {
             assert_eq!(readable(&statements), expected, "{statements:?}");

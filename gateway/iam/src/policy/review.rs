@@ -14,7 +14,12 @@ use super::keys::{ActionKey, ConditionKey, GlobalKey, TokenClaim};
 use super::kms::{DECRYPT, GENERATE_DATA_KEY};
 use super::pattern::Pattern;
 use super::principal::Principals;
-use crate::policy::action::{ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE, IAM_ACTIONS, TAG_RESOURCE, is_iam_action};
+use crate::policy::action::{
+    self, ADMIN_READ, ADMIN_WRITE, ASSUME_ROLE, ActionLevel, FORCE_DELETE_BUCKET, IAM_ACTIONS, TAG_RESOURCE,
+    is_iam_action,
+};
+
+const S3_ARN: &str = "arn:aws:s3:::";
 
 /// An issue in one statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,6 +56,8 @@ pub enum Issue {
     UndeniedResource(String),
     #[error("the admin actions apply to the resource \"*\" only, so the statement denies nothing")]
     UndeniedAdministration,
+    #[error("none of the denied actions applies to these resources, so the statement denies nothing")]
+    UndeniedLevel,
     #[error("the action {written} does not exist, so it denies nothing")]
     MisspeltAction { written: String, meant: &'static str },
     #[error("the condition key {0} has a value only for iam: actions")]
@@ -76,13 +83,14 @@ impl Issue {
                 | Self::MisspeltAction { .. }
                 | Self::UndeniedResource(_)
                 | Self::UndeniedAdministration
+                | Self::UndeniedLevel
         )
     }
 
     /// The part of the statement that an [error](Self::is_error) is about.
     pub fn element(&self) -> &'static str {
         match self {
-            Self::UndeniedResource(_) | Self::UndeniedAdministration => "resource",
+            Self::UndeniedResource(_) | Self::UndeniedAdministration | Self::UndeniedLevel => "resource",
             Self::MisspeltAction { .. } => "action",
             _ => "condition key",
         }
@@ -111,12 +119,15 @@ impl Issue {
                 "Write arn:aws:kms:*:*:key/NAME.".to_owned()
             }
             Self::UnmatchedResource(resource) | Self::UndeniedResource(resource) if resource.contains(":iam:") => {
-                "Write the account 000000000000 and no region.".to_owned()
+                "Write arn:aws:iam::000000000000:user/NAME, or the same with group, role or policy.".to_owned()
             }
             Self::UnmatchedResource(_) | Self::UndeniedResource(_) => {
-                "Write arn:aws:s3:::BUCKET or arn:aws:s3:::BUCKET/KEY, without a region or an account.".to_owned()
+                "Write arn:aws:s3:::BUCKET or arn:aws:s3:::BUCKET/KEY, with the bucket in lower case and no region or account.".to_owned()
             }
             Self::UndeniedAdministration => "Write \"Resource\": \"*\".".to_owned(),
+            Self::UndeniedLevel => {
+                "Write arn:aws:s3:::BUCKET for actions on a bucket, and arn:aws:s3:::BUCKET/* for its objects.".to_owned()
+            }
             Self::MisspeltAction { meant, .. } => format!("Write {meant}."),
             Self::IamOnlyKey(_) => "Restrict other actions by Resource, in a separate statement.".to_owned(),
         }
@@ -192,7 +203,11 @@ impl Review<'_> {
         }
         let resources = statement.resources.iter().flat_map(Scope::items);
         issues.extend(resources.flat_map(Pattern::variables).filter_map(|key| self.key(key, key)));
-        issues.extend(statement.respelled.iter().cloned().map(Issue::RespelledArn));
+        // The IAM API has understood every spelling from the start.
+        if !self.actions.iter().all(|action| is_iam_action(action)) {
+            issues.extend(statement.respelled.iter().cloned().map(Issue::RespelledArn));
+        }
+        issues.extend(self.denies_at_wrong_level().then_some(Issue::UndeniedLevel));
         issues.extend(statement.unmatched.iter().map(|resource| self.unmatched(resource)));
         issues.extend(self.denies_no_administration().then_some(Issue::UndeniedAdministration));
         issues
@@ -212,6 +227,20 @@ impl Review<'_> {
         } else {
             Issue::UnmatchedResource(resource.to_owned())
         }
+    }
+
+    /// Whether it denies only actions on objects and names only buckets, or the reverse.
+    fn denies_at_wrong_level(&self) -> bool {
+        let Some(resources) = self.denied_resources() else { return false };
+        let texts: Vec<String> = resources.iter().map(|resource| resource.spelled('*', '?')).collect();
+        let level =
+            |action: &str| action::all().find(|(name, _)| action.strip_prefix("s3:") == Some(name)).map(|it| it.1);
+        let has_only = |wanted| self.actions.iter().all(|action| level(action) == Some(wanted));
+
+        let names_only_buckets = texts.iter().all(|text| text.starts_with(S3_ARN) && !text.contains(['/', '*', '?']));
+        let names_only_objects = texts.iter().all(|text| text.starts_with(S3_ARN) && text.contains('/'));
+        (names_only_buckets && has_only(ActionLevel::Object) && !self.statement.covers_action(FORCE_DELETE_BUCKET))
+            || (names_only_objects && has_only(ActionLevel::Bucket))
     }
 
     /// Whether it denies an admin action by its service's name, but on other resources than `*`.
@@ -411,6 +440,12 @@ mod tests {
             ("admin:*", "arn:aws:s3:::*", json!({}), true),
             ("iam:*", "arn:aws:iam::111122223333:user/boss", json!({}), true),
             ("sts:AssumeRole", "arn:aws:iam:us-east-1::role/admin", json!({}), true),
+            ("s3:GetObject", "arn:aws:s3:::b", json!({}), true),
+            ("s3:ListBucket", "arn:aws:s3:::b/*", json!({}), true),
+            ("s3:GetObject", "arn:aws:s3:::B/*", json!({}), true),
+            ("iam:TagUser", "arn:aws:iam::*:users/prod/*", json!({}), true),
+            ("s3:GetObject", "arn:aws:s3:::b*", json!({}), false),
+            ("s3:Delete*", "arn:aws:s3:::b", json!({}), false),
             ("admin:Wirte", "*", json!({}), true),
             ("iam:DeleteUsers", "*", json!({}), true),
             ("iam:ListUserTag", "*", json!({}), true),

@@ -81,9 +81,14 @@ impl AccessChecker {
     }
 }
 
+/// Whether only the root key has access to a copy of another site's bucket.
+pub fn is_fenced(bucket: &Bucket) -> bool {
+    site_role(bucket) == Some(SiteRole::Fenced)
+}
+
 /// The policy of a fenced copy may have been tightened at the other site.
 pub(super) fn check_not_fenced(who: &CallerIdentity, bucket: &Bucket) -> S3Result<()> {
-    if site_role(bucket) == Some(SiteRole::Fenced) && !who.is_root() {
+    if is_fenced(bucket) && !who.is_root() {
         return Err(denied("This copy of the bucket is fenced, and only the root key has access. Use the other site."));
     }
     Ok(())

@@ -84,13 +84,40 @@ fn with_key(call: Call, key: ActionKey) -> Call {
 fn is_never_sent(action: &str, key: ActionKey) -> bool {
     let is_of_uploads = key.actions().is_some_and(|actions| actions.contains(&"PutObject"));
     (action == "s3:BypassGovernanceRetention" && is_of_uploads)
+        || (action == "s3:PutObject" && key == ActionKey::GrantWrite)
         || (action.ends_with("Acl") && key == ActionKey::StorageClass)
+}
+
+/// One request for each action of the settings that have only one state.
+fn stub_requests() -> Vec<(&'static str, Call)> {
+    let call = |method, name: &str| Call::bucket(method, BUCKET).query(name, "");
+    let get = |name| call(Method::GET, name);
+    let delete = |name| call(Method::DELETE, name).query("id", "a");
+    let put = |name, document: &str| with_document(call(Method::PUT, name), document.to_owned());
+    let accelerate = "<AccelerateConfiguration><Status>Suspended</Status></AccelerateConfiguration>";
+    let payment = "<RequestPaymentConfiguration><Payer>BucketOwner</Payer></RequestPaymentConfiguration>";
+    vec![
+        ("GetBucketAccelerateConfiguration", get("accelerate")),
+        ("ListBucketAnalyticsConfigurations", get("analytics")),
+        ("ListBucketIntelligentTieringConfigurations", get("intelligent-tiering")),
+        ("ListBucketInventoryConfigurations", get("inventory")),
+        ("ListBucketMetricsConfigurations", get("metrics")),
+        ("GetBucketLogging", get("logging")),
+        ("GetBucketRequestPayment", get("requestPayment")),
+        ("PutBucketAccelerateConfiguration", put("accelerate", accelerate)),
+        ("PutBucketLogging", put("logging", "<BucketLoggingStatus></BucketLoggingStatus>")),
+        ("PutBucketRequestPayment", put("requestPayment", payment)),
+        ("DeleteBucketAnalyticsConfiguration", delete("analytics")),
+        ("DeleteBucketIntelligentTieringConfiguration", delete("intelligent-tiering")),
+        ("DeleteBucketInventoryConfiguration", delete("inventory")),
+        ("DeleteBucketMetricsConfiguration", delete("metrics")),
+    ]
 }
 
 /// The requests that need `action`.
 fn requests(fixture: &Fixture, action: &str) -> Vec<Call> {
     let mut found = Vec::new();
-    for (name, call) in fixture.requests() {
+    for (name, call) in fixture.requests().into_iter().chain(stub_requests()) {
         let operation = Operation::ALL.iter().find(|operation| operation.name() == name).expect("it is served");
         let is_versioned = call.query.iter().any(|(name, _)| name == "versionId");
         if action == TAG_RESOURCE && name == "CreateBucket" {
@@ -206,7 +233,7 @@ async fn every_accepted_denial_denies_a_request() {
 
         println!("{} denials of S3 actions", trial.combinations);
         must(trial.undenied.is_empty(), trial.undenied.join("\n"))?;
-        must(trial.combinations > 1000, format!("only {} denials were accepted", trial.combinations))
+        must(trial.combinations > 2000, format!("only {} denials were accepted", trial.combinations))
     })
     .await;
 }
