@@ -170,7 +170,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 44] = [
+const PAGES: [&str; 45] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -182,6 +182,7 @@ const PAGES: [&str; 44] = [
     include_str!("../../docs/configuration.md"),
     include_str!("../../docs/console.md"),
     include_str!("../../docs/disaster-recovery.md"),
+    include_str!("../../docs/encryption.md"),
     include_str!("../../docs/erasure.md"),
     include_str!("../../docs/events.md"),
     include_str!("../../docs/getting-started.md"),
@@ -221,7 +222,9 @@ const PAGES: [&str; 44] = [
 fn commands(page: &str) -> Vec<Vec<&str>> {
     let lines = page.split('`').skip(1).step_by(2).flat_map(str::lines);
     let told = lines.filter_map(|line| {
-        let begins = |(before, _): &(&str, &str)| before.split_whitespace().all(|word| word.contains('='));
+        let begins = |(before, _): &(&str, &str)| {
+            !before.ends_with('=') && before.split_whitespace().all(|word| word.contains('='))
+        };
         let (_, rest) = line.split_once("-- holdfast ").or_else(|| line.split_once("holdfast ").filter(begins))?;
         Some(rest.split_whitespace().take_while(|word| !matches!(*word, "&&" | "&" | "|" | "#" | "\\")).collect())
     });
