@@ -121,12 +121,12 @@ class Ldap(DirectoryTest):
         self.assertIn("group others was not confirmed", synchronize(["read", "read write"], status=1))
         self.assertIn('the mapped group "others"', holdfast.cli("cluster", "status", status=3))
 
-        # The lost group does not hold up Ann's other groups.
+        # The lost group does not hold up Ann's other groups, and its denial reaches Bob, who is in its successor.
         slapd.restart(hidden=[])
         slapd.delete(moved)
         slapd.delete(unit)
         slapd.leave("readers", "ann")
-        synchronize(["", "read write"], status=1)
+        synchronize(["", "read"], status=1)
         self.assertEqual(access(holdfast, SignIn(holdfast, "ann").credentials), "")
 
         holdfast.cli("group", "set", "others", "--ldap", group_dn("others"))
