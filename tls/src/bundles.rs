@@ -6,7 +6,7 @@ use std::sync::Arc;
 use holdfast_wire::seam::Clock;
 use rustls::RootCertStore;
 
-use super::reload::print;
+use super::fingerprint::print;
 use super::{Sources, TlsError, authorities};
 
 pub struct CaBundles {

@@ -17,6 +17,7 @@ mod derived;
 mod dial;
 mod explain;
 mod external;
+mod fingerprint;
 mod material;
 mod peers;
 mod reload;

@@ -7,15 +7,14 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Worker};
-use holdfast_replica::file;
 use holdfast_wire::seam::Net;
 use rustls::ServerConfig;
 use rustls::crypto::ring::Ticketer;
 use rustls::server::ProducesTickets;
 use rustls::sign::SingleCertAndKey;
-use xxhash_rust::xxh3::Xxh3;
 
 use super::accept::Acceptor;
+use super::fingerprint::print;
 use super::peers::{PeerNet, PeerTlsState};
 use super::{CertKeyPair, CertificateMaterial, Port, Sources, TlsConfig, TlsError, server_builder};
 
@@ -178,19 +177,4 @@ fn server_config(
     config.alpn_protocols = alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
     config.ticketer = tickets.clone();
     config
-}
-
-/// A fingerprint that changes when any of the files changes or becomes unreadable.
-pub(super) fn print(sources: &Sources, paths: &[&std::path::PathBuf]) -> u64 {
-    let mut print = Xxh3::new();
-    for path in paths {
-        match file::read(&*sources.files, path) {
-            Ok(Some(bytes)) => {
-                print.update(&(bytes.len() as u64).to_le_bytes());
-                print.update(&bytes);
-            }
-            Ok(None) | Err(_) => print.update(&u64::MAX.to_le_bytes()),
-        }
-    }
-    print.digest()
 }
