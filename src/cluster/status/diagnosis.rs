@@ -7,9 +7,9 @@ use super::{ClusterStatus, Health, NodeLoad, NodeView, RaftGroupView, clocks, dr
 use crate::tls::date;
 
 /// The replication lag, in log entries, above which a voter is reported.
-const LAG_ENTRIES: u64 = 1000;
+pub(super) const LAG_ENTRIES: u64 = 1000;
 /// A disk is reported if less than 1/N of it is free.
-const DISK_PART: u64 = 20;
+pub(super) const DISK_PART: u64 = 20;
 /// With this much free space, large objects fit regardless of the size of the disk.
 const AMPLE_DISK_BYTES: u64 = 512 << 20;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use holdfast_wire::balance::{Balance, FailureDomain, Growth, RebuildProgress, Replacement};
 
-use super::ClusterStatus;
 use super::disks::MachineReport;
+use super::{ClusterStatus, MemberView};
 
 /// A blob that has been missing for this long is not merely in transit.
 const OLD_BLOB_MS: u64 = 2000;
@@ -61,13 +61,18 @@ impl StatusHistory {
                 let earlier = self.lacking.get(&key).copied().filter(|(index, _)| member.obtainable_to < *index);
                 let (index, since_ms) = earlier.unwrap_or((member.applied, now_ms));
                 lacking.insert(key, (index, since_ms));
-                let old = member.obtainable_to == 0 || now_ms.saturating_sub(since_ms) >= OLD_BLOB_MS;
+                let old = is_overdue(member, since_ms, now_ms);
                 copies -= usize::from(old && group.voters.contains(&member.node) && status.serves(group, member.node));
             }
             counts.push(copies);
         }
         self.lacking = lacking;
         status.groups.iter_mut().zip(counts).for_each(|(group, copies)| group.copies = copies);
+    }
+
+    /// Whether the last update found that a member of `group` is missing blobs that are not merely in transit.
+    pub(super) fn lacks_old_blobs(&self, group: u32, member: &MemberView, now_ms: u64) -> bool {
+        self.lacking.get(&(group, member.node)).is_some_and(|(_, since_ms)| is_overdue(member, *since_ms, now_ms))
     }
 
     /// Records the problems at `now_ms`, and writes their start times into `status`.
@@ -96,4 +101,9 @@ impl StatusHistory {
             node.unreachable = self.unreachable.get(&node.id).filter(|_| !node.alive).cloned();
         }
     }
+}
+
+/// Whether the blobs that a member has been missing since `since_ms` should have arrived.
+fn is_overdue(member: &MemberView, since_ms: u64, now_ms: u64) -> bool {
+    member.obtainable_to == 0 || now_ms.saturating_sub(since_ms) >= OLD_BLOB_MS
 }

@@ -18,7 +18,9 @@ pub mod placement;
 pub mod rebuild;
 pub mod replication;
 pub mod site;
+pub mod space;
 pub mod storage;
+pub mod tolerance;
 pub mod unreadable;
 mod websites;
 mod zones;
@@ -38,7 +40,9 @@ use load::ClusterLoad;
 use rebuild::RebuildView;
 use replication::ReplicationStatus;
 use site::SiteView;
+use space::UsableSpace;
 use storage::StorageStatus;
+use tolerance::FaultTolerance;
 use unreadable::UnreadableObjectView;
 
 /// Whether a node with a heartbeat of this age counts as alive.
@@ -79,6 +83,12 @@ pub struct ClusterStatus {
     /// The cluster's data format. Absent until a replica of the root group that runs this release has reported it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<FormatView>,
+    /// The failures that the cluster is known to survive now. Absent until it has groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tolerance: Option<FaultTolerance>,
+    /// The space for objects. Absent while the nodes have not reported their disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub space: Option<UsableSpace>,
     /// The problems, one sentence each.
     pub problems: Vec<String>,
     /// The recovery and maintenance work in progress.
@@ -274,6 +284,8 @@ impl ClusterStatus {
     /// The status at `now_ms`, in Unix milliseconds. Updates the history.
     pub fn seen(view: &ClusterView, since: &mut StatusHistory, now_ms: u64) -> ClusterStatus {
         let mut status = Self::undiagnosed(view, since, now_ms);
+        status.tolerance = FaultTolerance::of(&status, since, now_ms);
+        status.space = UsableSpace::of(&status);
         status.add_disks(&since.machines);
         status.diagnose();
         status.diagnose_leaving();
@@ -291,6 +303,8 @@ impl ClusterStatus {
             health: Health::Ok,
             copies: view.layout.copies,
             format: FormatView::of(view),
+            tolerance: None,
+            space: None,
             problems: Vec::new(),
             doing: Vec::new(),
             todo: Vec::new(),

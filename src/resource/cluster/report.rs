@@ -23,6 +23,8 @@ pub fn exit_code(health: Health) -> ExitCode {
 /// second site and replicated buckets.
 pub fn text(status: &ClusterStatus) -> String {
     let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
+    text.extend(status.tolerance.iter().map(|tolerance| format!("{tolerance}\n")));
+    text.extend(status.space.iter().map(|space| format!("{space}\n")));
     text.extend(status.format.iter().map(|format| format!("{format}\n")));
     text.extend(status.storage.iter().map(|storage| format!("{storage}\n")));
     for (prefix, lines) in [("!", &status.problems), ("in progress:", &status.doing), ("to do:", &status.todo)] {

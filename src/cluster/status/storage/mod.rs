@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use self::sample::ShardReport;
 pub use self::sample::StorageSample;
+use super::space::UsableSpace;
 use super::{ClusterStatus, RaftGroupView};
 
 /// The state of erasure coding.
@@ -64,9 +65,10 @@ pub struct CodedShardView {
 }
 
 impl ClusterStatus {
-    /// Adds `storage`, and its problems. It stays absent if the sample says nothing about erasure coding.
+    /// Adds `storage`, its problems and its effect on `space`. It stays absent if the sample says nothing about erasure coding.
     pub fn add_storage(&mut self, sample: &StorageSample) {
         self.storage = StorageStatus::of(self, sample);
+        self.space = UsableSpace::of(self);
         self.diagnose_storage(sample);
     }
 
