@@ -11,5 +11,4 @@ pub mod replication;
 pub mod report;
 pub mod routes;
 pub mod site;
-mod traffic;
 pub mod workers;
