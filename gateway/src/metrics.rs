@@ -13,6 +13,7 @@ use holdfast_gateway_protocol::refusal::RefusalCause;
 use holdfast_gateway_sync::feed::delivery::DeliveryCounters;
 use holdfast_wire::histogram::Histogram;
 use holdfast_wire::metrics::{MetricsPage, unlabeled};
+use holdfast_wire::traffic::TrafficCounts;
 use http::StatusCode;
 
 use crate::trace::RequestTap;
@@ -117,6 +118,23 @@ impl GatewayMetrics {
         self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 
+    /// The totals of all operations since the start.
+    pub fn traffic(&self) -> TrafficCounts {
+        let mut totals = TrafficCounts::default();
+        for counted in &self.operations {
+            totals.requests += counted.total();
+            totals.first_byte.merge(&counted.first_byte.counts());
+            for (code, count) in CODES.into_iter().zip(&counted.codes) {
+                match code {
+                    400..500 => totals.client_errors += read(count),
+                    500.. => totals.server_errors += read(count),
+                    _ => {}
+                }
+            }
+        }
+        totals
+    }
+
     /// The number of rejections with this cause.
     pub fn refusals(&self, cause: RefusalCause) -> u64 {
         read(&self.refused[cause as usize])
@@ -214,6 +232,10 @@ mod tests {
             let status = StatusCode::from_u16(status).unwrap();
             metrics.ended(Operation::GetObject, status, Duration::from_micros(micros), 10, status != 503);
         }
+        let traffic = metrics.traffic();
+        assert_eq!([traffic.requests, traffic.client_errors, traffic.server_errors], [3, 0, 1]);
+        assert_eq!(traffic.first_byte.total(), 1);
+
         let text = render(metrics.into());
         for expected in [
             "holdfast_s3_requests_total{operation=\"GetObject\",code=\"200\"} 1\n",

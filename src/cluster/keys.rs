@@ -125,7 +125,7 @@ impl Cluster {
     }
 
     /// The live voters of the root group, and how many of all its voters are a majority.
-    fn key_report_holders(&self) -> (Vec<NodeId>, usize) {
+    pub(super) fn key_report_holders(&self) -> (Vec<NodeId>, usize) {
         let (view, now) = (self.router.membership().view(), Instant::now());
         let voters = view.map().group(GroupId::ROOT).into_iter().flat_map(|root| root.voters.iter().copied());
         let majority = voters.clone().count() / 2 + 1;

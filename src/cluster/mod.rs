@@ -9,6 +9,7 @@ mod removed_voters;
 mod samplers;
 pub mod status;
 mod storage;
+pub mod traffic;
 mod unreadable;
 
 use std::collections::BTreeSet;

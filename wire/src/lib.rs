@@ -50,6 +50,7 @@ pub mod service;
 pub mod shared_list;
 pub mod site;
 pub mod split;
+pub mod traffic;
 mod trailing;
 pub mod transport;
 pub mod usage;

@@ -28,6 +28,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::{Body, ServiceResponse};
+use holdfast_wire::traffic::RecentTraffic;
 use parking_lot::Mutex;
 pub use peer::handle as handle_peer;
 use tokio::time::Instant;
@@ -76,6 +77,8 @@ pub struct Handler {
     pub audit: Mutex<RecentAuditEntries>,
     /// What gateways have reported about their encryption keys and workers.
     pub key_reports: Mutex<KeyReports>,
+    /// The sums of the traffic that gateways have reported.
+    pub traffic: Mutex<RecentTraffic>,
     /// The gateways' turns at signing in to the KMS.
     pub sign_ins: Mutex<SignIns>,
 }

@@ -20,6 +20,7 @@ use holdfast_wire::heartbeat::ADDRESS;
 use holdfast_wire::scrub::{SCRUB, SCRUB_LOST, SCRUB_UNREADABLE};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::{MIDDLE, PREPARED, SPLIT};
+use holdfast_wire::traffic::{TRAFFIC_FIND, TRAFFIC_PUBLISH, TrafficSlot};
 use holdfast_wire::transport::{CALL, HEARTBEATS, decode, encode, read_call, serve_heartbeats};
 use holdfast_wire::worker::{GATEWAY_WORKERS, WORKERS};
 use tokio::time::Instant;
@@ -112,6 +113,17 @@ pub fn handle(handler: Arc<Handler>, path: &str, head: Bytes, payload: Body) -> 
         KEYS_FIND => async move {
             let reports = handler.key_reports.lock().current(Instant::now());
             Ok((reports.encode(), Body::empty()))
+        }
+        .boxed(),
+        TRAFFIC_PUBLISH => async move {
+            let report: TrafficSlot = decode(&head)?;
+            handler.traffic.lock().add(report, Instant::now());
+            Ok((encode(&()), Body::empty()))
+        }
+        .boxed(),
+        TRAFFIC_FIND => async move {
+            let slots = encode(&handler.traffic.lock().slots());
+            Ok((slots, Body::empty()))
         }
         .boxed(),
         SIGN_IN => async move {

@@ -18,6 +18,7 @@ use crate::cluster::Cluster;
 use crate::cluster::key_check::KeyCheck;
 use crate::cluster::keys::GatewayReporter;
 use crate::cluster::machines::{MachineSampler, OwnMachine};
+use crate::cluster::traffic::TrafficReporter;
 use crate::config::key::CommandRole;
 use crate::master_keys::distinguished;
 use crate::process::announce::Announcer;
@@ -75,6 +76,11 @@ pub fn start_monitoring(
     let startup = (config.role != CommandRole::Dev).then(|| startup(setup, nodes, peers));
     let activity = Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), peers.client.clone(), setup.name()));
     supervised.push(workers.run(AuditForwarder(activity.clone())).boxed());
+
+    if let Some(s3) = s3 {
+        let metrics = s3.gateway.metrics.clone();
+        workers.spawn(TrafficReporter::new(cluster.clone(), move || metrics.traffic()));
+    }
 
     let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
     let waiting = wait_reasons(setup, nodes, startup.as_ref());

@@ -11,4 +11,5 @@ pub mod replication;
 pub mod report;
 pub mod routes;
 pub mod site;
+mod traffic;
 pub mod workers;

@@ -14,7 +14,7 @@ use super::erasure::{self, ERASURE_PATH, REPLICAS_PATH, ReplicationFactor, Switc
 use super::finalize::{self, FINALIZE_PATH, FinalizeRequest};
 use super::leader::TransferLeader;
 use super::plan::{Rebalance, SplitShard};
-use super::{feeds, leader, load, plan, replication, site, workers};
+use super::{feeds, leader, load, plan, replication, site, traffic, workers};
 use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
@@ -37,6 +37,13 @@ pub fn routes() -> Vec<Route> {
             ("feeds", "With `true`, also report change feeds, replication, the second site and LDAP, and count their problems in the health"),
         ])
         .json(status),
+        RouteSpec::new(
+            Method::GET,
+            "/v1/cluster/traffic",
+            "cluster status",
+            "Get the requests, errors, latency and busiest tenants of all gateways in the last 15 minutes",
+        )
+        .json(|admin, _| async move { traffic::collect(&admin).await }),
         RouteSpec::new(
             Method::GET,
             "/v1/buckets/{name}/delivery",

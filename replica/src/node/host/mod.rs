@@ -145,6 +145,7 @@ impl Host {
             balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),
             audit: Mutex::default(),
             key_reports: Mutex::new(KeyReports::new(Instant::now())),
+            traffic: Mutex::default(),
             sign_ins: Mutex::default(),
             member,
             health,
