@@ -84,10 +84,10 @@ impl MasterKeys {
     }
 }
 
-/// Keeps a report from replacing that of a gateway with other key settings. A gateway that is not a node needs this,
+/// Keeps a report from replacing that of a gateway with other settings. A gateway that is not a node needs this,
 /// because several machines may have the same host name, or none, and the same listen address.
 pub fn distinguished(report: KeyReport) -> KeyReport {
-    let settings = xxh3_64(&encode(&(&report.setup, report.cache_ttl))) >> u32::BITS;
+    let settings = xxh3_64(&encode(&(&report.setup, report.cache_ttl, &report.profile))) >> u32::BITS;
     KeyReport { listen: format!("{}, settings {settings:08x}", report.listen), ..report }
 }
 

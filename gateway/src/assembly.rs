@@ -5,6 +5,7 @@ use std::sync::Arc;
 use holdfast_cluster::router::Router;
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::remote::{PlainNets, RemoteRegistry, RemoteShared};
+use holdfast_gateway_sync::site::GatewayRoster;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::Seams;
@@ -33,6 +34,8 @@ pub struct GatewaySettings {
     pub remotes: Arc<RemoteShared>,
     pub cache: Option<Arc<BodyCache>>,
     pub readiness: Readiness,
+    /// With `None`, a pair of sites cannot compare the settings of its gateways.
+    pub roster: Option<Arc<dyn GatewayRoster>>,
 }
 
 impl GatewaySettings {
@@ -55,6 +58,7 @@ impl GatewaySettings {
             remotes: Arc::new(remotes),
             cache: None,
             readiness: Arc::new(|| Ok(())),
+            roster: None,
         }
     }
 }
@@ -76,11 +80,11 @@ pub async fn assemble(
     router: Router,
     seams: Seams,
 ) -> Result<AssembledGateway, GatewayError> {
-    let GatewaySettings { listener, s3, secret, session_secret, identities, ldap, remotes, cache, readiness } =
+    let GatewaySettings { listener, s3, secret, session_secret, identities, ldap, remotes, cache, readiness, roster } =
         settings;
     let remotes = Arc::new(RemoteRegistry::new(Arc::new(router.clone()), &secret, remotes));
     let service = S3Service::new(router.clone(), seams.random.clone(), s3).with_key_seal(Seal::new(&secret, KEYS));
-    let service = service.with_remotes(remotes.clone(), &seams).with_cache(cache);
+    let service = service.with_remotes(remotes.clone(), &seams).with_cache(cache).with_roster(roster);
     let identities: Option<Arc<dyn IdentitySource>> = match (identities, service.site_replicator()) {
         (Some(source), Some(site)) => Some(Arc::new(CheckedSource::new(source, site))),
         (identities, _) => identities,

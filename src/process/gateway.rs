@@ -19,11 +19,13 @@ use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::outbound::proxy::ProxySettings;
 use holdfast_gateway_store::remote::{RemoteRegistry, RemoteShared};
 use holdfast_gateway_sync::replication::Replicator;
+use holdfast_gateway_sync::site::GatewayRoster;
 use holdfast_logging::AuditLog;
 use holdfast_replica::file::{self, Files};
 use holdfast_replica::node::faults::FaultInjector;
 use holdfast_wire::handshake::ClusterSecret;
 use holdfast_wire::seam::{Listener, Net, Seams};
+use holdfast_wire::site::GatewayProfile;
 
 use super::error::StartError;
 use super::ops;
@@ -72,6 +74,28 @@ pub fn name(config: &Config, files: &dyn Files) -> String {
         .to_owned()
 }
 
+/// The settings that `site check` compares with those of the other site.
+pub fn profile(config: &Config) -> GatewayProfile {
+    let website_domains = config.website.domains.names().iter().cloned().collect();
+    let mut profile = GatewayProfile {
+        region: config.region.clone(),
+        other_regions: config.other_regions.0.iter().cloned().collect(),
+        s3_domains: config.s3_domains.iter().map(|domain| domain.trim_end_matches('.').to_ascii_lowercase()).collect(),
+        website_domains: config.website.is_served().then_some(website_domains),
+        signature_v2: config.signature_v2,
+        background: config.background,
+        ..GatewayProfile::default()
+    };
+
+    for provider in &config.oidc {
+        profile.oidc.extend(provider.audiences.iter().map(|audience| (provider.issuer.clone(), audience.clone())));
+    }
+    if let Some(ldap) = &config.ldap {
+        profile.ldap_bases.extend(ldap.user_bases.iter().chain(&ldap.group_bases).map(ToString::to_string));
+    }
+    profile
+}
+
 /// Replication for the admin API of a process without a gateway, so that a failover can be run against any node. It
 /// runs no background work.
 pub fn standalone_replicator(
@@ -109,6 +133,7 @@ pub struct GatewayParts<'a> {
     pub minio: Option<MinioDefaults>,
     pub faults: Option<&'a FaultInjector>,
     pub audit: AuditLog,
+    pub roster: Arc<dyn GatewayRoster>,
 }
 
 /// Starts the gateway.
@@ -117,8 +142,20 @@ pub async fn start(
     root: &crate::config::RootCredentials,
     parts: GatewayParts<'_>,
 ) -> Result<AssembledGateway, StartError> {
-    let GatewayParts { router, seams, workers, keys, providers, directory, remotes, cache, minio, faults, audit } =
-        parts;
+    let GatewayParts {
+        router,
+        seams,
+        workers,
+        keys,
+        providers,
+        directory,
+        remotes,
+        cache,
+        minio,
+        faults,
+        audit,
+        roster,
+    } = parts;
     let (access, secret) = (root.access.clone(), SigningSecret::new(root.secret.reveal()));
     let key =
         if minio.is_some() { RootKey::with_any_characters(access, secret) } else { RootKey::new(access, secret) }?;
@@ -173,6 +210,7 @@ pub async fn start(
         remotes,
         cache,
         readiness,
+        roster: Some(roster),
     };
     let assembled = assemble(settings, router.clone(), seams.clone()).await?;
     // Revocations depend on it, so it runs even with `background = false`.

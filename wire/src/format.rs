@@ -72,3 +72,5 @@ pub const IDENTITY_ROWS_FORMAT: u8 = 4;
 
 /// A bucket keeps the defaults that a client has spelled out in its versioning and lifecycle configurations.
 pub const STATED_DEFAULTS_FORMAT: u8 = 5;
+/// A site pauses its writes for a planned switch although buckets are being created or deleted.
+pub const BUSY_DEMOTION_FORMAT: u8 = 5;

@@ -1,14 +1,16 @@
 //! Requests from nodes and operators that address a group rather than a key.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
 use holdfast_wire::bucket::ReadMode;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::request::{Freshness, Read, ReadRequest, Request, Response, TrailingField};
 use holdfast_wire::service::Body;
+use holdfast_wire::usage::{BucketUsage, Usage};
 use tokio::time::Instant;
 
 use super::Router;
@@ -70,6 +72,25 @@ impl Router {
             }
             tokio::time::sleep(backoff.next_jittered(self.core.next_random())).await;
         }
+    }
+
+    /// Fails unless the leader of every shard confirms its quorum. The responses have a constant size.
+    pub async fn confirm_shards(&self, within: Duration) -> Result<(), (GroupId, CallError)> {
+        // No bucket has this ID, and the usage of an unknown one is zero.
+        self.every_shard(&Read::Usage { bucket: Some(BucketId(u64::MAX)) }, within).await.map(drop)
+    }
+
+    /// The usage of every bucket that has any, summed over the shards.
+    pub async fn usages(&self, within: Duration) -> Result<BTreeMap<BucketId, Usage>, (GroupId, CallError)> {
+        let mut sums = BTreeMap::<BucketId, Usage>::new();
+        for response in self.every_shard(&Read::Usage { bucket: None }, within).await? {
+            let Response::Usage(usages) = response else { continue };
+            for BucketUsage { bucket, usage } in usages {
+                let sum = sums.entry(bucket).or_default();
+                *sum = sum.plus(usage);
+            }
+        }
+        Ok(sums)
     }
 
     /// Sends one strong read to the leader of every shard. Together the responses cover every key once.

@@ -57,7 +57,7 @@ use holdfast_gateway_store::local::LocalStore;
 use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_gateway_sync::feed::targets::TargetRegistry;
 use holdfast_gateway_sync::replication::Replicator;
-use holdfast_gateway_sync::site::SiteReplicator;
+use holdfast_gateway_sync::site::{GatewayRoster, SiteReplicator};
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::seam::{Clock, Random, Seams};
 use http::StatusCode;
@@ -132,6 +132,7 @@ pub struct S3Service {
     replicator: Option<Replicator>,
     /// Decrypts the secret keys of identities, which a pair of sites shares.
     key_seal: Option<Arc<Seal>>,
+    roster: Option<Arc<dyn GatewayRoster>>,
     replication_rules: Arc<ReplicationRulesCache>,
     checked_primaries: Arc<CheckedPrimaries>,
 }
@@ -151,6 +152,7 @@ impl S3Service {
             targets: None,
             replicator: None,
             key_seal: None,
+            roster: None,
             replication_rules,
             checked_primaries,
         }
@@ -176,6 +178,11 @@ impl S3Service {
         Self { key_seal: Some(Arc::new(seal)), ..self }
     }
 
+    /// Adds the list of this cluster's gateways, whose settings a pair of sites compares.
+    pub fn with_roster(self, roster: Option<Arc<dyn GatewayRoster>>) -> Self {
+        Self { roster, ..self }
+    }
+
     pub fn stores(&self) -> &Stores {
         &self.stores
     }
@@ -193,7 +200,8 @@ impl S3Service {
     /// The replication of the whole site; `None` without remotes or the [key](Self::with_key_seal).
     pub fn site_replicator(&self) -> Option<SiteReplicator> {
         let seal = Seal::clone(self.key_seal.as_deref()?);
-        Some(SiteReplicator::new(self.replicator()?, seal, self.config.root_access_key.clone()))
+        let site = SiteReplicator::new(self.replicator()?, seal, self.config.root_access_key.clone());
+        Some(site.with_roster(self.roster.clone()))
     }
 
     /// The tasks that outlive their requests. Close and await the tracker before the process exits.

@@ -99,11 +99,14 @@ pub async fn finish_delete(
 ) -> Result<Response, CallError> {
     let busy = || Ok(Response::RootRefused(RootRefusal::BucketBusy));
     let Ok(_exclusive) = timeout_at(deadline, coordinator.deleting.lock()).await else { return busy() };
-    match coordinator.member.group(GroupId::ROOT)?.index().bucket_named(&bucket.name) {
-        Some(now) if now.id == bucket.id && now.revision == bucket.revision => {}
-        Some(now) if now.id == bucket.id => return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
-        _ => return Ok(Response::Done),
-    }
+    let current = coordinator.member.group(GroupId::ROOT)?.index().bucket_named(&bucket.name);
+    let bucket = match current.filter(|now| now.id == bucket.id) {
+        // The record may have a later revision, for example because its site has begun a demotion.
+        Some(now) if now.state == BucketState::Deleting => now,
+        Some(_) => return Ok(Response::RootRefused(RootRefusal::BucketNotEmpty)),
+        None => return Ok(Response::Done),
+    };
+
     if let Some(refusal) = freeze(coordinator, &bucket, deadline).await? {
         let active =
             propose(&coordinator.member, None, RootCommand::AbandonDeleteBucket { bucket: bucket.id }, deadline)

@@ -10,7 +10,7 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::{NodeInfo, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::placement::GroupPlacement;
-use holdfast_wire::request::{Read, Response};
+use holdfast_wire::request::Response;
 use tokio::time::Instant;
 
 use super::{Coordinator, commit};
@@ -75,10 +75,8 @@ pub async fn check(member: &Member, node: &NodeInfo, deadline: Instant) -> Resul
     }
     // A node that failed a moment ago still looks alive, and heartbeats do not show both sets of a voter change. A
     // strong read is answered only after a quorum of the actual voters has responded.
-    let probe = Read::Usage { bucket: None };
-    let confirmed = member.router().every_shard(&probe, CONFIRM_TIMEOUT).await;
+    let confirmed = member.router().confirm_shards(CONFIRM_TIMEOUT).await;
     confirmed
-        .map(drop)
         .map_err(|(shard, error)| CallError::unavailable(format!("shard {shard} has not confirmed a quorum: {error}")))
 }
 

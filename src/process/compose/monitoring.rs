@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use holdfast_cluster::worker::Workers;
 use holdfast_logging::AuditLog;
 use holdfast_replica::node::Node;
+use holdfast_wire::encryption::key_report::KeyReport;
 use holdfast_wire::metrics::MetricsRegistry;
 
 use super::nodes::{LocalNodes, Peers};
@@ -22,6 +23,7 @@ use crate::cluster::traffic::TrafficReporter;
 use crate::config::key::CommandRole;
 use crate::master_keys::distinguished;
 use crate::process::announce::Announcer;
+use crate::process::gateway;
 use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::metrics::site::SiteSampler;
 use crate::process::ops::{Ops, WaitReason};
@@ -110,8 +112,9 @@ pub fn start_reporter(setup: &Setup, nodes: &LocalNodes, cluster: &Cluster, work
     let listen = setup.config.s3_listen.clone();
     let serves_websites = setup.config.website.is_served();
     let is_node = !nodes.running.is_empty() || setup.machine.is_some();
+    let profile = gateway::profile(&setup.config);
     let current = move || {
-        let report = keys.report(&name, &listen, serves_websites);
+        let report = KeyReport { profile: Some(profile.clone()), ..keys.report(&name, &listen, serves_websites) };
         if is_node { report } else { distinguished(report) }
     };
 

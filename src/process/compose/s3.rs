@@ -1,5 +1,7 @@
 //! Starts the gateway of a process, with its background jobs.
 
+use std::sync::Arc;
+
 use holdfast_cluster::router::{Router, RouterOptions};
 use holdfast_cluster::worker::Workers;
 use holdfast_gateway::assembly::AssembledGateway;
@@ -13,6 +15,7 @@ use holdfast_wire::metrics::MetricsRegistry;
 
 use super::nodes::{LocalNodes, Peers};
 use super::setup::{Runners, Setup};
+use crate::cluster::Cluster;
 use crate::process::error::StartError;
 use crate::process::gateway::{self, GatewayParts};
 use crate::process::initial::DefaultBuckets;
@@ -59,6 +62,7 @@ pub async fn start_gateway(
         minio,
         faults: nodes.faults.as_deref(),
         audit: audit.clone(),
+        roster: Arc::new(Cluster::new(peers.membership.clone(), peers.client.clone(), seams)),
     };
     let s3 = S3Components { gateway: gateway::start(config, root, parts).await?, router };
 

@@ -47,6 +47,9 @@ pub struct SiteCheckView {
     pub bytes_compared: u64,
     /// Whether the master keys of all the standby's objects were tried.
     pub all_keys_tried: bool,
+    /// Whether the settings of all gateways of both sites were known. Those of older releases are not.
+    #[serde(default)]
+    pub gateways_compared: bool,
 }
 
 impl From<SiteCheckReport> for SiteCheckView {
@@ -63,6 +66,7 @@ impl From<SiteCheckReport> for SiteCheckView {
             objects_compared: report.objects_compared,
             bytes_compared: report.bytes_compared,
             all_keys_tried: report.has_tried_all_keys,
+            gateways_compared: report.has_compared_gateways,
         }
     }
 }

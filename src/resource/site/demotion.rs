@@ -34,6 +34,9 @@ pub struct SiteDemotionView {
     pub differences: Vec<SettingDifference>,
     /// The buckets whose versions differ.
     pub buckets: Vec<BucketDemotion>,
+    /// What the checks before a planned switch have found, although it does not prevent one.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -87,7 +90,8 @@ impl From<SiteDemotion> for SiteDemotionView {
             demotion: demotion.into(),
         };
         let differences = site.differences.into_iter().map(Into::into).collect();
-        Self { outcome, paused_ms, differences, buckets: site.buckets.into_iter().map(bucket).collect() }
+        let buckets = site.buckets.into_iter().map(bucket).collect();
+        Self { outcome, paused_ms, differences, buckets, warnings: site.warnings }
     }
 }
 

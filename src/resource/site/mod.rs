@@ -9,6 +9,8 @@ mod promotion;
 pub mod routes;
 mod scope;
 
+use std::sync::Arc;
+
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_sync::site::{self, SiteError, SiteReplicator};
 use holdfast_wire::site::{SiteLink, SiteRefusal};
@@ -35,11 +37,9 @@ async fn required_link(admin: &Admin) -> Result<SiteLink, AdminError> {
 }
 
 pub(super) fn replicator(admin: &Admin) -> Result<SiteReplicator, AdminError> {
-    Ok(SiteReplicator::new(
-        replication::replicator(admin)?.clone(),
-        admin.seal.clone(),
-        admin.root().unwrap_or_default().to_owned(),
-    ))
+    let root_key = admin.root().unwrap_or_default().to_owned();
+    let site = SiteReplicator::new(replication::replicator(admin)?.clone(), admin.seal.clone(), root_key);
+    Ok(site.with_roster(Some(Arc::new(admin.cluster.clone()))))
 }
 
 /// The response to a failed operation on the site.

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::error::CallError;
+use crate::site::GatewayProfile;
 use crate::transport::{decode, encode};
 use crate::worker::WorkerStatus;
 
@@ -68,12 +69,15 @@ pub struct KeyReport {
     /// The newest format that the gateway reads. Older releases do not report it, and no node relays it.
     #[serde(skip)]
     pub newest_format: Option<u8>,
+    /// Older releases neither report nor relay it.
+    #[serde(skip)]
+    pub profile: Option<GatewayProfile>,
 }
 
 impl KeyReport {
     /// The request of [`KEYS_PUBLISH`].
     pub fn message(&self) -> impl Serialize {
-        (self.with_workers(), &self.undecryptable, self.newest_format)
+        (self.with_workers(), &self.undecryptable, self.newest_format, &self.profile)
     }
 
     fn with_workers(&self) -> (&Self, Option<Duration>, Option<&[WorkerStatus]>) {
@@ -82,11 +86,12 @@ impl KeyReport {
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
         decode(bytes)
-            .map(|(report, cache_ttl, workers, undecryptable, newest_format)| Self {
+            .map(|(report, cache_ttl, workers, undecryptable, newest_format, profile)| Self {
                 cache_ttl,
                 workers,
                 undecryptable,
                 newest_format,
+                profile,
                 ..report
             })
             .or_else(|_| decode(bytes).map(|(report, cache_ttl, workers)| Self { cache_ttl, workers, ..report }))
@@ -108,16 +113,19 @@ impl FoundReports {
     pub fn encode(&self) -> Bytes {
         let ttls: Vec<_> = self.reports.iter().map(|(report, _)| report.cache_ttl).collect();
         let undecryptable: Vec<_> = self.reports.iter().map(|(report, _)| &report.undecryptable).collect();
-        encode(&(&self.reports, ttls, self.complete, undecryptable))
+        let profiles: Vec<_> = self.reports.iter().map(|(report, _)| &report.profile).collect();
+        encode(&(&self.reports, ttls, self.complete, undecryptable, profiles))
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, CallError> {
         type Message = (Vec<(KeyReport, Duration)>, Vec<Option<Duration>>, bool);
+        type Profiles = Vec<Option<GatewayProfile>>;
         let older = |_| decode(bytes).map(|reports| (reports, Vec::new(), false));
-        let without_findings = |_| decode(bytes).or_else(older).map(|message| (message, Vec::new()));
-        let ((mut reports, ttls, complete), undecryptable): (Message, Vec<Vec<String>>) =
+        let without_findings = |_| decode(bytes).or_else(older).map(|message| (message, Vec::new(), Vec::new()));
+        let ((mut reports, ttls, complete), undecryptable, profiles): (Message, Vec<Vec<String>>, Profiles) =
             decode(bytes).or_else(without_findings)?;
         reports.iter_mut().zip(undecryptable).for_each(|((report, _), found)| report.undecryptable = found);
+        reports.iter_mut().zip(profiles).for_each(|((report, _), profile)| report.profile = profile);
         reports.iter_mut().zip(ttls).for_each(|((report, _), ttl)| report.cache_ttl = ttl);
         Ok(Self { reports, complete })
     }
@@ -208,7 +216,8 @@ mod tests {
     #[test]
     fn findings_follow_the_messages_of_older_releases() {
         let older = KeyReport { cache_ttl: Some(Duration::ZERO), ..KeyReport::default() };
-        let report = KeyReport { undecryptable: vec!["objects".to_owned()], ..older.clone() };
+        let profile = Some(GatewayProfile { background: true, ..GatewayProfile::default() });
+        let report = KeyReport { undecryptable: vec!["objects".to_owned()], profile, ..older.clone() };
         let older_message = encode(&older.with_workers());
         assert!(encode(&report.message()).starts_with(&older_message));
         assert_eq!(KeyReport::decode(&encode(&report.message())).unwrap(), report);

@@ -14,6 +14,7 @@
 
 mod change;
 mod check;
+mod gateway;
 mod hold;
 mod link;
 mod member;
@@ -26,6 +27,7 @@ mod tests;
 
 pub use self::change::{GrantErasure, SiteAdoption, SiteChange, SiteConfirmation, SiteRefusal};
 pub use self::check::{SiteCheckState, SiteCheckSummary};
+pub use self::gateway::GatewayProfile;
 pub use self::link::{SettingsVersion, SiteJobLease, SiteLink, SitePeer};
 pub use self::member::{SiteMember, UnpairedReason};
 pub use self::plan::{AdoptionPlan, Presence, SettingKind, SiteDifference};

@@ -8,7 +8,8 @@ use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::{SitePeer, SiteRefusal};
 
 use super::SitePromotionFacts;
-use crate::replication::control::ControlError;
+use crate::replication::control::switch::SwitchError;
+use crate::replication::control::{ControlError, SwitchBlocker, is_remote_misconfigured};
 
 /// The reason why sites were not paired, synchronized or switched.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +40,9 @@ pub enum SiteError {
     /// The other site has understood the request and rejected it. The text is its own.
     #[error("the other site refused, and says: {0}")]
     Partner(String),
+    /// The other site could not decode the request, usually because it runs an older release. The text is its own.
+    #[error("the other site refused, and says: {0}")]
+    Unreadable(String),
     #[error("secret keys are sent only over https or to a loopback address, so remote {0:?} needs an https endpoint")]
     NotConfidential(String),
     #[error("the settings take {len} bytes, and at most {max} can be sent; exclude buckets or make identities local")]
@@ -122,14 +126,40 @@ impl SiteError {
 
     /// Whether a call has failed because of a remote or its key, and not because the other site is down.
     pub(super) fn is_misconfiguration(&self) -> bool {
-        use RemoteError::{Credentials, Region, Unknown, Unusable};
         match self {
             Self::NotAccepted => true,
-            Self::OtherSide(error) => {
-                matches!(**error, RemoteRequestError::Failed(Credentials(_) | Region(_) | Unknown | Unusable(_)))
-            }
+            Self::OtherSide(error) => is_remote_misconfigured(error),
             _ => false,
         }
+    }
+}
+
+impl SwitchError for SiteError {
+    fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_))
+    }
+
+    fn wrong_role(role: SiteRole) -> Self {
+        SiteRefusal::Role(role).into()
+    }
+
+    fn blocked(blocker: SwitchBlocker) -> Self {
+        Self::NotDemoted(vec![blocker.to_string()])
+    }
+
+    fn not_demoted(self) -> Self {
+        match self {
+            Self::NotDemoted(_) => self,
+            cause => Self::NotDemoted(vec![cause.to_string()]),
+        }
+    }
+
+    fn not_cancelled(self, cancel: Self) -> Self {
+        Self::NotCancelled { cause: Box::new(self), cancel: Box::new(cancel) }
+    }
+
+    fn interrupted() -> Self {
+        Self::Interrupted
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! start    pairs two sites, or changes what they share, unless there are conflicts
 //! check    finds out whether a failover would work, and changes nothing
-//! demote   a primary has its standby try the way back (rehearsal), pauses writes and sends the rest ─▶ standby
+//! demote   a primary checks its standby (readiness, rehearsal), pauses writes and sends the rest (switch) ─▶ standby
 //! rejoin   a fenced site is compared with the new primary ─▶ standby
 //! promote  a standby or a fenced site ─▶ primary
 //! ```
@@ -16,14 +16,17 @@
 
 mod check;
 mod conflicts;
+mod default_keys;
 mod demote;
 mod error;
+mod gateways;
 mod grants;
 mod holds;
 mod job;
 mod partner;
 mod promote;
-mod protocol;
+pub(crate) mod protocol;
+mod readiness;
 mod receive;
 mod rehearsal;
 mod rejoin;
@@ -32,6 +35,7 @@ mod send;
 mod server;
 mod start;
 mod status;
+mod switch;
 
 use std::sync::Arc;
 
@@ -44,6 +48,7 @@ use parking_lot::Mutex;
 pub use self::check::{SiteCheckDepth, SiteCheckJob, SiteCheckReport, is_known_ready};
 pub use self::demote::SiteDemotion;
 pub use self::error::SiteError;
+pub use self::gateways::GatewayRoster;
 pub use self::job::SiteJob;
 pub use self::promote::{SitePromotion, SitePromotionFacts};
 pub use self::rejoin::keep_name;
@@ -61,12 +66,18 @@ pub struct SiteReplicator {
     /// The root access key ID, which owns buckets and objects, and so must be the same at both sites.
     root_key: String,
     sent: Arc<Mutex<Option<SentSnapshot>>>,
+    roster: Option<Arc<dyn GatewayRoster>>,
 }
 
 impl SiteReplicator {
     /// `seal` is the key with which this cluster encrypts secret keys.
     pub fn new(replicator: Replicator, seal: Seal, root_key: String) -> Self {
-        Self { replicator, seal: Arc::new(seal), root_key, sent: Arc::default() }
+        Self { replicator, seal: Arc::new(seal), root_key, sent: Arc::default(), roster: None }
+    }
+
+    /// Without a roster, the settings of this site's gateways are reported as unknown.
+    pub fn with_roster(self, roster: Option<Arc<dyn GatewayRoster>>) -> Self {
+        Self { roster, ..self }
     }
 
     fn router(&self) -> &Router {

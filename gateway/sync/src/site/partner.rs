@@ -62,11 +62,21 @@ impl SitePartner {
         self.call(SiteCall::Probe).await.map(|(report, _)| report)
     }
 
+    /// Like [`call`](Self::call), for a call that an older release cannot read. Returns `None` in that case.
+    pub async fn call_if_known(&self, call: SiteCall) -> Result<Option<SiteAnswer>, SiteError> {
+        match self.call(call).await {
+            Ok((_, answer)) => Ok(Some(answer)),
+            Err(SiteError::Unreadable(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Sends a call once. A refusal is an error.
     pub async fn call(&self, call: SiteCall) -> Result<(SitePeer, SiteAnswer), SiteError> {
         let (has_secrets, limit) = match call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) => (false, CONTACT_TIMEOUT),
             SiteCall::Rehearse | SiteCall::Survey | SiteCall::Grant(_) => (false, WORK_TIMEOUT),
+            SiteCall::Describe | SiteCall::TryKeys(_) => (false, WORK_TIMEOUT),
             SiteCall::Preview(_) | SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => (true, WORK_TIMEOUT),
             SiteCall::Pull(_) => (true, WORK_TIMEOUT + transfer_time(SITE_BYTES)),
         };
@@ -98,7 +108,7 @@ fn of_remote(error: RemoteRequestError) -> SiteError {
         RemoteRequestError::Rejected(rejection) => match rejection.code().as_str() {
             "AccessDenied" => SiteError::NotAccepted,
             "MethodNotAllowed" | "NotImplemented" => SiteError::Unsupported,
-            UNREADABLE => SiteError::Partner(error.remote_message().unwrap_or_default()),
+            UNREADABLE => SiteError::Unreadable(error.remote_message().unwrap_or_default()),
             _ => error.into(),
         },
         RemoteRequestError::Failed(RemoteError::Credentials(code))

@@ -6,7 +6,7 @@ use holdfast_wire::site::{SiteChange, SiteLink, SitePeer, SiteRefusal};
 
 use super::protocol::SiteCall;
 use super::{SiteError, SiteReplicator, status};
-use crate::replication::control::PromotionOutcome;
+use crate::replication::control::{PromotionOutcome, promotion_obstacle};
 
 /// What an operator must know before forcing a promotion. Times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,23 +36,8 @@ pub struct SitePromotionFacts {
 }
 
 impl SitePromotionFacts {
-    /// Why the promotion is not a planned one, and what to do.
-    pub(super) fn obstacle(&self) -> &'static str {
-        match (self.role, &self.partner) {
-            (SiteRole::Fenced, Ok(SiteRole::Primary)) => {
-                "it is fenced: make it the standby with `holdfast site demote`, or overrule the other site with --force"
-            }
-            (SiteRole::Fenced, _) => "it is fenced, and so needs --force",
-            (_, Ok(SiteRole::Primary)) => {
-                "the other site still takes writes: run `holdfast site demote` there first. Use --force only if that \
-                 is impossible"
-            }
-            (_, Ok(_)) => "the other site has not handed over its role, and cannot: the promotion needs --force",
-            (_, Err(_)) => {
-                "the other site has not confirmed a handover. If it is running, restore the connection and repeat the \
-                 command. Use --force only if it is lost, or no longer paired"
-            }
-        }
+    pub(super) fn obstacle(&self) -> String {
+        promotion_obstacle("site", self.role, self.partner.as_ref().ok().copied())
     }
 }
 

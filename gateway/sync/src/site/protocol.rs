@@ -17,6 +17,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::check::SiteSurvey;
+use super::default_keys::{DefaultKey, KEYS_PER_CALL};
+use super::gateways::SiteGateways;
 use super::secrets::{PlainChanges, PlainSnapshot};
 use crate::replication::protocol::validate::TIME_MAX_MS;
 
@@ -58,6 +60,10 @@ pub enum SiteCall {
     Release(BTreeMap<BucketName, u64>),
     /// Like [`Adopt`](Self::Adopt), for a standby that has the snapshot on which the changes are based.
     AdoptChanges(Box<PlainChanges>),
+    /// Asks for the settings of the site's gateways. Release 0.2.0 cannot read it.
+    Describe,
+    /// Has the site encrypt with each of these keys. Release 0.2.0 cannot read it.
+    TryKeys(Vec<DefaultKey>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -86,6 +92,9 @@ pub enum SiteAnswer {
     Surveyed(SiteSurvey),
     /// The standby has not taken the changes, and needs the whole snapshot.
     NeedsSnapshot,
+    Described(SiteGateways),
+    /// For each key, why it cannot be used.
+    KeysTried(Vec<Option<String>>),
 }
 
 /// The reason why a message is not used.
@@ -105,6 +114,8 @@ pub enum InvalidSiteMessage {
     Sender,
     #[error("the snapshot has two buckets of the same name")]
     Duplicate,
+    #[error("the message names more than {KEYS_PER_CALL} keys")]
+    TooManyKeys,
 }
 
 pub fn encode(message: &impl Serialize) -> Bytes {
@@ -127,6 +138,8 @@ impl SiteRequest {
     pub fn validate(&self) -> Result<(), InvalidSiteMessage> {
         match &self.call {
             SiteCall::Probe | SiteCall::Rehearse | SiteCall::Survey | SiteCall::Release(_) => Ok(()),
+            SiteCall::TryKeys(keys) if keys.len() > KEYS_PER_CALL => Err(InvalidSiteMessage::TooManyKeys),
+            SiteCall::Describe | SiteCall::TryKeys(_) => Ok(()),
             SiteCall::Heartbeat { version, read_ms } => in_range(version.era, *read_ms),
             SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
             SiteCall::AdoptChanges(changes) => validate_snapshot(&changes.bare, self.from),

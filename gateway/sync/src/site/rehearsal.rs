@@ -1,10 +1,15 @@
-//! What a standby site tries before a planned switch pauses any write. Each bucket has a rehearsal of its own.
+//! What a standby site tries before a planned switch pauses any write, once for all its buckets.
+
+use std::time::Duration;
 
 use holdfast_wire::site::{SiteLink, SiteRefusal};
 use tokio::time::Instant;
 
 use super::check::storage_obstacles;
 use super::{SiteError, SiteReplicator, conflicts};
+
+/// How long the shards have to respond. The primary waits longer, so that it learns which one did not.
+const SHARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl SiteReplicator {
     /// Returns what this standby lacks in order to take over from a primary whose root access key ID is `root_key`.
@@ -18,6 +23,10 @@ impl SiteReplicator {
             obstacles
                 .push(format!("the standby cannot call the primary through its remote {:?}: {cause}", link.remote));
         }
+        if let Err((shard, error)) = self.router().confirm_shards(SHARD_TIMEOUT).await {
+            obstacles.push(format!("shard {shard} of the standby does not respond: {error}"));
+        }
+
         let (view, now) = (self.router().membership().view(), Instant::now());
         let shards = view.map().shards().map(|shard| &shard.voters[..]);
         obstacles.extend(storage_obstacles(shards, |node| view.alive(node, now).map(|heartbeat| &**heartbeat)));

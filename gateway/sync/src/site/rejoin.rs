@@ -55,11 +55,11 @@ impl SiteReplicator {
         }
         let differences = plan.differences;
         if divergence == OnDivergence::Report && !(differences.is_empty() && buckets.is_empty()) {
-            return Ok(SiteDemotion { outcome: DemotionOutcome::Diverged, differences, buckets });
+            return Ok(SiteDemotion { outcome: DemotionOutcome::Diverged, differences, buckets, warnings: Vec::new() });
         }
         self.follow(&snapshot).await?;
         tracing::info!(differences = differences.len(), buckets = buckets.len(), "the site has rejoined as a standby");
-        Ok(SiteDemotion { outcome: DemotionOutcome::Rejoined, differences, buckets })
+        Ok(SiteDemotion { outcome: DemotionOutcome::Rejoined, differences, buckets, warnings: Vec::new() })
     }
 
     /// Fetches the snapshot of the new primary.

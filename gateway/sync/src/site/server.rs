@@ -37,6 +37,7 @@ impl SiteReplicator {
         })?;
         let audited = match request.call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse | SiteCall::Survey => None,
+            SiteCall::Describe | SiteCall::TryKeys(_) => None,
             SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
             SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => Some("adopt"),
@@ -79,11 +80,15 @@ impl SiteReplicator {
             SiteCall::Preview(snapshot) => return self.preview(&snapshot, &root_key).await,
             SiteCall::Adopt(snapshot) => return self.adopt(&snapshot, &root_key).await,
             SiteCall::AdoptChanges(changes) => return self.adopt_changes(&changes).await,
-            SiteCall::Rehearse | SiteCall::Survey if link.partner != Some(from) => {
+            SiteCall::Rehearse | SiteCall::Survey | SiteCall::Describe | SiteCall::TryKeys(_)
+                if link.partner != Some(from) =>
+            {
                 return Err(SiteRefusal::OtherPartner.into());
             }
             SiteCall::Rehearse => return Ok(SiteAnswer::Rehearsed(self.rehearse_site(link, &root_key).await)),
             SiteCall::Survey => return Ok(SiteAnswer::Surveyed(self.survey().await)),
+            SiteCall::Describe => return Ok(SiteAnswer::Described(self.gateways().await)),
+            SiteCall::TryKeys(keys) => return Ok(SiteAnswer::KeysTried(self.try_default_keys(&keys).await)),
             SiteCall::Pull(report) => {
                 // The caller is fenced, and may have been salvaged or rolled back.
                 Box::pin(self.record_gaps(link, report.cluster)).await?;

@@ -59,6 +59,11 @@ fn text(view: &SiteCheckView) -> String {
         let more = all.len().saturating_sub(LISTED_MAX);
         lines.extend((more > 0).then(|| format!("… and {more} more, which --json lists.")));
     }
-    lines.extend(view.ready.then(|| "A failover would work now.".to_owned()));
+    let verdict = if view.gateways_compared {
+        "A failover would work now."
+    } else {
+        "No problem was found, but it is unknown whether the gateways of both sites have the same settings."
+    };
+    lines.extend(view.ready.then(|| verdict.to_owned()));
     lines.join("\n") + "\n"
 }

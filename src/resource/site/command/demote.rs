@@ -59,6 +59,9 @@ fn text(DemotionReport { versions, demotion }: &DemotionReport, keep_in: Option<
         let table = table(["KIND", "NAME", "DIFFERENCE"], view.differences.iter().map(row));
         text += &format!("Identities and buckets that differ: {}\n{table}\n", view.differences.len());
     }
+    for warning in &view.warnings {
+        text += &format!("Warning: {warning}.\n");
+    }
     text + &conclusion(view, keep_in)
 }
 
@@ -138,7 +141,8 @@ mod tests {
         let (kind, name) = ("key".to_owned(), "AKIA1".to_owned());
         let differences = vec![SettingDifference { kind, name, difference: SettingPresence::OnlyThere }];
         let outcome = DemotionKind::Diverged;
-        let mut view = SiteDemotionView { outcome, paused_ms: None, differences, buckets: Vec::new() };
+        let mut view =
+            SiteDemotionView { outcome, paused_ms: None, differences, buckets: Vec::new(), warnings: Vec::new() };
         let printed = text(&DemotionReport { versions: Vec::new(), demotion: Some(view.clone()) }, None);
         assert!(printed.contains("AKIA1") && printed.contains("remove it there too"), "{printed}");
         assert!(refusal(&view).unwrap().contains("--accept"));

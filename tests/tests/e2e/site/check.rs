@@ -2,11 +2,13 @@
 
 use std::io::Write;
 
+use holdfast_tests::client::raw::Call;
 use holdfast_tests::cluster::Options;
 use holdfast_tests::failure::Failure;
 use holdfast_tests::sites::{SETTLES_WITHIN, Site, Sites};
 use holdfast_tests::skip::{Need, skip};
 use holdfast_tests::wait;
+use http::Method;
 use serde_json::Value;
 
 use super::{BUCKET, create, create_filled, in_sync, on_sites, pair, restart, says};
@@ -57,21 +59,20 @@ async fn the_check_finds_a_broken_link_a_quota_and_an_unpaired_bucket() {
 
         east.run("bucket quota photos --bytes 8").await?;
         in_sync(east).await?;
-        says(east, "site check", 1, &[BUCKET, "a quota of 8"]).await?;
-        metric_comes_to(east, 0.0).await?;
-        says(east, "site demote", 1, &[BUCKET, "a quota of 8"]).await?;
+        says(east, "site check", 0, &["Warning: bucket photos", "a quota of 8"]).await?;
         east.run("bucket quota photos --bytes 9").await?;
         let report = passes(east).await?;
-        must(report["warnings"].to_string().contains("quota"), report.to_string())?;
-        metric_comes_to(east, 1.0).await?;
+        must(report["warnings"].to_string().contains("90 % of its quota"), report.to_string())?;
 
         std::fs::write(east.cluster.dir().join("root.secret"), &west.cluster.keys().secret)?;
         let credentials = format!("--access-key {} --secret-key-file root.secret", west.cluster.keys().access);
         east.run(&format!("remote add store --endpoint {} {credentials}", west.relay.endpoint())).await?;
         east.run("bucket create faraway --on store --existing photos").await?;
         says(east, "site check", 1, &["faraway", "remote store"]).await?;
+        metric_comes_to(east, 0.0).await?;
         east.run("site exclude faraway").await?;
         passes(east).await?;
+        metric_comes_to(east, 1.0).await?;
 
         // Only the way back is broken, which replication itself never notices.
         east.relay.cut();
@@ -132,6 +133,42 @@ async fn the_check_finds_unusable_keys_damaged_data_and_parked_changes() {
         };
         wait::until("a parked key", SETTLES_WITHIN, probe).await?;
         says(&sites.east, "site check", 1, &[BUCKET, "parked"]).await.map(drop)
+    })
+    .await;
+}
+
+fn with_settings(mut options: Options, settings: &[(&str, &str)]) -> Options {
+    options.env.extend(settings.iter().map(|(name, value)| (format!("HOLDFAST_{name}"), (*value).to_owned())));
+    options
+}
+
+/// `PutBucketEncryption` with a key of the KMS.
+fn encrypt_with(bucket: &str, key: &str) -> Call {
+    let default = format!("<SSEAlgorithm>aws:kms</SSEAlgorithm><KMSMasterKeyID>{key}</KMSMasterKeyID>");
+    let rule =
+        format!("<Rule><ApplyServerSideEncryptionByDefault>{default}</ApplyServerSideEncryptionByDefault></Rule>");
+    let document = format!("<ServerSideEncryptionConfiguration>{rule}</ServerSideEncryptionConfiguration>");
+    Call::bucket(Method::PUT, bucket).query("encryption", "").body(document)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_settings_fail_the_check_and_shared_faults_do_not_prevent_a_switch() {
+    let east = [("S3_DOMAINS", "s3.example"), ("OTHER_REGIONS", "eu-west-1"), ("SIGNATURE_V2", "true")];
+    let east = with_settings(with_keys('E', &["east", "lonely"]), &east);
+    let west = with_settings(with_keys('W', &["west"]), &[("BACKGROUND", "false"), ("SIGNATURE_V2", "false")]);
+    on_sites(east, west, async |sites| -> Test {
+        let east = &sites.east;
+        create_filled(&mut east.client(), BUCKET, "nine byte").await?;
+        pair(sites, "").await?;
+        let parts = ["\"s3.example\"", "\"eu-west-1\"", "signature-v2", "no gateway of the standby runs background"];
+        comes_to_say(east, 1, &parts).await?;
+
+        done(&mut east.client(), encrypt_with(BUCKET, "lonely")).await?;
+        says(east, "site demote", 1, &[BUCKET, "fails at the standby"]).await?;
+
+        done(&mut east.client(), encrypt_with(BUCKET, "mistyped")).await?;
+        east.run("bucket quota photos --bytes 8").await?;
+        says(east, "site demote", 0, &["fails at both sites", "\"s3.example\"", "Demoted"]).await.map(drop)
     })
     .await;
 }

@@ -1,9 +1,10 @@
 //! Makes a bucket the standby. A primary does so in a planned switch, and a fenced bucket [rejoins](super::rejoin).
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use async_trait::async_trait;
 use futures::future::join;
+use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{
@@ -13,13 +14,12 @@ use holdfast_wire::replication::{
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use super::switch::{POLL_INTERVAL, SwitchError, SwitchState, Switchable, resume_writes};
 use super::{ControlError, DivergenceTotals, DivergentVersion, contact, link_of};
 use crate::replication::Replicator;
 
 /// A planned switch begins only at a lower lag than this, in milliseconds, so that the pause is short.
 const LAG_MAX_MS: u64 = 5000;
-/// How often the backlog is read while writes are paused.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What to do if a fenced bucket has versions that the new primary lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,13 +128,14 @@ impl Replicator {
             SiteRole::Standby => return self.confirm_role(name).await.map(|()| DemotionOutcome::AlreadyStandby.into()),
             SiteRole::Fenced => bucket,
             _ => {
-                // After an outage, the circuit breaker would stop the announcement, but not a probe.
-                self.probe(&bucket, &link.other).await?;
-                // The response fences this bucket if the other site is in a later era.
-                let report = self.announce_now(&bucket).await?;
+                Box::pin(self.meet_standby(&bucket, &link)).await?;
                 let (bucket, link) = self.paired_now(name).await?;
                 if link.role != SiteRole::Fenced {
-                    return self.switch(bucket, link, &report).await.map(Demotion::from);
+                    let (outcome, _) = Box::pin(self.switch(BucketSwitch { replicator: self.clone(), bucket })).await?;
+                    if let DemotionOutcome::Switched { paused_ms } = outcome {
+                        log_switch(name, paused_ms);
+                    }
+                    return Ok(outcome.into());
                 }
                 bucket
             }
@@ -151,131 +152,124 @@ impl Replicator {
         self.partner_report(bucket, link).await.is_ok_and(replaces)
     }
 
-    /// Runs the checks with which a planned switch of a primary begins, and changes nothing at either site.
-    pub(crate) async fn check_failover(&self, bucket: &Bucket) -> Result<(), ControlError> {
-        let link = link_of(bucket)?;
-        if link.role != SiteRole::Primary {
-            return Err(ReplicationRefusal::Role(link.role).into());
+    /// Announces the bucket, which the response fences if the other site is in a later era. If that fails, a switch
+    /// cannot be completed, so writes that an earlier attempt has paused are resumed.
+    async fn meet_standby(&self, bucket: &Arc<Bucket>, link: &ReplicationLink) -> Result<(), ControlError> {
+        let met = async {
+            // After an outage, the circuit breaker would stop the announcement, but not a probe.
+            self.probe(bucket, &link.other).await?;
+            self.announce_now(bucket).await
+        };
+        let Err(cause) = met.await else { return Ok(()) };
+
+        if link.role == SiteRole::Demoting {
+            let subject = BucketSwitch { replicator: self.clone(), bucket: bucket.clone() };
+            if let Err(cancel) = resume_writes(&subject).await {
+                return Err(cause.not_cancelled(cancel));
+            }
         }
-        let report = self.partner_report(bucket, &link).await?;
-        self.check_switch(bucket, &link, &report).await
+        Err(cause)
+    }
+}
+
+fn log_switch(bucket: &BucketName, paused_ms: u64) {
+    tracing::info!(%bucket, paused_ms, "demoted the bucket; the other site can now be promoted");
+}
+
+/// The planned switch of a bucket that is paired on its own.
+#[derive(Clone)]
+struct BucketSwitch {
+    replicator: Replicator,
+    /// Only its ID and name are current.
+    bucket: Arc<Bucket>,
+}
+
+impl BucketSwitch {
+    async fn read(&self) -> Result<(Arc<Bucket>, ReplicationLink), ControlError> {
+        let (bucket, link) = self.replicator.paired_now(&self.bucket.name).await?;
+        if bucket.id == self.bucket.id { Ok((bucket, link)) } else { Err(RouteError::NoSuchBucket.into()) }
     }
 
-    /// Checks that the standby follows, could take over, and lacks little.
-    pub(crate) async fn check_switch(
+    async fn change(&self, change: ReplicationChange) -> Result<SwitchState, ControlError> {
+        let bucket = self.replicator.transition(&self.bucket, change).await?;
+        let link = link_of(&bucket)?;
+        Ok(SwitchState { role: link.role, until_ms: link.until_ms })
+    }
+
+    /// Reads the bucket, and checks that this demotion is under way, and that no changes were lost since `round` began.
+    async fn still_paused(
         &self,
-        bucket: &Bucket,
-        link: &ReplicationLink,
-        report: &SiteReport,
-    ) -> Result<(), ControlError> {
-        check_partner(self.site_id(bucket)?, Era::of(bucket), link, report)?;
-        self.request_rehearsal(bucket, link).await?;
-        let (progress, asked_ms) = (self.progress_now(bucket).await?, self.now_ms());
-        let backlog = self.router().replication_backlog(bucket).await;
-        Ok(check_backlog(link, backlog.as_ref(), progress.lag_ms(link, backlog.as_ref(), asked_ms))?)
-    }
-
-    async fn switch(
-        &self,
-        mut bucket: Arc<Bucket>,
-        mut link: ReplicationLink,
-        report: &SiteReport,
-    ) -> Result<DemotionOutcome, ControlError> {
-        if link.role == SiteRole::Demoting && self.now_ms() >= link.until_ms {
-            bucket = self.transition(&bucket, ReplicationChange::CancelDemote { until_ms: link.until_ms }).await?;
-            link = link_of(&bucket)?;
-        }
+        until_ms: u64,
+        round: Option<u64>,
+    ) -> Result<(Arc<Bucket>, ReplicationLink), ControlError> {
+        let (bucket, link) = self.read().await?;
+        let has_gap = !link.complete || round.is_some_and(|round| round != link.round);
         match link.role {
-            SiteRole::Primary => self.check_switch(&bucket, &link, report).await?,
-            // An earlier attempt is still under way, or its gateway is gone.
-            SiteRole::Demoting => {}
-            SiteRole::Standby => {
-                return self.confirm_role(&bucket.name).await.map(|()| DemotionOutcome::AlreadyStandby);
-            }
-            role => return Err(ReplicationRefusal::Role(role).into()),
-        }
-        // Writes must not stay paused because the caller has disconnected.
-        let this = self.clone();
-        let task = self.stores.local.tasks.spawn(async move { this.pause_and_switch(bucket).await });
-        task.await.map_err(|_| ControlError::Interrupted)?
-    }
-
-    async fn pause_and_switch(&self, bucket: Arc<Bucket>) -> Result<DemotionOutcome, ControlError> {
-        let began_ms = self.now_ms();
-        let paused = match SiteRole::of(&bucket) {
-            // An empty backlog proves nothing while a shard still takes writes.
-            Some(SiteRole::Demoting) => self.confirm_role(&bucket.name).await.map(|()| bucket.clone()),
-            _ => self.transition(&bucket, ReplicationChange::BeginDemote).await,
-        };
-        let result = match paused {
-            Ok(paused) => self.hand_over(&paused).await,
-            Err(refused @ ControlError::Refused(_)) => return Err(refused),
-            // The pause may have begun all the same.
-            Err(error) => Err(error),
-        };
-        if let Err(cause) = result {
-            match self.resume_writes(&bucket.name).await {
-                // The transition was applied although its response was lost, or a concurrent command has made it.
-                Ok(SiteRole::Standby) => {}
-                Ok(SiteRole::Primary) if matches!(cause, ControlError::Route(_) | ControlError::OtherSide(_)) => {
-                    return Err(SwitchBlocker::Failed(cause.to_string()).into());
-                }
-                Ok(_) => return Err(cause),
-                Err(cancel) => {
-                    return Err(ControlError::NotCancelled { cause: Box::new(cause), cancel: Box::new(cancel) });
-                }
-            }
-        }
-        let paused_ms = self.now_ms().saturating_sub(began_ms);
-        tracing::info!(bucket = %bucket.name, paused_ms, "demoted the bucket; the other site can now be promoted");
-        Ok(DemotionOutcome::Switched { paused_ms })
-    }
-
-    /// Waits until the standby has everything, and then ends the demotion of the `paused` bucket.
-    async fn hand_over(&self, paused: &Bucket) -> Result<(), ControlError> {
-        let began = link_of(paused)?;
-        let complete_ms = loop {
-            let asked_ms = self.now_ms();
-            match self.router().replication_backlog(paused).await {
-                Some(backlog) if backlog.is_empty() => break asked_ms,
-                Some(_) => {}
-                None => drop(self.still_paused(paused, &began).await?),
-            }
-            if self.now_ms() >= began.until_ms {
-                return Err(SwitchBlocker::TimedOut.into());
-            }
-            sleep(POLL_INTERVAL).await;
-        };
-        // This announcement has the final settings, so a standby that is promoted next cannot lack them.
-        let bucket = self.still_paused(paused, &began).await?;
-        let report = contact(self.announce(&bucket, Some(complete_ms))).await?;
-        check_partner(self.site_id(&bucket)?, Era::of(&bucket), &began, &report)?;
-        self.transition(&bucket, ReplicationChange::EndDemote { until_ms: began.until_ms }).await.map(drop)
-    }
-
-    /// Reads the bucket again, and checks that the same demotion is under way and that no changes were lost in it.
-    async fn still_paused(&self, paused: &Bucket, began: &ReplicationLink) -> Result<Arc<Bucket>, ControlError> {
-        let (bucket, link) = self.paired_now(&paused.name).await?;
-        match link.role {
-            SiteRole::Demoting if link.until_ms != began.until_ms => Err(ReplicationRefusal::DemotionOver.into()),
-            SiteRole::Demoting if link.round != began.round || !link.complete => Err(SwitchBlocker::Incomplete.into()),
-            SiteRole::Demoting => Ok(bucket),
+            SiteRole::Demoting if link.until_ms != until_ms => Err(ReplicationRefusal::DemotionOver.into()),
+            SiteRole::Demoting if has_gap => Err(SwitchBlocker::Incomplete.into()),
+            SiteRole::Demoting => Ok((bucket, link)),
             SiteRole::Primary => Err(ReplicationRefusal::DemotionOver.into()),
             role => Err(ReplicationRefusal::Role(role).into()),
         }
     }
+}
 
-    /// Cancels the demotion if it is still under way, and returns the resulting role.
-    async fn resume_writes(&self, name: &BucketName) -> Result<SiteRole, ControlError> {
-        let (bucket, link) = self.paired_now(name).await?;
-        if link.role != SiteRole::Demoting {
-            return Ok(link.role);
-        }
-        match self.transition(&bucket, ReplicationChange::CancelDemote { until_ms: link.until_ms }).await {
-            Ok(bucket) => Ok(link_of(&bucket)?.role),
-            Err(ControlError::Refused(_)) => Ok(self.paired_now(name).await?.1.role),
-            Err(error) => Err(error),
-        }
+#[async_trait]
+impl Switchable for BucketSwitch {
+    type Error = ControlError;
+
+    async fn role(&self) -> Result<SwitchState, ControlError> {
+        let (_, link) = self.read().await?;
+        Ok(SwitchState { role: link.role, until_ms: link.until_ms })
+    }
+
+    async fn confirm(&self) -> Result<SwitchState, ControlError> {
+        // A role that is read afterwards could be a later one.
+        let state = self.role().await?;
+        self.replicator.confirm_role(&self.bucket.name).await?;
+        Ok(state)
+    }
+
+    async fn check(&self) -> Result<Vec<String>, ControlError> {
+        let replicator = &self.replicator;
+        let (bucket, link) = self.read().await?;
+        let report = replicator.partner_report(&bucket, &link).await?;
+        check_partner(replicator.site_id(&bucket)?, Era::of(&bucket), &link, &report)?;
+        replicator.request_rehearsal(&bucket, &link).await?;
+
+        let progress = replicator.progress_now(&bucket).await?;
+        let asked_ms = replicator.now_ms();
+        let backlog = replicator.router().replication_backlog(&bucket).await;
+        check_backlog(&link, backlog.as_ref(), progress.lag_ms(&link, backlog.as_ref(), asked_ms))?;
+        Ok(Vec::new())
+    }
+
+    async fn pause(&self) -> Result<SwitchState, ControlError> {
+        self.change(ReplicationChange::BeginDemote).await
+    }
+
+    async fn hand_over(&self, until_ms: u64) -> Result<(), ControlError> {
+        let replicator = &self.replicator;
+        let (paused, began) = self.still_paused(until_ms, None).await?;
+        let complete_ms = loop {
+            let asked_ms = replicator.now_ms();
+            match replicator.router().replication_backlog(&paused).await {
+                Some(backlog) if backlog.is_empty() => break asked_ms,
+                Some(_) => {}
+                None => drop(self.still_paused(until_ms, Some(began.round)).await?),
+            }
+            sleep(POLL_INTERVAL).await;
+        };
+
+        // This announcement has the final settings, so a standby that is promoted next cannot lack them.
+        let (bucket, _) = self.still_paused(until_ms, Some(began.round)).await?;
+        let report = contact(replicator.announce(&bucket, Some(complete_ms))).await?;
+        check_partner(replicator.site_id(&bucket)?, Era::of(&bucket), &began, &report)?;
+        self.change(ReplicationChange::EndDemote { until_ms }).await.map(drop)
+    }
+
+    async fn cancel(&self, until_ms: u64) -> Result<SwitchState, ControlError> {
+        self.change(ReplicationChange::CancelDemote { until_ms }).await
     }
 }
 
@@ -298,7 +292,7 @@ pub(super) fn check_partner(
 }
 
 /// Checks that the rest is likely to be sent within a short pause.
-pub(super) fn check_backlog(
+pub(crate) fn check_backlog(
     link: &ReplicationLink,
     backlog: Option<&ReplicationBacklog>,
     lag_ms: u64,

@@ -4,10 +4,11 @@ use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::error::{of_route, slow_down};
 use holdfast_gateway_store::StoreError;
 use holdfast_wire::id::{BucketName, ObjectKey, VersionId};
-use holdfast_wire::replication::{Era, ReplicationRefusal};
+use holdfast_wire::replication::{Era, ReplicationRefusal, SiteRole};
 use holdfast_wire::request::RootRefusal;
 use s3s::{S3Error, S3ErrorCode, s3_error};
 
+use super::switch::SwitchError;
 use super::{PromotionFacts, SwitchBlocker, UnsuitableBucket};
 use crate::replication::ReplicationError;
 
@@ -77,6 +78,35 @@ pub enum ControlError {
 impl ControlError {
     pub(super) fn rules(error: S3Error) -> Self {
         Self::Rules(Box::new(error))
+    }
+}
+
+impl SwitchError for ControlError {
+    fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_))
+    }
+
+    fn wrong_role(role: SiteRole) -> Self {
+        ReplicationRefusal::Role(role).into()
+    }
+
+    fn blocked(blocker: SwitchBlocker) -> Self {
+        Self::NotDemoted(blocker)
+    }
+
+    fn not_demoted(self) -> Self {
+        match self {
+            Self::NotDemoted(_) => self,
+            cause => Self::NotDemoted(SwitchBlocker::Failed(cause.to_string())),
+        }
+    }
+
+    fn not_cancelled(self, cancel: Self) -> Self {
+        Self::NotCancelled { cause: Box::new(self), cancel: Box::new(cancel) }
+    }
+
+    fn interrupted() -> Self {
+        Self::Interrupted
     }
 }
 

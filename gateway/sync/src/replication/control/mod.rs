@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! start    finds and probes the destination, after naming what it would destroy there (preview)
-//! demote   a primary has its standby try the way back (rehearsal), pauses writes and sends the rest ─▶ standby
+//! demote   a primary has its standby try the way back (rehearsal), pauses writes and sends the rest (switch) ─▶ standby
 //! rejoin   a fenced bucket is compared with the new primary (divergence, keep) ─▶ standby
 //! promote  a standby or a fenced bucket ─▶ primary
 //! ```
@@ -22,6 +22,7 @@ mod rejoin;
 mod repeat_tests;
 mod restart;
 mod start;
+pub(crate) mod switch;
 #[cfg(test)]
 mod tests;
 
@@ -38,6 +39,7 @@ use holdfast_wire::replication::{PassCause, ReplicationChange, ReplicationLink, 
 use holdfast_wire::site::SiteMember;
 use tokio::time::timeout;
 
+pub(crate) use self::demote::check_backlog;
 pub use self::demote::{Demotion, DemotionOutcome, OnDivergence, SwitchBlocker};
 pub use self::divergence::{DivergenceKind, DivergenceTotals, DivergentVersion};
 pub use self::error::ControlError;
@@ -45,6 +47,7 @@ pub use self::keep::UnsuitableBucket;
 pub use self::preview::{EffectKind, ForeseenEffect, OverwritePage};
 pub use self::profile::{SiteComparison, SiteMismatch};
 pub use self::promote::{Promotion, PromotionFacts, PromotionOutcome, PromotionWarning};
+pub(crate) use self::promote::{is_remote_misconfigured, promotion_obstacle};
 use super::{ReplicationError, Replicator};
 
 /// How long the other site has to respond while somebody waits for a command. A site that is gone may drop packets.

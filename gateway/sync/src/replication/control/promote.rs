@@ -36,23 +36,29 @@ pub struct PromotionFacts {
 }
 
 impl PromotionFacts {
-    /// Why the promotion is not a planned one, and what to do.
-    pub(super) fn obstacle(&self) -> &'static str {
-        match (self.role, &self.partner) {
-            (SiteRole::Fenced, Ok(SiteRole::Primary)) => {
-                "it is fenced: make it the standby with `holdfast replicate demote`, or overrule the other site \
-                 with --force"
-            }
-            (SiteRole::Fenced, _) => "it is fenced, and so needs --force",
-            (_, Ok(SiteRole::Primary)) => {
-                "the other site still takes writes: run `holdfast replicate demote` there first. Use --force only if \
-                 that is impossible"
-            }
-            (_, Ok(_)) => "the other site has not handed over its role, and cannot: the promotion needs --force",
-            (_, Err(_)) => {
-                "the other site has not confirmed a handover. If it is running, restore the connection and repeat the \
-                 command. Use --force only if it is lost, or no longer paired"
-            }
+    pub(super) fn obstacle(&self) -> String {
+        promotion_obstacle("replicate", self.role, self.partner.as_ref().ok().copied())
+    }
+}
+
+/// Why a promotion is not a planned one, and what to do. `command` is the group of commands for buckets or for sites.
+pub(crate) fn promotion_obstacle(command: &str, role: SiteRole, partner: Option<SiteRole>) -> String {
+    match (role, partner) {
+        (SiteRole::Fenced, Some(SiteRole::Primary)) => format!(
+            "it is fenced: make it the standby with `holdfast {command} demote`, or overrule the other site with --force"
+        ),
+        (SiteRole::Fenced, _) => "it is fenced, and so needs --force".to_owned(),
+        (_, Some(SiteRole::Primary)) => format!(
+            "the other site still takes writes: run `holdfast {command} demote` there first. Use --force only if that \
+             is impossible"
+        ),
+        (_, Some(_)) => {
+            "the other site has not handed over its role, and cannot: the promotion needs --force".to_owned()
+        }
+        (_, None) => {
+            "the other site has not confirmed a handover. If it is running, restore the connection and repeat \
+             the command. Use --force only if it is lost, or no longer paired"
+                .to_owned()
         }
     }
 }
@@ -180,14 +186,17 @@ impl Replicator {
 
 /// Whether a call has failed because of a remote or its permissions, and not because the other site is down.
 fn is_misconfiguration(error: &ReplicationError) -> bool {
+    match error {
+        ReplicationError::Partner(PartnerRefusal::Denied) => true,
+        ReplicationError::Store(StoreError::Remote(error)) => is_remote_misconfigured(error),
+        _ => false,
+    }
+}
+
+/// Whether a request has failed because of the remote's settings or credentials.
+pub(crate) fn is_remote_misconfigured(error: &RemoteRequestError) -> bool {
     use RemoteError::{Credentials, Region, Unknown, Unusable};
-    matches!(
-        error,
-        ReplicationError::Partner(PartnerRefusal::Denied)
-            | ReplicationError::Store(StoreError::Remote(RemoteRequestError::Failed(
-                Credentials(_) | Region(_) | Unknown | Unusable(_)
-            )))
-    )
+    matches!(error, RemoteRequestError::Failed(Credentials(_) | Region(_) | Unknown | Unusable(_)))
 }
 
 /// The first era of this site that neither site has seen.

@@ -45,7 +45,7 @@ pub(in crate::replication) enum RehearsalError {
 
 impl Replicator {
     /// Has the standby rehearse its promotion. A standby of an older release cannot, which is no error.
-    pub(super) async fn request_rehearsal(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<(), ControlError> {
+    pub(crate) async fn request_rehearsal(&self, bucket: &Bucket, link: &ReplicationLink) -> Result<(), ControlError> {
         let call = async { self.partner(bucket, &link.other).await?.call_if_known(PartnerCall::Rehearse).await };
         match timeout(REHEARSAL_TIMEOUT, Box::pin(call)).await.unwrap_or_else(|_| Err(RemoteError::Timeout.into())) {
             Ok(Some(response)) => Ok(done(response)?),

@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! settings   have they arrived, and is every bucket paired or excluded?
-//! switch     the checks of `site demote`: both directions of the link, room, quotas, default encryption, lag
+//! switch     the checks of `site demote`: both directions of the link, room, default encryption, lag
+//! gateways   regions, domains, signature versions, identity providers and background work, beside this site's
 //! survey     the standby's nodes, free space and default keys, beside this site's
 //! objects    the master keys that the standby's objects need, and a sample that is read at both sites
 //! ```
 //!
-//! A check that could not run is a problem, so "ready" never rests on silence.
+//! A check that could not run is a problem, so "ready" never rests on silence. The exception is what an older release
+//! cannot report, which is named as unknown. A fault that both sites share is a warning.
 
 mod job;
 mod objects;
@@ -77,7 +79,16 @@ impl SiteReplicator {
             report.problems.insert(0, format!("this site cannot reach {}: {error}", link.remote));
             return Ok(());
         }
-        report.problems.extend(Box::pin(self.switch_obstacles(&status.link)).await?);
+
+        let readiness = Box::pin(self.readiness(&status.link)).await?;
+        report.problems.extend(readiness.obstacles);
+        report.warnings.extend(readiness.warnings);
+
+        let gateways = Box::pin(self.compare_gateways(link)).await?;
+        report.problems.extend(gateways.problems);
+        report.warnings.extend(gateways.warnings);
+        report.has_compared_gateways = gateways.is_complete;
+
         Box::pin(self.compare_surveys(link, report)).await?;
         Box::pin(self.check_objects(&status, depth, report)).await
     }
@@ -105,7 +116,8 @@ fn judge_status(status: &SiteStatus, report: &mut SiteCheckReport) {
     report.buckets = status.members.len() as u64;
     report.settings_lag_ms = status.settings_lag_ms;
     report.objects_lag_ms = status.members.iter().map(|member| member.lag_ms).max().unwrap_or(0);
-    for (name, reason) in &status.unpaired {
+    // A new bucket has no copy for a moment. The checks of a switch report one that stays without.
+    for (name, reason) in status.unpaired.iter().filter(|(_, reason)| *reason != UnpairedReason::Unconfirmed) {
         // Applications cannot use a detached bucket at this site either.
         let list = if *reason == UnpairedReason::Detached { &mut report.warnings } else { &mut report.problems };
         list.push(format!("bucket {name} is neither paired nor excluded: {reason}"));

@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{StreamExt, stream};
 use holdfast_cluster::router::RouteError;
-use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::id::VersionId;
+use holdfast_wire::id::{BucketName, VersionId};
 use holdfast_wire::replication::ListedRecord;
+use holdfast_wire::site::UnpairedReason;
+use holdfast_wire::usage::{Quota, Usage};
 
 use super::{SiteCheckDepth, SiteCheckReport};
 use crate::replication::control::{SiteComparison, SiteMismatch};
@@ -20,6 +23,7 @@ use crate::site::{SiteError, SiteReplicator, SiteStatus};
 const CONCURRENCY: usize = 8;
 /// With this lag, in milliseconds, a sample would mostly wait for the backlog.
 const STUCK_MS: u64 = 10_000;
+const USAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A bucket whose standby should have all its versions.
 struct FilledBucket {
@@ -36,59 +40,81 @@ impl SiteReplicator {
         depth: SiteCheckDepth,
         report: &mut SiteCheckReport,
     ) -> Result<(), SiteError> {
-        let unpaired: BTreeSet<_> = status.unpaired.iter().map(|(name, _)| name).collect();
-        let current = status.members.iter().filter(|member| {
-            member.complete_ms.is_some() && member.lag_ms < STUCK_MS && !unpaired.contains(&member.name)
-        });
-        let current: BTreeSet<_> = current.map(|member| &member.name).collect();
-        let left_out = status.members.len() - current.len();
+        let unpaired: BTreeMap<_, _> = status.unpaired.iter().map(|(name, reason)| (name, *reason)).collect();
+        let mut current = BTreeSet::<&BucketName>::new();
+        let mut behind = BTreeSet::<&BucketName>::new();
+        for member in &status.members {
+            match unpaired.get(&member.name) {
+                // It was created a moment ago.
+                Some(UnpairedReason::Unconfirmed) => {}
+                None if member.complete_ms.is_some() && member.lag_ms < STUCK_MS => current.extend([&member.name]),
+                _ => behind.extend([&member.name]),
+            }
+        }
+
+        let mut buckets = self.members().await?;
+        buckets.retain(|bucket| bucket.state == BucketState::Active);
+        let left_out = buckets.iter().filter(|bucket| behind.contains(&bucket.name)).count();
         if left_out > 0 && report.is_ready() {
             report.problems.push(format!("{left_out} buckets had not caught up when the check began; repeat it"));
         }
-        let mut buckets = self.members().await?;
         buckets.retain(|bucket| current.contains(&bucket.name));
         let random = &self.replicator.stores().local.random;
         buckets.sort_by_cached_key(|_| random.next_u64());
 
+        self.compare_notifications(&buckets, depth.objects, report).await;
+        let usages = self.router().usages(USAGE_TIMEOUT).await;
+        let usages = usages.map_err(|(shard, error)| RouteError::SlowDown(format!("shard {shard}: {error}")))?;
         let mut filled = Vec::new();
-        let inspections: Vec<_> = buckets.iter().map(|bucket| self.inspect(bucket)).collect();
-        for (bucket, inspected) in buckets.iter().zip(concurrently(inspections).await) {
-            match inspected {
-                Ok((versions, warnings)) => {
-                    report.warnings.extend(warnings.iter().map(|warning| format!("bucket {}: {warning}", bucket.name)));
-                    filled.extend((versions > 0).then(|| FilledBucket { bucket: Arc::new(bucket.clone()), versions }));
-                }
-                Err(RouteError::NoSuchBucket) => {}
-                Err(error) => return Err(error.into()),
+        for bucket in buckets {
+            let usage = usages.get(&bucket.id).copied().unwrap_or_default();
+            let warning = bucket.configuration.quota.and_then(|quota| quota_warning(quota, usage));
+            report.warnings.extend(warning.map(|warning| format!("bucket {}: {warning}", bucket.name)));
+            if !usage.is_empty() {
+                filled.push(FilledBucket { bucket: Arc::new(bucket), versions: usage.objects + usage.versions });
             }
         }
+
         let has_tried_all = self.try_master_keys(&filled, depth.key_pages, report).await;
         report.has_tried_all_keys = has_tried_all && left_out == 0;
         self.compare_samples(&filled, depth.objects, report).await
     }
 
-    /// Returns the number of a bucket's versions, and its warnings.
-    async fn inspect(&self, bucket: &Bucket) -> Result<(u64, Vec<String>), RouteError> {
-        let (usage, mut warnings) = (self.router().usage(bucket).await?, Vec::new());
-        if let Some(quota) = bucket.configuration.quota {
-            let (used, limit) = (usage.weight(), quota.whole());
-            let is_near = |used: u64, limit: u64| used >= limit - limit / 10;
-            if is_near(used.bytes, limit.bytes) || is_near(used.objects, limit.objects) {
-                warnings.push("it uses at least 90 % of its quota, which applies at both sites".to_owned());
-            }
+    /// Compares the notification rules of the first buckets that have any. Each takes a call to the standby.
+    async fn compare_notifications(&self, buckets: &[Bucket], sample: u32, report: &mut SiteCheckReport) {
+        let mut notifying: Vec<&Bucket> =
+            buckets.iter().filter(|it| it.document(Document::Notification).is_some()).collect();
+        let limit = sample.max(SiteCheckDepth::ROUTINE.objects) as usize;
+        if notifying.len() > limit {
+            let count = notifying.len() - limit;
+            report
+                .warnings
+                .push(format!("the notification rules of {count} buckets were not compared; raise --sample"));
+            notifying.truncate(limit);
         }
-        if bucket.document(Document::Notification).is_some() {
-            match Box::pin(self.replicator.compare_sites(bucket)).await {
+
+        let comparisons: Vec<_> = notifying.iter().map(|bucket| self.replicator.compare_sites(bucket)).collect();
+        let results = concurrently(comparisons).await;
+        for (bucket, result) in notifying.iter().zip(results) {
+            let warnings: Vec<String> = match result {
                 Ok(SiteComparison::Compared(mismatches)) => {
                     let only_here =
                         mismatches.iter().filter(|it| matches!(it, SiteMismatch::Setting { is_here: true, .. }));
-                    warnings.extend(only_here.map(ToString::to_string));
+                    only_here.map(ToString::to_string).collect()
                 }
-                Ok(SiteComparison::OlderRelease { .. }) => {}
-                Err(error) => warnings.push(format!("its notification rules were not compared: {error}")),
-            }
+                Ok(SiteComparison::OlderRelease { .. }) => Vec::new(),
+                Err(error) => vec![format!("its notification rules were not compared: {error}")],
+            };
+            report.warnings.extend(warnings.iter().map(|warning| format!("bucket {}: {warning}", bucket.name)));
         }
-        Ok((usage.objects + usage.versions, warnings))
+    }
+
+    /// Whether the bucket was deleted during the check, which explains a failed call about it.
+    async fn is_gone(&self, bucket: &Bucket) -> bool {
+        match self.router().bucket_now(&bucket.name).await {
+            Ok(now) => now.id != bucket.id,
+            Err(error) => error == RouteError::NoSuchBucket,
+        }
     }
 
     /// Gives the buckets one page each in turn. Returns whether all pages were read.
@@ -108,6 +134,9 @@ impl SiteReplicator {
             let calls: Vec<_> = turn.iter_mut().map(|scan| self.replicator.scan_keys(scan)).collect();
             let results = join_all(calls).await;
             for (scan, result) in turn.into_iter().zip(results) {
+                if result.is_err() && self.is_gone(&scan.bucket).await {
+                    continue;
+                }
                 let name = scan.bucket.name.clone();
                 match result {
                     Ok(keys) => {
@@ -160,6 +189,9 @@ impl SiteReplicator {
                 turn.iter().map(|(bucket, record)| self.replicator.compare_sample(bucket, record)).collect();
             let outcomes = join_all(reads).await;
             for ((bucket, record), outcome) in turn.iter().zip(outcomes) {
+                if outcome.is_err() && self.is_gone(bucket).await {
+                    continue;
+                }
                 let failed = |cause| SiteError::Bucket { name: bucket.name.clone(), cause: Box::new(cause) };
                 match outcome.map_err(failed)? {
                     SampleOutcome::Equal { bytes } => {
@@ -177,6 +209,19 @@ impl SiteReplicator {
         }
         Ok(())
     }
+}
+
+/// A quota is replicated, and so is what it counts, so a switch makes nothing worse.
+fn quota_warning(quota: Quota, usage: Usage) -> Option<String> {
+    let used = usage.weight();
+    let limit = quota.whole();
+    let limits = [(used.bytes, limit.bytes, "bytes"), (used.objects, limit.objects, "objects and versions")];
+    if let Some((used, limit, unit)) = limits.iter().find(|(used, limit, _)| used > limit) {
+        return Some(format!("it has {used} {unit} and a quota of {limit}, so writes get QuotaExceeded at both sites"));
+    }
+
+    let is_near = limits.iter().any(|(used, limit, _)| *used >= limit - limit / 10);
+    is_near.then(|| "it uses at least 90 % of its quota, which applies at both sites".to_owned())
 }
 
 async fn concurrently<F: Future>(futures: Vec<F>) -> Vec<F::Output> {

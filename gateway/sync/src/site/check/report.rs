@@ -47,6 +47,8 @@ pub struct SiteCheckReport {
     pub bytes_compared: u64,
     /// Whether the master keys of all the standby's objects were tried.
     pub has_tried_all_keys: bool,
+    /// Whether the settings of all gateways of both sites were known.
+    pub has_compared_gateways: bool,
     /// Whether a problem was found in a random part of the objects, so that the next check may miss it.
     pub is_chance_find: bool,
 }

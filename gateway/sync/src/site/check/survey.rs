@@ -53,7 +53,7 @@ impl SiteReplicator {
         survey
     }
 
-    async fn default_key_error(&self, choice: Option<&KmsChoice>) -> Option<String> {
+    pub(in crate::site) async fn default_key_error(&self, choice: Option<&KmsChoice>) -> Option<String> {
         let local = &self.replicator.stores().local;
         let Some(keys) = local.keys.as_deref() else { return Some("it has no master keys".to_owned()) };
         newest_key(keys, choice, &*local.random).await.err().map(|error| error.to_string())

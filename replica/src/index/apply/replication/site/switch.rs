@@ -4,6 +4,7 @@
 //! later era only if it has granted it, so whatever it would lose is named before it rejoins.
 
 use holdfast_wire::bucket::BucketState;
+use holdfast_wire::format::BUSY_DEMOTION_FORMAT;
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::replication::{DEMOTE_TIMEOUT_MS, Era, ReplicationLink, SiteRole};
 use holdfast_wire::site::{SettingsVersion, SiteJobLease, SitePeer, SiteRefusal};
@@ -87,7 +88,12 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn begin_demote(&mut self) -> Decision {
         self.require(&[SiteRole::Primary])?;
-        self.check_complete()?;
+        if self.draft.format() >= BUSY_DEMOTION_FORMAT {
+            self.check_passes()?;
+        } else {
+            self.check_complete()?;
+        }
+
         // The time also identifies the demotion, so it must differ from that of the last one.
         let until_ms = (self.now_ms() + DEMOTE_TIMEOUT_MS).max(self.link.until_ms + 1);
         self.take_role(SiteRole::Demoting);
@@ -96,6 +102,19 @@ impl LinkedSite<'_, '_> {
             (linked.link.role, linked.link.until_ms) = (SiteRole::Demoting, until_ms);
             Ok(())
         })
+    }
+
+    /// Checks that no member needs a pass. The pause admits no new creation or deletion, and those under way end in it.
+    fn check_passes(&self) -> Decision {
+        let needs_no_pass = |link: ReplicationLink| {
+            link.complete && link.partner.is_none_or(|copy| Some(copy.cluster) == self.link.partner)
+        };
+        for (bucket, _) in self.members() {
+            if !ReplicationLink::of(&bucket).is_some_and(needs_no_pass) {
+                return Err(SiteRefusal::Incomplete(bucket.name.to_string()).into());
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the standby has every member, apart from its backlog.

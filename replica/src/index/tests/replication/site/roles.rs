@@ -63,6 +63,28 @@ fn a_demotion_freezes_the_settings_and_ends_only_when_the_standby_has_them() {
 }
 
 #[test]
+fn a_finalized_site_pauses_first_and_then_waits_for_unfinished_buckets() {
+    let (mut east, mut west) = Site::pair();
+    east.log.apply(&east.index, 10, Command::Finalize { format: 5 });
+    east.create("old").unwrap();
+    east.send(&mut west).unwrap();
+    east.apply(RootCommand::BeginDeleteBucket { name: "old".parse().unwrap() }).unwrap();
+    east.create("new").unwrap();
+
+    east.change(SiteChange::BeginDemote).unwrap();
+    let end = SiteChange::EndDemote { until_ms: east.link().until_ms };
+    assert_eq!(east.create("late"), refused(SiteRefusal::Follows(SiteRole::Demoting)));
+    east.send(&mut west).unwrap();
+    assert_eq!(east.change(end.clone()), refused(SiteRefusal::Busy("old".to_owned())));
+    east.end_deletion("old", true);
+    assert_eq!(east.change(end.clone()), refused(SiteRefusal::Unconfirmed));
+
+    east.send(&mut west).unwrap();
+    east.change(end).unwrap();
+    assert_eq!([&east, &west].map(|site| site.bucket_link("new").role), [SiteRole::Standby; 2]);
+}
+
+#[test]
 fn two_planned_promotions_exclude_each_other() {
     let (mut east, mut west) = Site::pair();
     east.demote(&mut west);

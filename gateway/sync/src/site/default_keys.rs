@@ -1,0 +1,159 @@
+//! Tries the master keys that buckets name in their default encryption, each once at each site.
+//!
+//! A key that fails at both sites refuses the same writes before and after a switch, so it is only a warning.
+
+use std::collections::BTreeMap;
+
+use futures::future::{join, join_all};
+use holdfast_gateway_store::local::{RequestedEncryption, Wrapping};
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::configuration::Document;
+use holdfast_wire::encryption::KmsChoice;
+use holdfast_wire::replication::ReplicationLink;
+use serde::{Deserialize, Serialize};
+
+use super::error::summary;
+use super::partner::SitePartner;
+use super::protocol::{SiteAnswer, SiteCall};
+use super::readiness::Readiness;
+use super::{SiteError, SiteReplicator};
+use crate::replication::control::ControlError;
+
+/// The maximum number of keys in one call. They are tried concurrently.
+pub(super) const KEYS_PER_CALL: usize = 32;
+
+/// The master key with which a bucket encrypts unless a request chooses another.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum DefaultKey {
+    SseS3,
+    /// `None` selects the cluster's default key.
+    Kms(Option<String>),
+}
+
+impl DefaultKey {
+    /// An unreadable configuration names no key, and is the same at both sites.
+    fn of(bucket: &Bucket) -> Option<Self> {
+        let wrapping = Wrapping::of(bucket, RequestedEncryption::BucketDefault).ok()??;
+        Some(wrapping.kms().map_or(Self::SseS3, |choice| Self::Kms(choice.key_id.clone())))
+    }
+}
+
+impl SiteReplicator {
+    pub(super) async fn compare_default_keys(
+        &self,
+        partner: &SitePartner,
+        readiness: &mut Readiness,
+    ) -> Result<(), SiteError> {
+        let members = self.members().await?;
+        let users = Vec::from_iter(buckets_by_key(&members));
+        for batch in users.chunks(KEYS_PER_CALL) {
+            let keys: Vec<DefaultKey> = batch.iter().map(|(key, _)| key.clone()).collect();
+            let call = partner.call_if_known(SiteCall::TryKeys(keys.clone()));
+            let (local_errors, answer) = join(self.try_default_keys(&keys), call).await;
+            let standby_errors = match answer? {
+                Some(SiteAnswer::KeysTried(errors)) if errors.len() == keys.len() => Some(errors),
+                Some(_) => return Err(SiteError::unexpected_response()),
+                None => None,
+            };
+
+            for (at, (_, buckets)) in batch.iter().enumerate() {
+                let local_error = local_errors[at].as_deref();
+                match &standby_errors {
+                    Some(errors) => judge(&subject(buckets), local_error, errors[at].as_deref(), readiness),
+                    None => Box::pin(self.try_at_older_standby(buckets, local_error, readiness)).await,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// For each key, why this site cannot encrypt with it.
+    pub(super) async fn try_default_keys(&self, keys: &[DefaultKey]) -> Vec<Option<String>> {
+        let mut attempts = Vec::new();
+        for key in keys {
+            let choice = match key {
+                DefaultKey::SseS3 => None,
+                DefaultKey::Kms(key_id) => Some(KmsChoice { key_id: key_id.clone(), ..KmsChoice::default() }),
+            };
+            attempts.push(async move { self.default_key_error(choice.as_ref()).await });
+        }
+        join_all(attempts).await
+    }
+
+    /// A standby of release 0.2.0 tries a key only in the rehearsal of a bucket. That also fails if the key does at this
+    /// site, or if the bucket exceeds its quota.
+    async fn try_at_older_standby(&self, buckets: &[&Bucket], local_error: Option<&str>, readiness: &mut Readiness) {
+        let subject = subject(buckets);
+        if let Some(cause) = local_error {
+            readiness.warnings.push(format!(
+                "{subject} fails at this site, and the standby's release cannot report whether it does there: {cause}"
+            ));
+            return;
+        }
+
+        let Some((bucket, link)) = example(buckets) else {
+            readiness.warnings.push(format!("it is unknown whether {subject} works at the standby"));
+            return;
+        };
+        let cause = match self.replicator.request_rehearsal(bucket, &link).await {
+            Ok(()) => return,
+            Err(ControlError::NotDemoted(blocker)) => blocker.to_string(),
+            Err(error) => error.to_string(),
+        };
+        readiness.obstacles.push(format!("bucket {}: {cause}", bucket.name));
+    }
+}
+
+fn buckets_by_key(members: &[Bucket]) -> BTreeMap<DefaultKey, Vec<&Bucket>> {
+    let mut parsed = BTreeMap::<&str, Option<DefaultKey>>::new();
+    let mut users = BTreeMap::<DefaultKey, Vec<&Bucket>>::new();
+    for bucket in members.iter().filter(|bucket| bucket.state == BucketState::Active) {
+        let Some(document) = bucket.document(Document::Encryption) else { continue };
+        if let Some(key) = parsed.entry(document).or_insert_with(|| DefaultKey::of(bucket)) {
+            users.entry(key.clone()).or_default().push(bucket);
+        }
+    }
+    users
+}
+
+/// A bucket that has a copy at the standby, and preferably no quota.
+fn example<'a>(buckets: &[&'a Bucket]) -> Option<(&'a Bucket, ReplicationLink)> {
+    let linked = buckets.iter().filter_map(|bucket| Some((*bucket, ReplicationLink::of(bucket)?)));
+    linked.filter(|(_, link)| link.partner.is_some()).min_by_key(|(bucket, _)| bucket.configuration.quota.is_some())
+}
+
+fn subject(buckets: &[&Bucket]) -> String {
+    let names: Vec<String> = buckets.iter().map(|bucket| bucket.name.to_string()).collect();
+    let noun = if names.len() == 1 { "bucket" } else { "the buckets" };
+    format!("the default encryption of {noun} {}", summary(&names))
+}
+
+fn judge(subject: &str, local_error: Option<&str>, standby_error: Option<&str>, readiness: &mut Readiness) {
+    match (local_error, standby_error) {
+        (None, None) => {}
+        (Some(cause), Some(_)) => readiness.warnings.push(format!("{subject} fails at both sites: {cause}")),
+        (None, Some(cause)) => readiness.obstacles.push(format!("{subject} fails at the standby: {cause}")),
+        (Some(cause), None) => readiness
+            .obstacles
+            .push(format!("{subject} fails at this site, which could not store the new primary's objects: {cause}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_key_that_fails_at_one_site_prevents_a_switch() {
+        let counts = |local_error, standby_error| {
+            let mut readiness = Readiness::default();
+            judge("the key", local_error, standby_error, &mut readiness);
+            (readiness.obstacles.len(), readiness.warnings.len())
+        };
+
+        assert_eq!(counts(None, None), (0, 0));
+        assert_eq!(counts(Some("unknown key"), Some("unknown key")), (0, 1));
+        assert_eq!(counts(None, Some("unknown key")), (1, 0));
+        assert_eq!(counts(Some("unknown key"), None), (1, 0));
+    }
+}
