@@ -180,21 +180,25 @@ impl Provisioning<'_> {
 
     async fn identities(&mut self, spec: &Provision) -> Result<(), AdminError> {
         let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
-        let skipped_keys = parking_lot::Mutex::new(Vec::<&KeyEntry>::new());
+        let skipped_keys = parking_lot::Mutex::new(Vec::<String>::new());
         let decide = |now: &Identities| {
-            let revoked = revoked_keys(admin, now, &spec.keys);
+            let (revoked, notes): (Vec<&KeyEntry>, Vec<String>) =
+                revoked_keys(admin, now, &spec.keys).into_iter().unzip();
             let changes = identity_changes(admin, now, spec, &revoked)?;
-            *skipped_keys.lock() = revoked;
+            *skipped_keys.lock() = notes;
             *described.lock() = changes.iter().filter_map(describe).collect();
             Ok(if mode == ApplyMode::Apply { changes } else { Vec::new() })
         };
         admin.change_identities(decide).await?;
         self.result.changed.extend(described.into_inner());
 
-        for KeyEntry { access_key, .. } in skipped_keys.into_inner() {
-            self.note(format!(
-                "key {access_key} was revoked, and is not created again; remove it from the file, or give it a new secret"
-            ));
+        for note in skipped_keys.into_inner() {
+            self.note(note);
+        }
+        if mode == ApplyMode::Apply {
+            let keys = spec.keys.iter().filter_map(|key| Some((key.access_key.as_str(), key.secret_key.as_deref()?)));
+            let keys: Vec<(&str, &str)> = keys.collect();
+            admin.record_declared(&keys).await?;
         }
         Ok(())
     }
@@ -288,8 +292,8 @@ async fn with_current_users(admin: &Admin, name: &str, mut spec: TargetSpec) -> 
     Ok(spec)
 }
 
-/// The entries that would undo a revocation.
-fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) -> Vec<&'e KeyEntry> {
+/// The entries that would undo a revocation, each with a note.
+fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) -> Vec<(&'e KeyEntry, String)> {
     if entries.is_empty() {
         return Vec::new();
     }
@@ -299,7 +303,18 @@ fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) ->
         let secret = entry.secret_key.as_deref();
         secret.is_some_and(|secret| admin.would_revive(now, &revoked, &entry.user, &entry.access_key, secret))
     };
-    entries.iter().filter(is_revoked).collect()
+    let note = |KeyEntry { access_key, user, .. }: &KeyEntry| {
+        if revoked.is_incomplete(user) {
+            return format!(
+                "key {access_key} may have been revoked, because the record of the removed keys of user {user} is full \
+                 or unreadable; remove it from the file, or create it with `holdfast key create`"
+            );
+        }
+        format!(
+            "key {access_key} was revoked, and is not created again; remove it from the file, or give it a new secret"
+        )
+    };
+    entries.iter().filter(is_revoked).map(|entry| (entry, note(entry))).collect()
 }
 
 fn identity_changes(

@@ -24,6 +24,11 @@ impl Provisioning<'_> {
             (Some(entry), Some(link)) => self.keep_pair(entry, link).await?,
             (Some(entry), None) => unfinished = self.begin_pair(entry).await?,
         }
+        if let (Some(entry), ApplyMode::Apply) = (&spec.site, self.mode) {
+            let partner = entry.request()?.partner;
+            partner.record_declared_key(admin).await?;
+        }
+
         let link = if spec.site.is_some() { site::link(admin).await? } else { link };
         let (partner, scope) = match (link, &spec.site) {
             (Some(link), _) if SiteState::of(&link) == SiteState::Primary => return Ok((spec.clone(), unfinished)),

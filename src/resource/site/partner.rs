@@ -126,6 +126,12 @@ impl PartnerSpec {
         Ok(admin.would_revive(&now, &RevokedKeys::of(&now), SITE_USER, SITE_KEY, secret))
     }
 
+    /// Records that a provision file declares the key, if it exists.
+    pub async fn record_declared_key(&self, admin: &Admin) -> Result<(), AdminError> {
+        let Some(secret) = self.secret.as_deref() else { return Ok(()) };
+        admin.record_declared(&[(SITE_KEY, secret)]).await
+    }
+
     /// Lets this site call the other one, which need not know the secret yet.
     pub async fn set_remote(&self, admin: &Admin) -> Result<(), AdminError> {
         let Some(wanted) = self.remote(&admin.region)? else { return Ok(()) };

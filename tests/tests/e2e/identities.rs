@@ -178,3 +178,21 @@ async fn parts_are_authorized_with_the_parameters_of_their_upload() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn provisioning_revives_none_of_more_than_a_thousand_keys() {
+    on_cluster(one(), async |cluster: &mut Cluster| -> Test {
+        let key =
+            |id: &str| format!("[[keys]]\nuser = 'ann'\naccess_key = '{id}'\nsecret_key = 'the-secret-of-{id}'\n");
+        let keys: String = (0..1010).map(|number| key(&format!("ANN{number}"))).collect();
+        let file = cluster.dir().join("provision.toml").display().to_string();
+        std::fs::write(&file, format!("[[users]]\nname = 'ann'\n{keys}"))?;
+        works(cluster, &["provision", &file], "").await?;
+        works(cluster, &["user", "remove", "ann"], "").await?;
+
+        std::fs::write(&file, format!("[[users]]\nname = 'ann'\n{keys}{}", key("NEW")))?;
+        let result = works(cluster, &["provision", &file], "").await?;
+        must(result["changed"] == json!(["user ann", "key NEW"]), result["changed"].to_string())
+    })
+    .await;
+}

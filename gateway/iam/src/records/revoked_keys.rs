@@ -1,40 +1,83 @@
-//! Remembers the access keys that were removed, so that provisioning does not create them again.
+//! Remembers the access keys that provisioning must not create again. Nothing is ever forgotten.
 //!
-//! Each user name has one record with the fingerprints of its keys, oldest first. It outlives the user.
+//! Each user name has one record, which outlives the user. It has two kinds of words:
+//!
+//! - `FINGERPRINT@CREATED`: a provision file has declared this secret for the key that was created at that time. It is
+//!   revoked as soon as that key is gone, whoever has removed it. Only operators add such words.
+//! - `FINGERPRINT`: any other key that was removed. Users can add these by rotating their own keys, so their number is
+//!   limited, and a full record covers every key of its user.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange, RecordName};
 
 use super::{read_text, write_text};
 
-/// The number of keys that are remembered for one name. It limits what users can store by rotating their own keys.
-const REMEMBERED_MAX: usize = 1000;
-/// So many of the oldest are never forgotten, so that rotations cannot displace a provisioned key.
-const PERMANENT: usize = REMEMBERED_MAX / 2;
+/// The number of undeclared keys with which a record is full.
+const UNDECLARED_MAX: usize = 1000;
 
-/// The change that adds to the revoked keys of `user`. An unreadable record stays, and goes on covering every key.
-pub fn remember(identities: &Identities, user: &str, fingerprints: &[String]) -> Option<IdentityChange> {
-    let record = RecordName::RevokedKeys(user);
-    let stored = read_text(identities, record).ok()?.unwrap_or_default();
-
-    let mut all: Vec<&str> = stored.split_whitespace().collect();
-    let added: Vec<&str> = fingerprints.iter().map(String::as_str).filter(|new| !all.contains(new)).collect();
-    all.extend(added);
-
-    if all.len() > REMEMBERED_MAX {
-        let forgotten = all.len() - REMEMBERED_MAX;
-        all.drain(PERMANENT..PERMANENT + forgotten);
-    }
-    Some(write_text(record, &all.join(" ")))
+/// A secret that a provision file has declared for an existing key.
+pub struct DeclaredKey {
+    pub fingerprint: String,
+    /// When the key was created, in Unix milliseconds. A later key with the same ID has another time.
+    pub created_ms: u64,
 }
 
-/// The revoked keys of all users, because a file may give a key to another user than the one who has lost it.
+impl DeclaredKey {
+    fn word(&self) -> String {
+        format!("{}@{}", self.fingerprint, self.created_ms)
+    }
+}
+
+/// The change that adds to the declared keys of `user`, unless all are known.
+pub fn declare(identities: &Identities, user: &str, keys: &[DeclaredKey]) -> Option<IdentityChange> {
+    extend(identities, user, |_| keys.iter().map(DeclaredKey::word).collect())
+}
+
+/// The change that adds to the revoked keys of `user`, as far as the record has room.
+pub fn remember(identities: &Identities, user: &str, fingerprints: &[String]) -> Option<IdentityChange> {
+    extend(identities, user, |stored| {
+        let room = UNDECLARED_MAX.saturating_sub(undeclared(stored).count());
+        fingerprints
+            .iter()
+            .filter(|new| !undeclared(stored).any(|old| old == new.as_str()))
+            .take(room)
+            .cloned()
+            .collect()
+    })
+}
+
+/// An unreadable record stays, and goes on covering every key.
+fn extend(identities: &Identities, user: &str, words: impl FnOnce(&str) -> Vec<String>) -> Option<IdentityChange> {
+    let record = RecordName::RevokedKeys(user);
+    let stored = read_text(identities, record).ok()?.unwrap_or_default();
+    let known: BTreeSet<&str> = stored.split_whitespace().collect();
+
+    let added = words(&stored);
+    let mut all = known.clone();
+    all.extend(added.iter().map(String::as_str));
+    (all != known).then(|| write_text(record, &Vec::from_iter(all).join(" ")))
+}
+
+fn undeclared(record: &str) -> impl Iterator<Item = &str> {
+    record.split_whitespace().filter(|word| !word.contains('@'))
+}
+
+/// Whether a file has declared this secret for this key of `user`, so that its removal needs no further record.
+pub fn is_declared(identities: &Identities, user: &str, key: &DeclaredKey) -> bool {
+    let word = key.word();
+    let stored = read_text(identities, RecordName::RevokedKeys(user)).ok().flatten().unwrap_or_default();
+    stored.split_whitespace().any(|known| known == word)
+}
+
+/// The records of all users, because a file may give a key to another user than the one who has lost it.
 #[derive(Debug, Default)]
 pub struct RevokedKeys {
     fingerprints: BTreeSet<String>,
-    /// The users whose records cannot be read.
-    unreadable: BTreeSet<String>,
+    /// For each declared fingerprint, the times at which its keys were created.
+    declared: BTreeMap<String, BTreeSet<String>>,
+    /// The users whose records are full or cannot be read.
+    incomplete: BTreeSet<String>,
 }
 
 impl RevokedKeys {
@@ -42,10 +85,15 @@ impl RevokedKeys {
         let mut revoked = Self::default();
         for (record, _) in identities.records_with_prefix(RecordName::Details { kind: EntityKind::User, name: "" }) {
             let RecordName::RevokedKeys(user) = record else { continue };
-            if let Ok(Some(text)) = read_text(identities, record) {
-                revoked.fingerprints.extend(text.split_whitespace().map(str::to_owned));
-            } else {
-                revoked.unreadable.insert(user.to_owned());
+            let text = read_text(identities, record).ok().flatten();
+            if text.as_deref().is_none_or(|text| undeclared(text).count() >= UNDECLARED_MAX) {
+                revoked.incomplete.insert(user.to_owned());
+            }
+
+            let text = text.unwrap_or_default();
+            revoked.fingerprints.extend(undeclared(&text).map(str::to_owned));
+            for (fingerprint, created) in text.split_whitespace().filter_map(|word| word.split_once('@')) {
+                revoked.declared.entry(fingerprint.to_owned()).or_default().insert(created.to_owned());
             }
         }
         revoked
@@ -53,7 +101,19 @@ impl RevokedKeys {
 
     /// Whether a key with this fingerprint, which is meant for `user`, may have been revoked.
     pub fn covers(&self, user: &str, fingerprint: &str) -> bool {
-        self.fingerprints.contains(fingerprint) || self.unreadable.contains(user)
+        self.fingerprints.contains(fingerprint) || self.is_incomplete(user)
+    }
+
+    /// Whether the record of `user` is full or unreadable, and therefore covers every key.
+    pub fn is_incomplete(&self, user: &str) -> bool {
+        self.incomplete.contains(user)
+    }
+
+    /// Whether a file has declared this fingerprint for another key than the present one, which was created at
+    /// `created_ms` if it exists.
+    pub fn outlived_its_key(&self, fingerprint: &str, created_ms: Option<u64>) -> bool {
+        let present = created_ms.map(|time| time.to_string());
+        self.declared.get(fingerprint).is_some_and(|times| times.iter().any(|time| Some(time) != present.as_ref()))
     }
 }
 
@@ -66,17 +126,32 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_and_the_newest_keys_are_remembered() {
-        let fingerprints: Vec<String> = (0..REMEMBERED_MAX).map(|number| number.to_string()).collect();
-        let full = after_revoking(&Identities::default(), &fingerprints);
-        let rotated: Vec<String> = (0..REMEMBERED_MAX).map(|number| format!("new{number}")).collect();
-        let repeated = after_revoking(&full, &["0".to_owned()]);
-        let revoked = RevokedKeys::of(&after_revoking(&repeated, &rotated));
+    fn a_full_record_stops_growing_and_covers_every_key_of_its_user() {
+        let fingerprints: Vec<String> = (0..3 * UNDECLARED_MAX).map(|number| number.to_string()).collect();
+        let nearly_full = after_revoking(&Identities::default(), &fingerprints[..UNDECLARED_MAX - 1]);
+        assert!(!RevokedKeys::of(&nearly_full).covers("ann", "other"));
 
+        let full = after_revoking(&nearly_full, &fingerprints);
+        let revoked = RevokedKeys::of(&full);
+        assert!(fingerprints.iter().all(|fingerprint| revoked.covers("ann", fingerprint)));
+        assert!(!revoked.covers("bob", "other"));
+        assert_eq!(remember(&full, "ann", &["other".to_owned()]), None);
+    }
+
+    #[test]
+    fn a_declared_secret_belongs_to_one_key_even_in_a_full_record() {
+        let fingerprints: Vec<String> = (0..UNDECLARED_MAX).map(|number| number.to_string()).collect();
+        let full = after_revoking(&Identities::default(), &fingerprints);
+        let keys = [DeclaredKey { fingerprint: "declared".to_owned(), created_ms: 7 }];
+        let declared = full.change(Vec::from_iter(declare(&full, "ann", &keys))).unwrap();
+        assert_eq!(declare(&declared, "ann", &keys), None);
+
+        let revoked = RevokedKeys::of(&declared);
         assert_eq!(
-            ["0", "499", "500", "new499", "new500", "new999"].map(|fingerprint| revoked.covers("bob", fingerprint)),
-            [true, true, false, false, true, true]
+            [Some(7), Some(8), None].map(|time| revoked.outlived_its_key("declared", time)),
+            [false, true, true]
         );
+        assert!(!revoked.outlived_its_key("other", None));
     }
 
     #[test]

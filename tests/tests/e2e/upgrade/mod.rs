@@ -159,3 +159,24 @@ async fn the_walkthrough_upgrades_the_previous_release() -> Test {
     crate::life::walk_through(&programs.previous, Some(&programs.current)).await;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "the suite `upgrade` runs it: it needs the previous release"]
+async fn a_key_that_the_previous_release_has_removed_is_not_provisioned_again() -> Test {
+    let programs = Programs::find()?;
+    let mut site = programs.start_previous("east", Options { nodes: 1, ..three_nodes() }).await?;
+    let file =
+        "[[users]]\nname = 'ann'\n[[keys]]\nuser = 'ann'\naccess_key = 'ANN'\nsecret_key = 'the-secret-of-ann'\n";
+    std::fs::write(site.cluster.dir().join("provision.toml"), file)?;
+    replace_nodes(&mut site, &programs.current).await?;
+    site.run("provision provision.toml").await?;
+
+    replace_nodes(&mut site, &programs.previous).await?;
+    site.run("key remove ANN").await?;
+    replace_nodes(&mut site, &programs.current).await?;
+
+    let output = site.run("provision provision.toml").await?;
+    must(output.contains("key ANN was revoked"), output)?;
+    let keys = site.run("key list").await?;
+    must(!keys.contains("ANN"), keys)
+}
