@@ -5,25 +5,97 @@
 //!
 //! If its log conflicts with the leader's, it also stops following, because that would truncate applied entries. If only
 //! its state differs, it goes on storing entries and voting, so that the group keeps its quorum.
+//!
+//! The file `diverged` keeps the records across restarts. Its first line names the cluster and the node, so it no longer
+//! applies after `holdfast salvage`. Each other line is `log GROUP REASON` or `state GROUP REASON`.
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::DIVERGED;
 use holdfast_wire::id::{GroupId, NodeId};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
+use crate::file::{self, Files};
 use crate::group::RaftGroup;
 use crate::position::{Ballot, Position};
 
-/// The groups in which this node has diverged, each with the reason. After a restart it is detected again.
-#[derive(Default)]
+const FILE: &str = "diverged";
+
+/// The groups in which this node has diverged, each with the reason.
 pub struct Divergence {
     logs: RwLock<BTreeMap<GroupId, String>>,
     states: RwLock<BTreeMap<GroupId, String>>,
+    files: Arc<dyn Files>,
+    path: PathBuf,
+    heading: String,
+    /// The lines that the file is known to have. The lock is held while it is written.
+    saved: Mutex<String>,
 }
 
 impl Divergence {
+    /// `heading` is the first line of the file in the directory `data`, with its line feed.
+    pub fn new(files: Arc<dyn Files>, data: &Path, heading: String) -> Self {
+        let path = data.join(FILE);
+        Self { logs: RwLock::default(), states: RwLock::default(), files, path, heading, saved: Mutex::default() }
+    }
+
+    /// Reads the records of earlier runs. No group may start before this has succeeded.
+    pub fn load(&self) -> io::Result<()> {
+        let bytes = file::read(&*self.files, &self.path)?.unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let lines = text.strip_prefix(&self.heading).unwrap_or_default();
+
+        for line in lines.lines() {
+            self.load_line(line).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a line is damaged"))?;
+        }
+        lines.clone_into(&mut self.saved.lock());
+        if let Some(reason) = self.reason() {
+            tracing::error!(
+                reason,
+                "this replica diverged before the restart; keep its data directory (docs/runbooks.md)"
+            );
+        }
+        Ok(())
+    }
+
+    fn load_line(&self, line: &str) -> Option<()> {
+        let (kind, rest) = line.split_once(' ')?;
+        let (group, reason) = rest.split_once(' ')?;
+        let (_, reasons) = self.kinds().into_iter().find(|(name, _)| *name == kind)?;
+        reasons.write().insert(GroupId(group.parse().ok()?), reason.to_owned());
+        Some(())
+    }
+
+    fn kinds(&self) -> [(&'static str, &RwLock<BTreeMap<GroupId, String>>); 2] {
+        [("log", &self.logs), ("state", &self.states)]
+    }
+
+    /// Writes the file, unless it has all records.
+    pub fn save(&self) -> io::Result<()> {
+        let mut saved = self.saved.lock();
+        let mut lines = String::new();
+        for (kind, reasons) in self.kinds() {
+            lines.extend(reasons.read().iter().map(|(group, reason)| format!("{kind} {} {reason}\n", group.0)));
+        }
+
+        if lines != *saved {
+            file::replace(&*self.files, &self.path, format!("{}{lines}", self.heading).as_bytes())?;
+            *saved = lines;
+        }
+        Ok(())
+    }
+
+    /// The check for divergence repeats a failed write, and reports it.
+    fn try_save(&self) {
+        if let Err(error) = self.save() {
+            tracing::debug!(%error, "failed to record a divergence in the data directory; will retry");
+        }
+    }
+
     /// Refuses to serve a group in which this node has diverged.
     pub fn check(&self, group: GroupId) -> Result<(), CallError> {
         self.check_log(group)?;
@@ -71,6 +143,7 @@ impl Divergence {
             );
             reason
         });
+        self.try_save();
     }
 
     /// Records that this replica's state at log index `index` differs from that of the other voters.
@@ -83,6 +156,7 @@ impl Divergence {
             tracing::error!(reason, "this replica stops serving its group; keep its data directory (docs/runbooks.md)");
             reason
         });
+        self.try_save();
     }
 }
 
@@ -98,6 +172,28 @@ fn conflict(one: Position, other: Position) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::file::SimulatedFiles;
+
+    #[test]
+    fn the_records_are_read_again_under_the_same_identity_only() {
+        let files: Arc<dyn Files> = Arc::new(SimulatedFiles::new(1));
+        files.create_dir_all(Path::new("/data")).unwrap();
+        let open = |heading: &str| {
+            let divergence = Divergence::new(files.clone(), Path::new("/data"), heading.to_owned());
+            divergence.load().map(|()| divergence)
+        };
+        let first = open("old\n").unwrap();
+        first.record(GroupId(1), NodeId(2), 7);
+        first.record_state(GroupId(2), 32);
+
+        let again = open("old\n").unwrap();
+        assert_eq!([1, 2, 3].map(|group| again.check(GroupId(group)).is_err()), [true, true, false]);
+        assert_eq!([1, 2, 3].map(|group| again.check_log(GroupId(group)).is_err()), [true, false, false]);
+        assert_eq!(open("salvaged\n").unwrap().reason(), None);
+
+        file::replace(&*files, &first.path, b"old\nstate").unwrap();
+        assert!(open("old\n").is_err());
+    }
 
     #[test]
     fn positions_conflict_if_their_terms_and_indexes_are_ordered_differently() {

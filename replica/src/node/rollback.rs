@@ -12,7 +12,8 @@ use crate::file::{self, Files};
 
 const NAME: &str = "rolled-back";
 
-fn heading(identity: &NodeIdentity) -> String {
+/// The first line of a file that applies only while the directory has this identity.
+pub fn heading(identity: &NodeIdentity) -> String {
     format!("cluster {} node {}\n", identity.cluster, identity.node)
 }
 

@@ -92,6 +92,9 @@ impl Worker for DivergenceCheck {
             }
         }
         self.compare_states(activity);
+        if let Err(error) = self.divergence.save() {
+            activity.failed(format_args!("failed to record a divergence in the data directory: {error}"));
+        }
         self.transfer_leaderships().await;
 
         self.earlier = self.member.groups().iter().map(|group| (group.id(), group.applied())).collect();

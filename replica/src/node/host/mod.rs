@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster_mismatch::{MismatchCheck, was_called_from_outside};
 use super::host_factory::HostFactory;
-use super::{Bootstrap, NodeConfig, NodeIdentity};
+use super::{Bootstrap, NodeConfig, NodeIdentity, rollback};
 use crate::blob::BlobStore;
 use crate::coordinator::Coordinator;
 use crate::custody::{Custody, pending};
@@ -39,7 +39,7 @@ use crate::file::{Files, Lane};
 use crate::format::Format;
 use crate::group::RaftGroup;
 use crate::log::Log;
-use crate::member::{Member, MemberParts, NodeHealth};
+use crate::member::{Divergence, Member, MemberParts, NodeHealth};
 use crate::report::{LoadMeter, ReportedSettings, Reporter};
 use crate::service::Handler;
 use crate::task::balancing::Balancing;
@@ -106,7 +106,7 @@ impl Host {
             member: member.clone(),
             health: health.clone(),
             watchdog: inner.watchdog.clone(),
-            divergence: Arc::default(),
+            divergence: Arc::new(Divergence::new(files.clone(), &config.data, rollback::heading(&identity))),
             latest: Default::default(),
             repair: custody.repair.clone(),
             verifications: custody.verifications.clone(),
@@ -203,6 +203,11 @@ impl Host {
     /// Starts the groups and then the workers. Returns when the node is stopped.
     pub async fn run(&self) {
         let (hosted, workers) = (&self.hosted, &self.handler.workers);
+        if let Err(error) = self.handler.divergence.load() {
+            hosted.health.fail(format!("cannot read the file `diverged` in {}: {error}", self.config.data.display()));
+            return;
+        }
+
         // A restarted member may have granted a lease that it has forgotten, so it stays silent until that has expired.
         let silence = sleep(self.config.timings.silence());
         let opened = hosted.open_indexes();

@@ -163,20 +163,50 @@ async fn a_restored_leader_that_wins_the_same_term_again_is_noticed() {
     cluster.until("n1 reports it", || cluster.host(0).handler.divergence.check(SHARD).is_err()).await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_replica_whose_state_differs_neither_serves_nor_leads_but_keeps_the_quorum() {
-    let (mut cluster, bucket, _) = with_snapshot().await;
+/// Writes `a/k`, and gives the follower `odd` another entry at the position of that write.
+async fn diverge(cluster: &mut Cluster, bucket: BucketId, odd: usize) {
     let shard = cluster.shard_of(bucket, &"a/k".parse().unwrap());
     let leader = cluster.leading(shard).await;
-    let [odd, third] = [1, 2].map(|step| (leader + step) % 3);
-
-    // One replica has another entry at the position of the write.
     cluster.stop_node(odd).await;
     let written = cluster.put(bucket, "a/k", b"one").await;
     let position = cluster.host(leader).group(shard).unwrap().log().position(written).unwrap();
     Index::open(cluster.engines[odd].clone(), shard).unwrap().apply(position, CommittedEntry::Blank).unwrap();
     cluster.start_node(odd).await;
     cluster.until("it reports the divergence", || cluster.reason(odd).starts_with(DIVERGED)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_divergence_outlasts_a_power_cut_and_ends_with_an_empty_volume() {
+    let (mut cluster, bucket, _) = with_snapshot().await;
+    let shard = cluster.shard_of(bucket, &"a/k".parse().unwrap());
+    let leader = cluster.leading(shard).await;
+    let [odd, third] = [1, 2].map(|step| (leader + step) % 3);
+    diverge(&mut cluster, bucket, odd).await;
+
+    // Without the third voter, the divergence cannot be detected again.
+    cluster.cut_power(odd);
+    cluster.kill(third);
+    cluster.start_node(odd).await;
+    sleep(Duration::from_secs(10)).await;
+    assert!(cluster.reason(odd).starts_with(DIVERGED));
+    let refusal = cluster.get(odd, bucket, "a/k", ReadMode::Eventual).await.err();
+    assert!(matches!(refusal, Some(CallError::Unavailable { reason }) if reason.starts_with(DIVERGED)));
+
+    cluster.start_node(third).await;
+    cluster.kill(odd);
+    cluster.mount(odd, Volume::empty());
+    cluster.start_node(odd).await;
+    cluster.whole_again(3).await;
+    assert_eq!(cluster.read(odd, bucket, "a/k").await.as_deref(), Some(&b"one"[..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_whose_state_differs_neither_serves_nor_leads_but_keeps_the_quorum() {
+    let (mut cluster, bucket, _) = with_snapshot().await;
+    let shard = cluster.shard_of(bucket, &"a/k".parse().unwrap());
+    let leader = cluster.leading(shard).await;
+    let [odd, third] = [1, 2].map(|step| (leader + step) % 3);
+    diverge(&mut cluster, bucket, odd).await;
 
     let is_refusal = |error| matches!(error, CallError::Unavailable { reason } if reason.starts_with(DIVERGED));
     for mode in [ReadMode::Eventual, ReadMode::Strong] {
