@@ -9,6 +9,7 @@ mod bucket_cache;
 mod buckets;
 mod core;
 mod delete;
+mod deletion;
 mod erasure;
 mod feed;
 mod group;
@@ -46,6 +47,7 @@ use tokio::time::Instant;
 use self::core::RouterCore;
 use crate::membership::Membership;
 
+pub use deletion::DeleteEntry;
 pub use identities::IdentityChangeError;
 pub use metrics::{RetryCause, RouterMetrics};
 pub use seals::ShardResponse;

@@ -1,6 +1,6 @@
 //! DeleteObject, DeleteObjects.
 
-use holdfast_cluster::router::RouteError;
+use holdfast_cluster::router::{DeleteEntry, RouteError};
 use holdfast_gateway_protocol::document_limits::DELETE_KEYS;
 use holdfast_gateway_protocol::error::of_route;
 use holdfast_gateway_protocol::wording;
@@ -104,22 +104,25 @@ pub async fn objects(
         None => check_batch(&named)?,
     }
     let mut results: Vec<Option<S3Result<Deleted>>> = Vec::with_capacity(named.len());
-    let mut asked = Vec::with_capacity(named.len());
+    let mut entries = Vec::with_capacity(named.len());
     let index = s3.stores.index(bucket.clone())?;
     for object in &named {
-        let planned = plan_with(&*index, object).await;
-        results.push(match planned {
-            Ok(Some(one)) => {
-                asked.push(one);
-                None
-            }
-            Ok(None) => Some(Ok(Deleted::default())),
-            Err(error) => Some(Err(error)),
-        });
+        let (planned, result) = match plan_with(&*index, object).await {
+            Ok(Some(one)) => (Some(one), None),
+            Ok(None) => (None, Some(Ok(Deleted::default()))),
+            Err(error) => (None, Some(Err(error))),
+        };
+        entries.push(entry(&object.key, object.version_id.as_deref(), planned));
+        results.push(result);
     }
+    if let Some(call) = call {
+        insert_refused(&mut entries, call)?;
+    }
+
+    let entries = entries.into_iter().flatten().collect();
     let bypass_governance = input.bypass_governance_retention.unwrap_or(false);
     let once = Invocation::request_id_in(&req.extensions);
-    let mut answers = s3.router.delete_many(once, &bucket, modes, asked, bypass_governance).await.into_iter();
+    let mut answers = s3.router.delete_many(once, &bucket, modes, entries, bypass_governance).await.into_iter();
     let quiet = input.delete.quiet.unwrap_or(false);
     for (object, result) in named.into_iter().zip(results) {
         let audited = audited(&object.key, object.version_id.as_deref());
@@ -151,6 +154,27 @@ pub async fn objects(
         }
     }
     Ok(S3Response::new(output))
+}
+
+/// `None` if the key is invalid, in which case nothing is planned.
+fn entry(name: &str, version: Option<&str>, planned: Option<DeleteKey>) -> Option<DeleteEntry> {
+    let version = match named_version(version) {
+        Ok(RequestedVersion::Version(version)) => Some(version),
+        Ok(RequestedVersion::Current | RequestedVersion::Foreign) | Err(_) => None,
+    };
+    let named = DeleteKey { key: key(name.to_owned()).ok()?, version, condition: Default::default() };
+    Some(DeleteEntry { named, planned })
+}
+
+/// Puts the objects that authorization has removed back in their places, because a retry may have other permissions.
+fn insert_refused(entries: &mut Vec<Option<DeleteEntry>>, call: &Call) -> S3Result<()> {
+    let permit = call.permit()?;
+    for (at, (one, is_allowed)) in permit.intent().batch.iter().zip(permit.allowed()).enumerate() {
+        if !is_allowed {
+            entries.insert(at, entry(&one.target.key, one.target.version.as_deref(), None));
+        }
+    }
+    Ok(())
 }
 
 /// Builds the delete request for one object; `None` if there is nothing to delete.

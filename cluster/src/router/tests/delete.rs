@@ -3,21 +3,23 @@
 use std::time::Duration;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{Seq, VersionId};
+use holdfast_wire::id::{RequestId, Seq, VersionId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::request::{DeleteKey, Deleted, WriteRequest};
+use holdfast_wire::transport::encode;
 
 use super::write::knows;
 use super::*;
 use crate::fake::{err, unknown};
+use crate::router::DeleteEntry;
 
 /// A reply that identifies the responding shard.
 fn deleted(group: GroupId) -> Deleted {
     Deleted { version: Some(VersionId::Of(Seq { group, index: 9 })), marker: false }
 }
 
-fn keys(count: usize) -> Vec<DeleteKey> {
-    (0..count).map(|at| DeleteKey::current(key(&format!("d{at}/k")), Default::default())).collect()
+fn keys(count: usize) -> Vec<DeleteEntry> {
+    (0..count).map(|at| DeleteKey::current(key(&format!("d{at}/k")), Default::default()).into()).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -170,4 +172,24 @@ async fn many_deletes_wait_for_a_shard_that_does_not_know_the_bucket_yet_and_not
     let deleting = bench.router.delete_many(None, &bench.bucket, RequestModes::default(), keys(3), false);
     let (answers, took) = timed(deleting).await;
     assert!(answers.iter().all(Result::is_ok) && took == Duration::ZERO, "{answers:?} {took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn until_the_cluster_is_finalized_the_ids_are_those_of_release_0_2_0() {
+    let bench = bench(4).await;
+    let once = RequestId::of_client(&[1; 32]);
+    let answers = bench.router.delete_many(Some(once), &bench.bucket, RequestModes::default(), keys(900), false).await;
+    assert!(answers.len() == 900 && answers.iter().all(Result::is_ok));
+
+    let calls = bench.fleet.node(1).calls();
+    assert!(!calls.is_empty());
+    for request in calls.iter().map(write_of) {
+        let Write::Delete { keys, .. } = &request.write else { panic!("no delete") };
+        let position = |delete: &DeleteKey| delete.key.as_str().trim_matches(['d', '/', 'k']).parse().unwrap();
+        let positions: Vec<usize> = keys.iter().map(position).collect();
+
+        let of_shard: Vec<usize> = (0..900).filter(|at| bench.shard(&format!("d{at}/k")) == request.group).collect();
+        assert!(of_shard.chunks(200).any(|batch| batch == positions));
+        assert_eq!(request.request, once.derive(&encode(&(&positions, &request.write))));
+    }
 }

@@ -143,7 +143,7 @@ async fn delete_all(cluster: &Cluster, bucket: &Bucket) -> Vec<Result<Deleted, R
         let if_size = number.is_multiple_of(3).then_some(999);
         DeleteKey::current(key(number).parse().unwrap(), WriteCondition { if_size, ..WriteCondition::default() })
     };
-    let keys = (0..OBJECTS).map(delete).collect();
+    let keys = (0..OBJECTS).map(|number| delete(number).into()).collect();
     let once = Some(RequestId::of_client(&[1; 32]));
     cluster.router().delete_many(once, bucket, RequestModes::default(), keys, false).await
 }

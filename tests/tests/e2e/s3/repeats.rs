@@ -249,3 +249,46 @@ async fn a_repeated_upload_keeps_the_first_blob_and_frees_the_second() {
     })
     .await;
 }
+
+/// Lets everybody delete exactly these of the keys `a`, `b` and `c`, and waits until that is in force.
+async fn allow_deletes(client: &mut Client, keys: &[&str], probe: &str) -> Test {
+    let arns: Vec<String> = keys.iter().chain([&probe]).map(|key| format!("arn:aws:s3:::{BUCKET}/{key}")).collect();
+    let statement =
+        serde_json::json!({ "Effect": "Allow", "Principal": "*", "Action": "s3:DeleteObject", "Resource": arns });
+    let policy = serde_json::json!({ "Version": "2012-10-17", "Statement": [statement] });
+    client.done(checked::document(Method::PUT, BUCKET, "policy", policy.to_string())).await?;
+
+    let delete = Call { signing: Signing::Anonymous, ..object(Method::DELETE, probe) };
+    let is_allowed = async || {
+        let reply = client.send(delete.clone()).await.map_err(|error| error.to_string())?;
+        if reply.status.is_success() { Ok(()) } else { Err(reply.text()) }
+    };
+    Ok(wait::until("the policy is in force", CHANGE_WITHIN, is_allowed).await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_retry_with_other_permissions_deletes_each_key_once() {
+    on_cluster(Options { nodes: 1, shards: 1, ..Options::default() }, async |cluster| -> Test {
+        let mut client = Client::new(cluster).await?;
+        client.done(Call::bucket(Method::DELETE, BUCKET).query("publicAccessBlock", "")).await?;
+        let objects = ["a", "b", "c"].map(|key| format!("<Object><Key>{key}</Key></Object>")).concat();
+        let delete = checked::document(Method::POST, BUCKET, "delete", format!("<Delete>{objects}</Delete>"));
+        let delete = Call { signing: Signing::Anonymous, ..delete.header(INVOCATION, "same") };
+
+        let mut markers = Vec::new();
+        for (keys, probe) in [(&["a", "b"][..], "probe1"), (&["b", "c"], "probe2"), (&["a", "b", "c"], "probe3")] {
+            allow_deletes(&mut client, keys, probe).await?;
+            let reply = client.done(delete.clone()).await?.text();
+            markers.push(xml::texts(&reply, "DeleteMarkerVersionId"));
+        }
+
+        assert_eq!(markers[2].len(), 3);
+        assert_eq!(markers[0], markers[2][..2]);
+        assert_eq!(markers[1], markers[2][1..]);
+        for key in ["a", "b", "c"] {
+            assert_eq!(client.versions(key).await?, 1, "{key}");
+        }
+        Ok(())
+    })
+    .await;
+}
