@@ -89,17 +89,30 @@ impl IdentityView {
 
     /// The groups with denials that the user could join, and that are bound to another entry than the one at their DN.
     pub fn denying_groups_at(&self, name: &str, entry: &DirectoryGroup) -> BTreeMap<String, LdapMapping> {
-        let is_member = |group: &str| self.now.groups.get(group).is_some_and(|group| group.members.contains(name));
         let mut groups = ldap::denying_groups_at(&self.now, entry);
-        groups.retain(|group, _| self.is_local(group) == self.is_local(name) && !is_member(group.as_str()));
+        groups.retain(|group, _| self.could_join(name, group));
         groups
     }
 
-    /// The lost groups that the user joins through their successors. The same change must suspend them.
+    /// The groups with denials that the user could join.
+    pub fn denying_groups(&self, name: &str) -> BTreeMap<String, LdapMapping> {
+        let mut groups = ldap::denying_groups(&self.now);
+        groups.retain(|group, _| self.could_join(name, group));
+        groups
+    }
+
+    fn could_join(&self, name: &str, group: &str) -> bool {
+        let is_open = self.now.groups.get(group).is_some_and(|group| !group.members.contains(name));
+        is_open && self.is_local(group) == self.is_local(name)
+    }
+
+    /// The lost groups that the user joins through their successors, or as a newcomer. The same change must suspend them.
     pub fn inherited(&self, name: &str, memberships: &Memberships) -> BTreeSet<String> {
         let mut successors = memberships.successors.clone();
         successors.retain(|group, entry| self.denying_groups_at(name, entry).contains_key(group));
-        successors.into_keys().collect()
+
+        let is_joinable = |group: &&String| ldap::is_mapped_group(&self.now, group) && self.could_join(name, group);
+        successors.into_keys().chain(memberships.presumed.iter().filter(is_joinable).cloned()).collect()
     }
 
     /// The mapped groups in which the person was found, the inherited ones, and those of the user that the person has

@@ -58,7 +58,7 @@ impl LdapService {
         for name in &groups {
             let is_suspended = ldap::mapping(now, name).is_ok_and(|it| it.is_some_and(|it| it.entry.is_suspended));
             let attached = now.groups.get(name).into_iter().flat_map(|group| group.policies.iter().cloned());
-            let is_inherited = memberships.successors.contains_key(name);
+            let is_inherited = memberships.successors.contains_key(name) || memberships.presumed.contains(name);
             if is_suspended || is_inherited { denials.extend(attached) } else { policies.extend(attached) }
         }
         if let Some(user) = &user {

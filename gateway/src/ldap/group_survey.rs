@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | is found, under any name | follow its members | follow its members |
 //! | cannot be checked | stay until `ldap-stale-max` | stay |
-//! | is lost | end | stay, and pass to the members of a successor at its DN |
+//! | is lost | end | stay, and pass to newcomers and to the members of a successor at its DN |
 
 use std::collections::BTreeSet;
 
@@ -48,6 +48,7 @@ impl GroupUsage {
             let Some(memberships) = survey.memberships() else { continue };
             usage.matched.extend(view.mapped(&survey.name, &memberships.found).into_keys());
             usage.unconfirmed.extend(memberships.unconfirmed.iter().chain(memberships.successors.keys()).cloned());
+            usage.unconfirmed.extend(memberships.presumed.iter().cloned());
         }
         usage
     }
@@ -87,8 +88,9 @@ impl GroupSurvey {
         self.doubt().map_or_else(|| format!("the entry is {dn}"), str::to_owned)
     }
 
-    /// The consequences. A mapping that was changed since the round began is left to the next round.
-    pub fn changes(&self, view: &IdentityView) -> Vec<IdentityChange> {
+    /// The consequences. A mapping that was changed since the round began is left to the next round. `surveyed` has the
+    /// users that the round has looked up.
+    pub fn changes(&self, view: &IdentityView, surveyed: &BTreeSet<&str>) -> Vec<IdentityChange> {
         let is_unchanged = ldap::mapping(&view.now, &self.name).ok().flatten().as_ref() == Some(&self.mapping);
         if !is_unchanged || !view.manages(&self.name) {
             return Vec::new();
@@ -100,6 +102,8 @@ impl GroupSurvey {
         }
 
         match self.verdict {
+            // Somebody who has signed in during the round may have joined for the denials alone.
+            Verdict::Confirmed if next.entry.is_suspended && self.has_other_members(view, surveyed) => {}
             Verdict::Confirmed => {
                 next.entry.deadline_ms = None;
                 next.entry.is_suspended = false;
@@ -112,6 +116,12 @@ impl GroupSurvey {
             Verdict::Lost(_) => next.entry.deadline_ms = Some(MappedEntry::LOST),
         }
         ldap::update_mapping(&view.now, &self.name, next, view.now_ms)
+    }
+
+    fn has_other_members(&self, view: &IdentityView, surveyed: &BTreeSet<&str>) -> bool {
+        let mut members = view.now.groups.get(&self.name).into_iter().flat_map(|group| group.members.iter());
+        members
+            .any(|member| !surveyed.contains(member.as_str()) && matches!(ldap::user(&view.now, member), Ok(Some(_))))
     }
 }
 

@@ -1,11 +1,12 @@
 //! Finds a person's groups, and the entry of a mapped group.
 //!
 //! A search omits a group that the person has left exactly like one that is hidden or was moved out of reach. Leaving can
-//! end a denial, so it counts only if the group's own entry says so.
+//! end a denial, so it counts only if the group's own entry says so. The same holds for a *newcomer*, whose
+//! groups the rounds have not followed, and every group with denials.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_gateway_iam::ldap::{self, DirectoryGroup, Dn, LdapMapping};
+use holdfast_gateway_iam::ldap::{self, DirectoryGroup, Dn, LdapMapping, LdapState};
 
 use super::admission::IdentityView;
 use super::directory::{Entry, LdapError, SearchOutcome, SearchScope};
@@ -29,6 +30,8 @@ pub struct Memberships {
     pub unconfirmed: BTreeSet<String>,
     /// The lost groups with denials that the user is not in yet, each with the successor that has the person.
     pub successors: BTreeMap<String, DirectoryGroup>,
+    /// The lost groups with denials to which a newcomer may belong.
+    pub presumed: BTreeSet<String>,
 }
 
 /// Why a mapping has no entry.
@@ -55,13 +58,17 @@ enum FilterReach {
 }
 
 impl Lookup<'_> {
-    /// Doubt about one group is no error, so that it does not hold up the person's other groups.
+    /// Doubt about one group is no error, so that it does not hold up the person's other groups, unless the person is a
+    /// newcomer and the group has denials.
     pub async fn memberships(&self, view: &IdentityView, person: &Person) -> Result<Memberships, LdapError> {
         let mut memberships = Memberships { found: self.groups(person).await?, ..Memberships::default() };
-        let user = view.user_of(person).ok().flatten().map(|(name, _)| name);
-        memberships.successors =
-            self.successors(view, user.as_ref().unwrap_or(&person.name), &memberships.found).await?;
-        let Some(user) = user else { return Ok(memberships) };
+        let user = view.user_of(person).ok().flatten();
+        let name = user.as_ref().map_or(&person.name, |(name, _)| name);
+        memberships.successors = self.successors(view, name, &memberships.found).await?;
+        if user.as_ref().is_none_or(|(_, link)| link.state != LdapState::Active) {
+            memberships.presumed = self.presumed(view, name, person, &memberships.found).await?;
+        }
+        let Some((user, _)) = user else { return Ok(memberships) };
 
         let mapped = view.mapped(&user, &memberships.found);
         for (name, mapping) in ldap::mapped_groups_of(&view.now, &user) {
@@ -75,6 +82,34 @@ impl Lookup<'_> {
             };
         }
         Ok(memberships)
+    }
+
+    /// Fails at a group that is not lost and cannot be checked, because whoever joins it would get its grants too.
+    async fn presumed(
+        &self,
+        view: &IdentityView,
+        user: &str,
+        person: &Person,
+        found: &[DirectoryGroup],
+    ) -> Result<BTreeSet<String>, LdapError> {
+        let mapped = view.mapped(user, found);
+        let mut presumed = BTreeSet::new();
+        for (name, mapping) in view.denying_groups(user) {
+            if mapped.contains_key(&name) {
+                continue;
+            }
+            match self.locate(&mapping).await? {
+                Ok(group) if self.reach(&group.dn).await? != FilterReach::Excluded => {
+                    if !self.lacks(&group.dn, person).await? {
+                        return Err(LdapError::Undefined { setting: "ldap-group-filter", dn: group.dn });
+                    }
+                }
+                Ok(_) | Err(_) => {
+                    presumed.insert(name);
+                }
+            }
+        }
+        Ok(presumed)
     }
 
     /// An entry at the DN of a mapping is a successor only if the mapped entry is lost, and not merely renamed.
@@ -107,12 +142,15 @@ impl Lookup<'_> {
         self.search_groups(&self.config.group_filter.of(&person.name, &person.spelled_dn)).await
     }
 
-    /// The negated filter matches only if the server can evaluate the filter (RFC 4511, 4.5.1.7).
     async fn has_left(&self, person: &Person, mapping: &LdapMapping) -> Result<bool, LdapError> {
         let Ok(group) = self.locate(mapping).await? else { return Ok(false) };
+        Ok(self.lacks(&group.dn, person).await? && self.reach(&group.dn).await? != FilterReach::Excluded)
+    }
 
+    /// The negated filter matches only if the server can evaluate the filter (RFC 4511, 4.5.1.7).
+    async fn lacks(&self, group: &Dn, person: &Person) -> Result<bool, LdapError> {
         let filter = format!("(!{})", self.config.group_filter.of(&person.name, &person.spelled_dn));
-        Ok(self.entry_matches(&group.dn, &filter).await? && self.reach(&group.dn).await? != FilterReach::Excluded)
+        self.entry_matches(group, &filter).await
     }
 
     /// The entry of a mapping: the one with its ID if that is known, and otherwise the one at its DN.

@@ -141,8 +141,9 @@ impl LdapService {
         }
 
         // A suspended group grants again only after those who have left it are out.
+        let surveyed: BTreeSet<&str> = surveys.iter().map(|survey| survey.name.as_str()).collect();
         for batch in groups.chunks(BATCH) {
-            was_primary &= self.store_groups(batch).await?;
+            was_primary &= self.store_groups(batch, &surveyed).await?;
         }
 
         let unconfirmed = surveys.iter().filter_map(|it| Some((it.name.clone(), it.doubt()?.to_owned()))).collect();
@@ -152,9 +153,9 @@ impl LdapService {
     }
 
     /// Returns whether the site is the primary.
-    async fn store_groups(&self, batch: &[GroupSurvey]) -> Result<bool, RouteError> {
+    async fn store_groups(&self, batch: &[GroupSurvey], surveyed: &BTreeSet<&str>) -> Result<bool, RouteError> {
         let decide = |view: &IdentityView| {
-            let changes: Vec<Vec<IdentityChange>> = batch.iter().map(|survey| survey.changes(view)).collect();
+            let changes: Vec<Vec<IdentityChange>> = batch.iter().map(|survey| survey.changes(view, surveyed)).collect();
             let are_changed: Vec<bool> = changes.iter().map(|changes| !changes.is_empty()).collect();
             (changes.concat(), (are_changed, view.is_primary()))
         };

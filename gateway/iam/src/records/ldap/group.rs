@@ -56,6 +56,17 @@ pub fn denying_groups_at(now: &Identities, entry: &DirectoryGroup) -> BTreeMap<S
     denying.collect()
 }
 
+/// The groups with denials whose entries have been seen. It reads all mappings.
+pub fn denying_groups(now: &Identities) -> BTreeMap<String, LdapMapping> {
+    let mut denying = mappings(now);
+    denying.retain(|name, known| {
+        let Some(group) = now.groups.get(name) else { return false };
+        let was_seen = known.entry.id.is_some() || group.members.iter().any(|member| is_directory_user(now, member));
+        was_seen && may_deny(now, group)
+    });
+    denying
+}
+
 /// Whether a member gets only the [denials](only_denials) of a group.
 pub fn is_suspended_for(now: &Identities, group: &str, member: &str) -> bool {
     let is_suspended = mapping(now, group).is_ok_and(|known| known.is_some_and(|known| known.entry.is_suspended));
