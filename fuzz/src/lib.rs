@@ -40,8 +40,7 @@
 //! unsigned trailer with another name, and ignores text after the digits of a chunk length. A tab in a signed header
 //! counts as a space, as in botocore. A DOCTYPE is ignored unless an entity is referenced. Damage in a part of the log
 //! that a later segment supersedes can go unnoticed at startup; nothing is missing then, and entries are verified when
-//! read. A form whose part headers end with a bare line feed, which RFC 2046 forbids, can be accepted if it arrives in one
-//! piece and refused otherwise.
+//! read.
 
 pub mod bounds;
 #[cfg(test)]

@@ -27,8 +27,7 @@ pub fn run(data: &[u8]) {
     let (whole, held) = measured(|| read(body, usize::MAX));
     assert!(held <= (256 << 10) + 64 * body.len(), "{held} bytes of memory for {}", body.len());
     let divided = read(body, usize::from(piece) + 1);
-    let is_refused_as_malformed = divided.is_none() && has_blank_line_without_return(body);
-    assert!(divided == whole || is_refused_as_malformed, "the division of the bytes matters: {divided:?}, {whole:?}");
+    assert_eq!(divided, whole, "the division of the bytes matters");
 
     let Some(read_form) = whole else { return };
     let needs_quoting = read_form.fields.iter().any(|(name, _)| name.contains(['"', '\\', '\r', '\n']));
@@ -38,11 +37,6 @@ pub fn run(data: &[u8]) {
     if !needs_quoting && !is_joined {
         assert_eq!(read(&form::body(&read_form.fields, &read_form.file), usize::MAX).as_ref(), Some(&read_form));
     }
-}
-
-/// The library ends a part's headers at such a line, but only after it has read on to the next `\r\n\r\n`.
-fn has_blank_line_without_return(body: &[u8]) -> bool {
-    body.windows(4).any(|bytes| bytes.ends_with(b"\n\n") || (bytes.ends_with(b"\n\r\n") && bytes[0] != b'\r'))
 }
 
 fn read(body: &[u8], piece: usize) -> Option<Form> {

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use holdfast_gateway_protocol::document_limits::FORM_IGNORED_BYTES;
+use holdfast_gateway_protocol::document_limits::{FORM_FIELD_BYTES, FORM_IGNORED_BYTES};
 use holdfast_gateway_protocol::refusal::GuardRefusal;
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -34,18 +34,45 @@ struct FormBodyState {
     /// The number of bytes that were read, and the last chunk of them.
     read: u64,
     last: Bytes,
+    /// The bytes before that chunk, as far as the parser can have read ahead. After headers that end with a bare line
+    /// feed, it reads on to the next `\r\n\r\n`, which may be beyond the end of the file.
+    earlier: Vec<u8>,
+    /// Once it has, the parser reads only as long as the file has not ended.
+    has_reached_file: bool,
+}
+
+impl FormBodyState {
+    fn push(&mut self, chunk: Bytes) {
+        self.read += chunk.len() as u64;
+        let previous = std::mem::replace(&mut self.last, chunk);
+        if self.has_reached_file {
+            self.earlier = Vec::new();
+            return;
+        }
+
+        self.earlier.extend_from_slice(&previous[previous.len().saturating_sub(FORM_FIELD_BYTES)..]);
+        if self.earlier.len() > 2 * FORM_FIELD_BYTES {
+            self.earlier.drain(..self.earlier.len() - FORM_FIELD_BYTES);
+        }
+    }
 }
 
 impl FormBody {
     pub fn new(body: s3s::Body) -> Self {
-        Self(Arc::new(Mutex::new(FormBodyState { body, read: 0, last: Bytes::new() })))
+        let state = FormBodyState { body, read: 0, last: Bytes::new(), earlier: Vec::new(), has_reached_file: false };
+        Self(Arc::new(Mutex::new(state)))
     }
 
-    /// The bytes that were read after `offset`, which is in the last chunk or at its end.
+    /// The bytes that were read after `offset`, which is where the parser has stopped.
     fn read_after(&self, offset: u64) -> Option<Bytes> {
         let state = self.0.lock();
         let count = usize::try_from(state.read.checked_sub(offset)?).ok()?;
-        Some(state.last.slice(state.last.len().checked_sub(count)?..))
+        if let Some(start) = state.last.len().checked_sub(count) {
+            return Some(state.last.slice(start..));
+        }
+
+        let start = (state.earlier.len() + state.last.len()).checked_sub(count)?;
+        Some([&state.earlier[start..], &state.last[..]].concat().into())
     }
 }
 
@@ -56,8 +83,7 @@ impl Stream for FormBody {
         let mut state = self.0.lock();
         let next = ready!(state.body.poll_next_unpin(cx));
         if let Some(Ok(chunk)) = &next {
-            state.read += chunk.len() as u64;
-            state.last = chunk.clone();
+            state.push(chunk.clone());
         }
         Poll::Ready(next.map(|chunk| chunk.map_err(Error::stream_read_failed)))
     }
@@ -82,6 +108,7 @@ pub enum ReceivedFile {
 
 impl FormFile {
     pub fn new(data: PartDataStream<FormBody>, body: FormBody, boundary: &Boundary, form_len: u64) -> Self {
+        body.0.lock().has_reached_file = true;
         Self { data, body, delimiter_len: BEFORE_BOUNDARY + boundary.len() as u64, len: 0, form_len }
     }
 

@@ -171,3 +171,17 @@ fn half_a_signature_is_none() {
     assert_eq!(code(FormFields::from([("x-amz-security-token", "t")])), Err("InvalidToken"));
     assert_eq!(code(FormFields::from([("x-amz-security-token", "")])), Ok(false));
 }
+
+#[tokio::test]
+async fn headers_that_end_with_a_bare_line_feed_are_read_alike_in_any_pieces() {
+    let file = "--edge\r\nContent-Disposition: form-data; name=\"file\"\n\nhello\r\n";
+    let body = format!("{}{file}{}--edge--\r\n", part("key", "k"), part("submit", "Send"));
+    for size in 1..=body.len() {
+        let frame = |piece| Ok::<_, std::convert::Infallible>(http_body::Frame::data(Bytes::copy_from_slice(piece)));
+        let frames: Vec<_> = body.as_bytes().chunks(size).map(frame).collect();
+        let pieces = s3s::Body::http_body_unsync(http_body_util::StreamBody::new(futures::stream::iter(frames)));
+
+        let (_, found) = read(&head("edge", &body), pieces).await.unwrap();
+        assert_eq!(content(found, SizeRange::ANY).await.unwrap(), b"hello", "pieces of {size} bytes");
+    }
+}
