@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::membership::NodeLink;
-use holdfast_replica::plan::change::{PLACE, PlacementChange, PlacementRefusal, PlacementRequest};
+use holdfast_replica::plan::change::{
+    NoHome, PLACE, PlacementChange, PlacementRefusal, PlacementRequest, crowded_shard,
+};
+use holdfast_replica::plan::domains::Locations;
 use holdfast_replica::plan::targets::SharedZones;
-use holdfast_wire::balance::{BALANCE, Balance};
+use holdfast_wire::balance::{BALANCE, Balance, PlacementObstacle};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::{Response, RootRequest};
@@ -43,6 +46,18 @@ impl Cluster {
                 Err(older) => self.place_through_older(older, request).await,
             };
         }
+    }
+
+    /// Checks the zones and machines as [`PlacementChange::ErasureOn`] would, and changes nothing.
+    pub async fn check_zones_for_coding(&self) -> Result<(), OperationError> {
+        let view = self.known_view()?;
+        let leader = view.leader(GroupId::ROOT).ok_or(OperationError::NoLeader(GroupId::ROOT))?;
+        let plan = self.call_node::<_, Balance>(leader.node, BALANCE, &None::<bool>, READ_TIMEOUT).await;
+        let domains = plan.map_err(|error| OperationError::of(GroupId::ROOT, error))?.known_domains();
+
+        let locations = Locations::new(domains.iter().map(|(node, it)| (*node, it.zone.as_str(), it.machine.as_str())));
+        let Some(group) = crowded_shard(view.layout(), &locations) else { return Ok(()) };
+        Err(OperationError::NoHome(NoHome { group, obstacle: PlacementObstacle::Zones, bytes: 0, down: Vec::new() }))
     }
 
     /// A root leader of the previous release checks neither zones nor space. It gets the command during a rolling

@@ -8,7 +8,7 @@ use holdfast_wire::id::{GroupId, NodeId, RequestId};
 use holdfast_wire::request::RootRefusal;
 use serde::{Deserialize, Serialize};
 
-use super::domains::may_fail;
+use super::domains::{Locations, may_fail};
 use super::targets::{CopyPurpose, CopyTargets, PlanInput, SharedZones, VoterChanges, exchange};
 
 /// The path for sending the root leader a [`PlacementRequest`]. The response is a `Result<(), PlacementRefusal>`.
@@ -152,12 +152,17 @@ pub fn check_growth(
 /// Checks that coded objects would survive the loss of any zone or machine, as copies in two of them do. A cluster that
 /// has only one does not survive that in any case.
 pub fn check_coding(input: PlanInput<'_>) -> Result<(), NoHome> {
-    let locations = CopyTargets::new(input).locations;
-    let nodes: Vec<NodeId> = input.layout.nodes.iter().map(|node| node.id).collect();
+    let crowded = crowded_shard(input.layout, &CopyTargets::new(input).locations);
+    crowded.map_or(Ok(()), |group| Err(NoHome::new(input, group, PlacementObstacle::Zones)))
+}
+
+/// A shard for which [`check_coding`] fails.
+pub fn crowded_shard(layout: &Layout, locations: &Locations) -> Option<GroupId> {
+    let nodes: Vec<NodeId> = layout.nodes.iter().map(|node| node.id).collect();
     let all = locations.fullest(&nodes);
-    let crowded = input.layout.map.shards().find(|place| {
+    let crowded = layout.map.shards().find(|place| {
         let (fullest, most) = (locations.fullest(&place.voters), may_fail(place.voters.len()));
         all.zone < nodes.len() && fullest.zone > most || all.machine < nodes.len() && fullest.machine > most
     });
-    crowded.map_or(Ok(()), |place| Err(NoHome::new(input, place.group, PlacementObstacle::Zones)))
+    crowded.map(|place| place.group)
 }

@@ -1,8 +1,9 @@
 //! The switch of erasure coding and the replication factor: `holdfast cluster erasure` and `cluster replicas`.
 
 use clap::ValueEnum;
-use holdfast_replica::plan::change::PlacementChange;
+use holdfast_replica::plan::change::{NoHome, PlacementChange};
 use holdfast_replica::plan::targets::SharedZones;
+use holdfast_wire::balance::PlacementObstacle;
 use holdfast_wire::id::RequestId;
 use holdfast_wire::request::RootRequest;
 use schemars::JsonSchema;
@@ -62,7 +63,8 @@ pub async fn show(cluster: &Cluster) -> Result<StorageStatus, AdminError> {
     Ok(status.storage.ok_or(OperationError::UnexpectedResponse)?)
 }
 
-/// Turns erasure coding on or off, and returns whether that is a change. A dry run checks only the room for copies.
+/// Turns erasure coding on or off, and returns whether that is a change. A dry run checks the zones, or the room for
+/// copies.
 pub async fn switch(
     cluster: &Cluster,
     enabled: bool,
@@ -78,6 +80,9 @@ pub async fn switch(
         room::for_copies(&status, &sample).map_err(refused)?;
     }
     match (dry_run, enabled) {
+        (true, true) if shared_zones == SharedZones::Refused => {
+            cluster.check_zones_for_coding().await.map_err(refusal)?
+        }
         (true, _) => {}
         (false, true) => cluster.place(PlacementChange::ErasureOn, shared_zones).await.map_err(refusal)?,
         (false, false) => {
@@ -104,11 +109,16 @@ async fn observe(cluster: &Cluster) -> Result<(ClusterStatus, StorageSample), Op
 /// A refusal must not be an `OperationError`, which provisioning at startup would retry forever.
 fn refusal(error: OperationError) -> AdminError {
     match error {
-        OperationError::Refused(_) | OperationError::NoHome(_) | OperationError::OlderLeader => {
-            AdminError::conflict(error.to_string())
-        }
+        OperationError::NoHome(refusal) => AdminError::conflict(refusal),
+        OperationError::Refused(_) | OperationError::OlderLeader => AdminError::conflict(error.to_string()),
         error => error.into(),
     }
+}
+
+/// Whether [`switch`] has failed only because voters share a zone or a machine.
+pub fn is_refused_for_zones(error: &AdminError) -> bool {
+    let AdminError::Resource { cause, .. } = error else { return false };
+    cause.downcast_ref::<NoHome>().is_some_and(|refusal| refusal.obstacle == PlacementObstacle::Zones)
 }
 
 /// `holdfast cluster erasure`.

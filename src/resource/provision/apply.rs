@@ -131,7 +131,7 @@ impl Provisioning<'_> {
         match erasure::switch(&self.admin.cluster, enabled, shared_zones, is_dry_run).await {
             Ok(false) => {}
             Ok(true) => self.result.changed.push(format!("erasure coding {}", if enabled { "on" } else { "off" })),
-            Err(error) if error.to_string().contains("--allow-shared-zones") => {
+            Err(error) if erasure::is_refused_for_zones(&error) => {
                 return Err(AdminError::conflict(format!(
                     "erasure coding stays off: {error} (in a provision file, `allow_shared_zones = true`; in the Helm \
                      chart, `cluster.allowSharedZones`)"

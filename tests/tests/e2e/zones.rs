@@ -55,8 +55,10 @@ async fn a_new_cluster_spreads_its_copies_across_zones_and_commands_keep_them_ap
 
         let file = cluster.dir().join("provision.toml");
         std::fs::write(&file, "erasure = true")?;
-        let (code, output) = cluster.holdfast(0, &["provision", "provision.toml"]).await?;
-        assert!(code == Some(1) && output.contains("allow_shared_zones = true"), "{output}");
+        for arguments in [&["provision", "provision.toml", "--dry-run"][..], &["provision", "provision.toml"]] {
+            let (code, output) = cluster.holdfast(0, arguments).await?;
+            assert!(code == Some(1) && output.contains("allow_shared_zones = true"), "{arguments:?}: {output}");
+        }
         std::fs::write(&file, "erasure = true\nallow_shared_zones = true")?;
         let (code, output) = cluster.holdfast(0, &["provision", "provision.toml"]).await?;
         assert!(code == Some(0) && output.contains("erasure coding on"), "{output}");
