@@ -203,7 +203,7 @@ class Iam(unittest.TestCase):
             ("role audit", "list", "*", ["the session name night"], "statement 1 of the bucket's policy"),
         ):
             self.assertIn(expected, rows)
-        self.assertEqual([row[2] for row in rows if row[0] == "user stranger"], ["open/*"])
+        self.assertEqual([row[2] for row in rows if row[0] == "user stranger"], [])
         self.assertIn(b"bucket ownership", self.server.run("bucket", "readers", "plans"))
 
     def test_no_interface_creates_a_user_with_the_name_of_the_root_key(self):

@@ -59,6 +59,13 @@ pub struct BucketReader {
     pub why: String,
 }
 
+impl BucketReader {
+    /// Whether one of the rows of the public says the same, for the same reason.
+    fn repeats(&self, public: &[Self]) -> bool {
+        public.iter().any(|row| Self { who: self.who.clone(), ..row.clone() } == *self)
+    }
+}
+
 impl BucketReaders {
     pub fn text(&self) -> String {
         let row = |reader: &BucketReader| {
@@ -94,19 +101,20 @@ struct Survey<'a> {
 impl Survey<'_> {
     fn run(&self, now: &Identities) -> BucketReaders {
         let mut compiler = PolicyCompiler::new(now);
-        let mut readers = vec![BucketReader {
+        let root = BucketReader {
             who: "root".to_owned(),
             can: ACTIONS.map(|(_, label)| label.to_owned()).to_vec(),
             keys: "*".to_owned(),
             why: "the root key has full access".to_owned(),
             ..BucketReader::default()
-        }];
+        };
         if is_fenced(self.bucket) {
             let note = "This copy of the bucket is fenced, so only the root key has access.";
-            return BucketReaders { readers, notes: vec![note.to_owned()] };
+            return BucketReaders { readers: vec![root], notes: vec![note.to_owned()] };
         }
-        readers.extend(self.rows("public", &CallerIdentity::Anonymous, |_| true));
+        let public = self.rows("public", &CallerIdentity::Anonymous, |_| true);
 
+        let mut readers = Vec::new();
         for (name, user) in &now.users {
             // A sign-in lifts some blocks by itself.
             let block = ldap::block(now, name, self.now_ms);
@@ -117,6 +125,9 @@ impl Survey<'_> {
             };
 
             for mut row in self.rows(&format!("user {name}"), &who, |_| true) {
+                if row.repeats(&public) {
+                    continue;
+                }
                 row.conditions.extend(needs_sign_in.then(|| "a sign-in with the directory".to_owned()));
                 readers.push(row);
             }
@@ -135,9 +146,17 @@ impl Survey<'_> {
 
         let sessions = self.named_sessions();
         for name in now.roles.keys() {
-            readers.extend(self.role_rows(&mut compiler, name, &sessions));
+            readers
+                .extend(self.role_rows(&mut compiler, name, &sessions).into_iter().filter(|row| !row.repeats(&public)));
         }
-        BucketReaders { readers, notes: self.notes() }
+
+        let mut notes = self.notes();
+        if !public.is_empty() {
+            notes.push(
+                "Users and roles also have the access of the public, unless a policy denies it to them.".to_owned(),
+            );
+        }
+        BucketReaders { readers: [root].into_iter().chain(public).chain(readers).collect(), notes }
     }
 
     /// The rows of any session of a role, and the further ones of sessions that the bucket policy names.

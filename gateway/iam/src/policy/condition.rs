@@ -179,6 +179,25 @@ impl Condition {
         }
     }
 
+    /// Its result from now on, if it is a limit on the time of the request and that limit has passed.
+    pub fn final_result(&self, now: &dyn ConditionFacts) -> Option<bool> {
+        let ConditionCheck::Match { negated: false, tests, .. } = &self.demand else { return None };
+        let is_time = ["aws:currenttime", "aws:epochtime"].contains(&self.key.as_str());
+        let all_compare = |ways: [Compare; 2]| {
+            tests
+                .iter()
+                .all(|test| matches!(test, ValueTest::Date(way, _) | ValueTest::Number(way, _) if ways.contains(way)))
+        };
+
+        let holds = is_time.then(|| self.holds(now))?;
+        let has_passed = if holds {
+            all_compare([Compare::GreaterThan, Compare::GreaterThanEquals])
+        } else {
+            all_compare([Compare::LessThan, Compare::LessThanEquals])
+        };
+        has_passed.then_some(holds)
+    }
+
     /// The patterns that it compares values with.
     pub fn patterns(&self) -> impl Iterator<Item = &Pattern> {
         let tests = match &self.demand {

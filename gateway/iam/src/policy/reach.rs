@@ -54,7 +54,8 @@ impl ConditionFacts for ExtremeFacts<'_> {
     }
 
     fn assumed_result(&self, condition: &Condition, denies: bool) -> Option<bool> {
-        self.query.is_open(condition).then_some(denies != self.is_favourable)
+        let of_extreme = self.query.is_open(condition).then_some(denies != self.is_favourable);
+        of_extreme.or_else(|| condition.final_result(self.query.access.facts))
     }
 }
 
@@ -174,7 +175,8 @@ impl ReachQuery<'_> {
     }
 
     fn is_open(&self, condition: &Condition) -> bool {
-        (self.varies)(&condition.key) || condition.variables().any(self.varies)
+        let varies = (self.varies)(&condition.key) || condition.variables().any(self.varies);
+        varies && condition.final_result(self.access.facts).is_none()
     }
 
     fn statements(&self) -> impl Iterator<Item = &Statement> {
@@ -239,15 +241,28 @@ mod tests {
         statement
     }
 
+    fn timed(mut statement: Value, operator: &str, year: u32) -> Value {
+        statement["Condition"] = json!({ operator: { "aws:CurrentTime": format!("{year}-01-01T00:00:00Z") } });
+        statement
+    }
+
+    struct In2030;
+
+    impl ConditionFacts for In2030 {
+        fn values(&self, key: &str) -> Option<Vec<Cow<'_, str>>> {
+            (key == "aws:currenttime").then(|| vec!["2030-06-01T00:00:00Z".into()])
+        }
+    }
+
     /// What a user with these statements can read in the bucket `team-a`.
     fn readable(statements: &[Value]) -> Vec<String> {
         let policy =
             Policy::identity(&json!({ "Version": "2012-10-17", "Statement": statements }).to_string()).unwrap();
         let resource = "arn:aws:s3:::team-a";
         let query = ReachQuery {
-            access: AccessQuery { action: "s3:GetObject", resource, caller: Caller::User("ann"), facts: &NoFacts },
+            access: AccessQuery { action: "s3:GetObject", resource, caller: Caller::User("ann"), facts: &In2030 },
             policies: PolicySet { identity: &[("p", &policy)], ..PolicySet::default() },
-            varies: &|key| key == "aws:sourceip",
+            varies: &|key| ["aws:currenttime", "aws:sourceip"].contains(&key),
         };
         let describe = |Reach { keys, except, depends_on, .. }| {
             let except = except.iter().map(|keys| format!(" but {keys}"));
@@ -284,6 +299,11 @@ mod tests {
                 &["a/*/pub/*.csv"],
             ),
             (vec![allow("team-a/${aws:SourceIp}/x")], &["*/x"]),
+            (vec![timed(allow("*"), "DateLessThan", 2030)], &[]),
+            (vec![timed(allow("*"), "DateLessThan", 2031)], &["* if aws:CurrentTime"]),
+            (vec![timed(allow("*"), "DateGreaterThan", 2030)], &["*"]),
+            (vec![timed(allow("*"), "DateGreaterThan", 2031)], &["* if aws:CurrentTime"]),
+            (vec![allow("*"), timed(deny("*"), "DateGreaterThan", 2030)], &[]),
         ] {
             assert_eq!(readable(&statements), expected, "{statements:?}");
         }
