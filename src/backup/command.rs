@@ -264,9 +264,10 @@ fn line(manifest: &Manifest) -> String {
         count => format!("  INCOMPLETE: lacks {}", objects(count)),
     };
     format!(
-        "{}  {created}  cluster {}  {} groups, {rows} bytes of rows, {blobs} blobs of {bytes} bytes{incomplete}",
+        "{}  {created}  cluster {}  format {}  {} groups, {rows} bytes of rows, {blobs} blobs of {bytes} bytes{incomplete}",
         manifest.name,
         manifest.cluster,
+        manifest.format,
         manifest.groups.len()
     )
 }

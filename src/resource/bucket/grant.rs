@@ -56,6 +56,21 @@ pub struct GrantResult {
     pub who: String,
     /// The permissions that have changed.
     pub changed: Vec<String>,
+    pub action: GrantAction,
+}
+
+/// What was done with the permissions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum GrantAction {
+    Grant,
+    Revoke,
+}
+
+impl GrantAction {
+    fn of(is_undo: bool) -> Self {
+        if is_undo { Self::Revoke } else { Self::Grant }
+    }
 }
 
 const READ: &[&str] =
@@ -110,7 +125,8 @@ pub async fn grant(admin: &Admin, bucket: &str, spec: &GrantRequest) -> Result<G
     let user = admin.identities().await?.keys.get(&spec.key).ok_or_else(missing)?.user.clone();
     let principal = json!({ "AWS": Caller::User(&user).arn() });
     let resources = [format!("arn:aws:s3:::{bucket}"), format!("arn:aws:s3:::{bucket}/*")];
-    let mut granted = GrantResult { bucket: bucket.to_owned(), who: user.clone(), changed: Vec::new() };
+    let action = GrantAction::of(spec.undo);
+    let mut granted = GrantResult { bucket: bucket.to_owned(), who: user.clone(), changed: Vec::new(), action };
     for (requested, right, actions) in [(spec.read, "read", READ), (spec.write, "write", WRITE)] {
         let sid = format!("{right} {user}");
         let new = (!spec.undo).then(|| statement(&sid, &principal, actions, &resources));
@@ -132,7 +148,12 @@ pub async fn publish(admin: &Admin, bucket: &str, spec: &PublishRequest) -> Resu
     let new = (!spec.undo).then(|| statement(&sid, &json!("*"), &["GetObject"], &objects));
     let changed = set_statement(admin, bucket, &sid, new).await?;
     let changed = changed.then(|| format!("read {}*", spec.prefix)).into_iter().collect();
-    Ok(GrantResult { bucket: bucket.to_owned(), who: "everybody".to_owned(), changed })
+    Ok(GrantResult {
+        bucket: bucket.to_owned(),
+        who: "everybody".to_owned(),
+        changed,
+        action: GrantAction::of(spec.undo),
+    })
 }
 
 /// Returns whether the policy has changed.
