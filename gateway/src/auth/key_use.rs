@@ -118,7 +118,7 @@ pub fn decide_without_object(context: &CallerContext<'_>, action: &str, name: &s
 }
 
 /// Like `aws/s3` at AWS, the default key needs no grant, but is subject to denials.
-fn denial(context: &CallerContext<'_>, used: &KeyUse<'_>) -> Option<Decision> {
+pub(super) fn denial(context: &CallerContext<'_>, used: &KeyUse<'_>) -> Option<Decision> {
     let needs_grant = used.choice.key_id.is_some() || matches!(context.who, CallerIdentity::Anonymous);
     let facts = KeyFacts { context, used: Some(used), knows_context: true };
     Some(facts.decide(used.action.name(), used.name)).filter(|decision| match decision {

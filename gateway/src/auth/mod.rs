@@ -5,6 +5,8 @@
 
 pub mod access;
 pub mod authorize;
+#[cfg(test)]
+mod denial_tests;
 pub mod directory;
 pub mod facts;
 pub mod key_use;

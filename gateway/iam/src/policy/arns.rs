@@ -21,7 +21,6 @@ pub enum MatchEffect {
 /// The fields are those of [`Statement`](super::Statement).
 #[derive(Default)]
 pub struct Arns {
-    pub respelled: Vec<String>,
     pub unmatched: Vec<String>,
     pub with_path: Vec<String>,
 }
@@ -29,9 +28,7 @@ pub struct Arns {
 impl Arns {
     /// A value that is compared with the ARN of an entity.
     pub fn entity(&mut self, written: String, effect: MatchEffect) -> String {
-        let canonical = canonical_arn(&written);
-        self.respelled.extend(canonical.is_some().then(|| written.clone()));
-        let text = canonical.unwrap_or(written);
+        let text = canonical_arn(&written).unwrap_or(written);
 
         // Without its path, `role/team/*` would match every role.
         let names_one = arn(&text).is_some_and(|[.., name]| !has_wildcard(name));

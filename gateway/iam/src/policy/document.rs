@@ -56,8 +56,6 @@ pub struct Statement {
     pub keys: Vec<KeyPattern>,
     /// All of them must hold.
     pub conditions: Vec<Condition>,
-    /// ARNs of users and roles that were [rewritten](super::principal::canonical_arn), as written.
-    pub respelled: Vec<String>,
     /// Resources of S3, IAM or KMS that no request ever names, as written.
     pub unmatched: Vec<String>,
     /// The ARNs of single users, groups and roles that match only while the entity has the path in them.

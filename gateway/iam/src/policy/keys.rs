@@ -161,6 +161,22 @@ keys! {
     }
 }
 
+impl GlobalKey {
+    /// Whether the key describes a user, a session or an anonymous caller, and so has no value for a web identity.
+    pub fn describes_principal(self) -> bool {
+        matches!(
+            self,
+            Self::MultiFactorAuthPresent
+                | Self::PrincipalAccount
+                | Self::PrincipalArn
+                | Self::PrincipalType
+                | Self::TokenIssueTime
+                | Self::UserId
+                | Self::UserName
+        )
+    }
+}
+
 impl ActionKey {
     /// Whether the key can have a value when `action`, such as `s3:GetObject`, is authorized.
     pub fn applies_to(self, action: &str) -> bool {

@@ -141,9 +141,9 @@ impl PolicyParser<'_> {
         if let Some((name, _)) = members.first() {
             return Err(wrong(path(name), PolicyProblem::UnknownElement));
         }
-        let Arns { respelled, unmatched, with_path } = arns;
+        let Arns { unmatched, with_path } = arns;
         let keys = resources.iter().flat_map(Scope::items).filter_map(KeyPattern::of).collect();
-        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, respelled, unmatched, with_path })
+        Ok(Statement { sid, effect, principals, actions, resources, keys, conditions, unmatched, with_path })
     }
 
     fn principals(

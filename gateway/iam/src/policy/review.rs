@@ -48,8 +48,8 @@ pub enum Issue {
     AccountAllowed,
     #[error("the account in NotPrincipal no longer exempts every user from the denial")]
     AccountExempted,
-    #[error("{0} now matches the user or role that it names; it used to depend on how the ARN was spelled")]
-    RespelledArn(String),
+    #[error("the condition key {0} has no value for a web identity, which is not a user or a session yet")]
+    CallerKey(String),
     #[error("the resource {0} never matches")]
     UnmatchedResource(String),
     #[error("the resource {0} never matches, so the statement does not deny access to it")]
@@ -80,6 +80,7 @@ impl Issue {
             Self::UnsupportedKey(_)
                 | Self::KeyForOtherActions { .. }
                 | Self::IamOnlyKey(_)
+                | Self::CallerKey(_)
                 | Self::MisspeltAction { .. }
                 | Self::UndeniedResource(_)
                 | Self::UndeniedAdministration
@@ -107,7 +108,8 @@ impl Issue {
                 let actions = supported.actions().map_or(all.to_owned(), |actions| actions.join(", "));
                 format!("Use the key only with {actions}. Restrict other actions by Resource, in a separate statement.")
             }
-            Self::ChangedKey { .. } | Self::RespelledArn(_) => {
+            Self::CallerKey(_) => "Test a claim of the token, such as ISSUER:sub, or aws:FederatedProvider.".to_owned(),
+            Self::ChangedKey { .. } => {
                 "The statement now takes effect as written. Keep it if that is intended, otherwise remove it."
                     .to_owned()
             }
@@ -203,10 +205,6 @@ impl Review<'_> {
         }
         let resources = statement.resources.iter().flat_map(Scope::items);
         issues.extend(resources.flat_map(Pattern::variables).filter_map(|key| self.key(key, key)));
-        // The IAM API has understood every spelling from the start.
-        if !self.actions.iter().all(|action| is_iam_action(action)) {
-            issues.extend(statement.respelled.iter().cloned().map(Issue::RespelledArn));
-        }
         issues.extend(self.denies_at_wrong_level().then_some(Issue::UndeniedLevel));
         issues.extend(statement.unmatched.iter().map(|resource| self.unmatched(resource)));
         issues.extend(self.denies_no_administration().then_some(Issue::UndeniedAdministration));
@@ -282,6 +280,9 @@ impl Review<'_> {
                 return Some(Issue::UnsupportedKey(key));
             }
             Some(ConditionKey::Claim(_, claim)) => self.changed_claim(written, claim),
+            Some(ConditionKey::Global(global)) if global.describes_principal() && self.denies_only_web_identities() => {
+                return Some(Issue::CallerKey(key));
+            }
             Some(ConditionKey::Global(global)) => self.changed_global(global),
             Some(ConditionKey::Action(supported, _)) => {
                 let lacking: Vec<_> = self.actions.iter().copied().filter(|it| !supported.applies_to(it)).collect();
@@ -300,6 +301,10 @@ impl Review<'_> {
         change.map(|change| Issue::ChangedKey { key, change })
     }
 
+    fn denies_only_web_identities(&self) -> bool {
+        self.statement.effect == Effect::Deny && self.actions == ["sts:AssumeRoleWithWebIdentity"]
+    }
+
     fn is_about_iam(&self) -> bool {
         self.actions.iter().any(|action| is_iam_action(action))
     }
@@ -307,8 +312,9 @@ impl Review<'_> {
     fn has_claim(&self, provider: &str, claim: TokenClaim) -> bool {
         let other_provider = |principal: &Principals| matches!(principal, Principals::Federated(named) if named.to_lowercase() != provider);
         match (&self.statement.principals, self.kind) {
+            _ if claim == TokenClaim::Groups && !self.actions.contains(&"sts:AssumeRoleWithWebIdentity") => false,
             (Some(Scope::Only(listed)), PolicyKind::Trust) => !listed.iter().all(other_provider),
-            (_, kind) => kind == PolicyKind::Trust || claim != TokenClaim::Groups,
+            _ => true,
         }
     }
 
@@ -480,6 +486,7 @@ mod tests {
             json!({ "Action": "s3:ListBucket", "Condition": { "StringLike": { "s3:prefix": "${aws:username}/*" } } }),
             json!({ "Effect": "Deny", "Action": "s3:*", "Condition": { "Bool": { "aws:SecureTransport": "false" } } }),
             json!({ "Effect": "Deny", "Principal": { "AWS": "arn:aws:iam::000000000000:root" } }),
+            json!({ "Condition": { "ArnEquals": { "aws:PrincipalArn": "arn:aws:iam:::user/ann" } } }),
         ] {
             assert_eq!(found(&changes), (Vec::new(), false), "{changes}");
         }

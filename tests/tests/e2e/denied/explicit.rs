@@ -211,7 +211,8 @@ async fn every_accepted_denial_denies_a_request() {
         Raw::new(trial.authority.clone(), unknown, TIMEOUT).call(Call::bucket(Method::GET, BUCKET)).await?;
 
         let has_value = |key: &str| json!({ "Null": { key: false } });
-        // Only the key of a paired bucket can replicate, and a session never passes for it.
+        // Only the key of a paired bucket can replicate, and a session never passes for it. For this action
+        // and those of other services, see `gateway/src/auth/denial_tests.rs`.
         let actions = enforced_actions().into_iter().filter(|it| it.starts_with("s3:") && *it != "s3:ReplicateObject");
         // Requests that a denial does not stop are carried out, so those that depend on the object's tags come first.
         let mut actions: Vec<&str> = actions.collect();
