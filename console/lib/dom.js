@@ -52,6 +52,12 @@ export const column = (title, classes) => el("th", { scope: "col", class: classe
  * @param {Children[]} children */
 export const hint = (...children) => el("p", { class: "hint" }, children);
 
+/** A list to choose from. Without `selected`, its first entry is chosen.
+ * @param {Record<string, string>} labels by value @param {string | null} [selected] */
+export function choice(labels, selected) {
+  return el("select", {}, Object.entries(labels).map(([value, label]) => el("option", { value, selected: value === selected }, label)));
+}
+
 /** Creates an SVG element.
  * @param {string} tag @param {Record<string, any>} [attributes] @param {Children[]} children */
 export function svg(tag, attributes = {}, ...children) {

@@ -76,6 +76,18 @@ export function escaped(text) {
   return text.replace(/[<>&"'\u0000-\u001f\u007f]/g, hidden);
 }
 
+/** An XML element with this text, or nothing if the text is empty.
+ * @param {string} name @param {string} text */
+export function element(name, text) {
+  return text && `<${name}>${escaped(text)}</${name}>`;
+}
+
+/** A part of a stored document as XML, or nothing if it is absent.
+ * @param {Element | null | undefined} part */
+export function serialized(part) {
+  return part ? new XMLSerializer().serializeToString(part) : "";
+}
+
 /** Sends a document with its checksum.
  * @param {string} method @param {import("./api.js").Named} named @param {string} text @param {Record<string, string>} [headers] */
 export function put(method, named, text, headers = {}) {

@@ -1,4 +1,4 @@
-/** @file Cluster health: problems, repairs in progress, node load and the lag of replication. */
+/** @file Cluster health: fault tolerance, space, problems, repairs in progress, node load and the lag of replication. */
 
 import { call, me } from "../lib/api.js";
 import { column, el, hint, replace, svg } from "../lib/dom.js";
@@ -6,6 +6,7 @@ import { exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, trouble } from "../parts/dialog.js";
 import { page, waiting } from "../parts/frame.js";
+import { headroom } from "../parts/headroom.js";
 import { lags } from "../parts/replication.js";
 
 /** Polling interval in milliseconds. */
@@ -22,7 +23,8 @@ const KEPT = 150;
 /** @typedef {{machine: string, path: string, node: string, state: "ok" | "starting" | "failed" | "unknown", detail: string | null}} Disk */
 /** @typedef {{name: string, bytes_left: number, percent: number, expected_end_ms?: number | null}} Rebuild */
 /** @typedef {{current: number, newest: number, rollback_to: string | null}} Format */
-/** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], format?: Format, storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[]}} Status */
+/** @typedef {{health: keyof typeof HEALTH, problems: string[], doing: string[], todo: string[], nodes: Node[], groups: Group[], format?: Format, storage?: Storage, disks?: Disk[], rebuilds?: Rebuild[],
+ *   tolerance?: import("../parts/headroom.js").Tolerance, space?: import("../parts/headroom.js").Space}} Status */
 
 const HEALTH = /** @type {const} */ ({ ok: "The cluster is healthy", degraded: "Degraded: the cluster needs attention", unavailable: "Unavailable: some objects cannot be written" });
 const STATES = /** @type {const} */ ({ failed: "disk failed", silent: "down", starting: "starting", leaving: "draining", well: "healthy" });
@@ -33,53 +35,73 @@ const seen = new Map();
 
 /** @param {string} _ @param {string} __ @param {AbortSignal} left */
 export async function cluster(_, __, left) {
-  const [wrong, body, scrubbed] = [el("div", {}), el("div", { class: "stack" }, waiting()), el("section", { class: "card" })];
+  const wrong = el("div", {});
+  const summary = el("div", { class: "stack" }, waiting());
+  const body = el("div", { class: "stack" });
+  const scrubbed = el("section", { class: "card" });
   const replicated = el("section", { class: "card", hidden: true });
   const site = el("section", { class: "card", hidden: true, "aria-label": "Second site" });
-  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, body, site, replicated, scrubbed);
-  watchLags(replicated, site, left);
+  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, summary, body, site, replicated, scrubbed);
+  // An outdated lag would understate what a failover loses, so an error replaces it.
+  poll(LAG_INTERVAL, left, () => lags(replicated, site).catch((error) => {
+    replace(replicated, el("h2", {}, "Replication"), trouble(error));
+    replace(site, el("h2", {}, "Second site"), trouble(error));
+  }));
   scrub(scrubbed).catch(() => scrubbed.remove());
-  while (!left.aborted) {
+  await poll(EVERY, left, async () => {
     try {
       const status = /** @type {Status} */ (await call("GET", "v1/cluster"));
       if (left.aborted) return;
       for (const { name, load } of status.nodes) seen.set(name, [...(seen.get(name) ?? []), load?.cpu_millis ?? 0].slice(-KEPT));
       replace(wrong);
-      replace(body, shown(status));
+      replace(summary, overview(status));
+      replace(body, details(status));
     } catch (error) {
-      // Keep showing the last known status.
-      body.querySelector(".waiting")?.remove();
+      // Keep showing the last known status, except for the promise that a failure is survived.
+      summary.querySelector(".waiting, .headroom")?.remove();
       replace(wrong, trouble(error));
     }
-    await new Promise((resolve) => setTimeout(resolve, EVERY));
-  }
+  });
 }
 
-/** @param {HTMLElement} box @param {HTMLElement} site @param {AbortSignal} left */
-async function watchLags(box, site, left) {
+/** Repeats `work` until the page is left.
+ * @param {number} interval in milliseconds @param {AbortSignal} left @param {() => Promise<unknown>} work */
+async function poll(interval, left, work) {
   while (!left.aborted) {
-    // An outdated lag would understate what a failover loses, so an error replaces it.
-    await lags(box, site).catch((error) => {
-      replace(box, el("h2", {}, "Replication"), trouble(error));
-      replace(site, el("h2", {}, "Second site"), trouble(error));
-    });
-    await new Promise((resolve) => setTimeout(resolve, LAG_INTERVAL));
+    await work();
+    await new Promise((resolve) => setTimeout(resolve, interval));
   }
 }
 
 /** @param {Status} status */
-function shown({ health, problems, doing, todo, nodes, groups, format, storage, disks = [], rebuilds = [] }) {
+function overview({ health, problems, doing, todo, groups, tolerance, space, disks = [], rebuilds = [] }) {
   const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, line)))) : null;
-  const shards = groups.filter(({ kind }) => kind !== "root");
-  const whole = groups.filter(({ copies, copies_wanted, members }) => copies >= copies_wanted && !members.some(({ lost_blobs }) => lost_blobs)).length;
   return [
     el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
+    headroom(tolerance, space, Math.min(...groups.map(({ voters }) => voters.length))),
     el("div", { class: "troubles" }, part("Problems", problems), part("In progress", doing), part("Action required", todo)),
     repairs(disks, rebuilds),
+  ];
+}
+
+/** @param {Group[]} groups */
+function copiesText(groups) {
+  const shards = several(groups.filter(({ kind }) => kind !== "root").length, "shard");
+  const whole = groups.filter(({ copies, copies_wanted, members }) => copies >= copies_wanted && !members.some(({ lost_blobs }) => lost_blobs)).length;
+  if (!groups.length || whole < groups.length) return `${shards}; ${whole} of ${groups.length} Raft groups have all their copies.`;
+
+  const fewest = Math.min(...groups.map(({ copies }) => copies));
+  const differ = groups.some(({ copies }) => copies > fewest);
+  return `${shards}, each on ${differ ? "at least " : ""}${several(fewest, "node")}.`;
+}
+
+/** @param {Status} status */
+function details({ nodes, groups, format, storage, disks = [] }) {
+  return [
     el("table", { class: "nodes" }, el("thead", {}, el("tr", {}, column("Node"), column("CPU"),
       column("Memory", "minor number"), column("Disk"), column("Groups led", "minor number"))),
     el("tbody", {}, nodes.map((node) => row(node, groups.filter(({ leader }) => leader === node.id).length, disks.find((disk) => disk.node === node.name))))),
-    hint(`${several(shards.length, "shard")}; ${whole === groups.length ? "all are fully replicated" : `${whole} of ${groups.length} Raft groups are fully replicated`}.`),
+    hint(copiesText(groups)),
     format ? hint(formatText(format)) : null,
     storage?.object_bytes ? hint(`Erasure coding ${storage.code ?? "is off"}: ${size(storage.coded_bytes)} in fragments, ${size(storage.copied_bytes)} in copies; ${storage.disk_per_byte.toFixed(2)} bytes of disk for a byte.`) : null,
   ];

@@ -1,17 +1,21 @@
-/** @file Bucket settings: versioning, quota, lifecycle rules, event notifications, replication, website and bucket policy. */
+/** @file Bucket settings, with one card for each. */
 
 import { call, me, missing, s3 } from "../lib/api.js";
 import { el, hint, replace } from "../lib/dom.js";
 import { count, exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { preview } from "../lib/preview.js";
-import { escaped, put } from "../lib/s3.js";
+import { escaped, put, serialized } from "../lib/s3.js";
+import { cors } from "../parts/cors.js";
 import { attempt, confirm, note, trouble } from "../parts/dialog.js";
+import { encryption } from "../parts/encryption.js";
 import { events } from "../parts/events.js";
-import { page, to, trail } from "../parts/frame.js";
+import { page, removable, to, trail } from "../parts/frame.js";
+import { objectLock } from "../parts/lock.js";
 import { grant } from "../parts/policy.js";
 import { readers } from "../parts/readers.js";
 import { replication } from "../parts/replication.js";
+import { tags } from "../parts/tags.js";
 import { website } from "../parts/website.js";
 
 /** @typedef {{id: string, enabled?: boolean, prefix?: string, tags?: Record<string, string>, larger_than?: number, smaller_than?: number,
@@ -19,7 +23,21 @@ import { website } from "../parts/website.js";
 
 /** @param {string} bucket @param {string} _ @param {AbortSignal} left */
 export async function settings(bucket, _, left) {
-  const parts = Object.entries({ Versioning: versions, "Usage and quota": quota, "Lifecycle rules": lifecycle, "Event notifications": events, Replication: replication, Website: website, Access: policy, ...(me().may_read_cluster ? { Readers: readers } : {}) }).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
+  const cards = {
+    Versioning: versions,
+    "Object Lock": objectLock,
+    "Default encryption": encryption,
+    "Usage and quota": quota,
+    "Lifecycle rules": lifecycle,
+    Tags: tags,
+    "Event notifications": events,
+    Replication: replication,
+    CORS: cors,
+    Website: website,
+    Access: policy,
+    ...(me().may_read_cluster ? { Readers: readers } : {}),
+  };
+  const parts = Object.entries(cards).map(([title, part]) => ({ title, part, box: el("section", { class: "card" }) }));
   page("buckets", `Settings of ${bucket}`, el("div", { class: "head" }, trail(bucket, "", "Settings")), parts.map(({ box }) => box), removal(bucket));
   const own = `v1/buckets/${encodeURIComponent(bucket)}`;
   await Promise.all(parts.map(({ title, part, box }) => part(box, bucket, own).catch((/** @type {unknown} */ error) => left.aborted || replace(box, el("h2", {}, title), trouble(error)))));
@@ -89,7 +107,7 @@ async function lifecycle(box, bucket, own) {
   const change = async (/** @type {(rule: Element) => boolean} */ stays, /** @type {string} */ more) => {
     const stored = await s3("GET", { bucket, lifecycle: "" }).catch(missing);
     const there = stored ? [...stored.xml.getElementsByTagName("Rule")] : [];
-    const all = there.filter(stays).map((rule) => new XMLSerializer().serializeToString(rule)).join("") + more;
+    const all = there.filter(stays).map(serialized).join("") + more;
     if (all) await put("PUT", { bucket, lifecycle: "" }, `<LifecycleConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">${all}</LifecycleConfiguration>`);
     else await s3("DELETE", { bucket, lifecycle: "" });
     await lifecycle(box, bucket, own);
@@ -110,7 +128,7 @@ async function lifecycle(box, bucket, own) {
     });
   };
   replace(box, el("h2", {}, "Lifecycle rules"),
-    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => el("li", {}, el("span", {}, told(rule)), el("button", { type: "button", class: "quiet icon-only", "aria-label": `Remove the rule ${rule.id}`, onclick: () => remove(rule.id) }, icon("trash"))))) : hint("No rules. Objects never expire."),
+    rules.length ? el("ul", { class: "keys" }, rules.map((rule) => removable(told(rule), `Remove the rule ${rule.id}`, () => remove(rule.id)))) : hint("No rules. Objects never expire."),
     el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", {}, "Action", what), el("label", {}, "Prefix", prefix), el("label", {}, "Days", days), el("button", {}, "Add rule")), wrong),
     rules.length > 0 && el("details", {}, el("summary", {}, "As JSON"), el("pre", { tabindex: "0" }, JSON.stringify(rules, null, 2))));
 }

@@ -19,13 +19,13 @@ export function show(title, ...children) {
   return dialog;
 }
 
-/** Asks for confirmation.
- * @param {string} title @param {import("../lib/dom.js").Children} text @param {string} action @param {{danger?: boolean, otherwise?: string}} how
+/** Asks for confirmation. The button of a `permanent` action does not get the focus, so a second Enter cannot confirm it.
+ * @param {string} title @param {import("../lib/dom.js").Children} text @param {string} action @param {{danger?: boolean, permanent?: boolean, otherwise?: string}} how
  * @returns {Promise<boolean>} */
-export function confirm(title, text, action, { danger = false, otherwise = "Cancel" } = {}) {
+export function confirm(title, text, action, { danger = false, permanent = false, otherwise = "Cancel" } = {}) {
   return new Promise((resolve) => {
     let sure = false;
-    const yes = el("button", { type: "button", class: danger ? "danger" : "primary", autofocus: true, onclick: () => {
+    const yes = el("button", { type: "button", class: danger ? "danger" : "primary", autofocus: !permanent, onclick: () => {
       sure = true;
       dialog.close();
     } }, action);

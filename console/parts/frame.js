@@ -89,6 +89,12 @@ export function empty(picture, title, ...children) {
   return el("div", { class: "empty" }, icon(picture), el("h2", {}, title), children);
 }
 
+/** An item of a list of settings, with a button that removes it.
+ * @param {Children} text @param {string} label of the button @param {() => void} remove */
+export function removable(text, label, remove) {
+  return el("li", {}, el("div", {}, text), el("button", { type: "button", class: "quiet icon-only", "aria-label": label, onclick: remove }, icon("trash")));
+}
+
 /** The loading indicator. */
 export function waiting() {
   return el("div", { class: "waiting", role: "status" }, "Loading…");

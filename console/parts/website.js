@@ -2,7 +2,7 @@
 
 import { call, child, me, missing, s3 } from "../lib/api.js";
 import { el, replace } from "../lib/dom.js";
-import { escaped, put } from "../lib/s3.js";
+import { escaped, put, serialized } from "../lib/s3.js";
 import { attempt, confirm, note } from "./dialog.js";
 
 /** Whether anonymous callers may read a key. Without `admin:Read`, only whether the bucket policy is public.
@@ -25,7 +25,7 @@ export async function website(box, bucket) {
     event.preventDefault();
     attempt(wrong, async () => {
       const rules = (await read())?.querySelector("RoutingRules");
-      const more = (error.value && `<ErrorDocument><Key>${escaped(error.value)}</Key></ErrorDocument>`) + (rules ? new XMLSerializer().serializeToString(rules) : "");
+      const more = (error.value && `<ErrorDocument><Key>${escaped(error.value)}</Key></ErrorDocument>`) + serialized(rules);
       await put("PUT", named, `<WebsiteConfiguration><IndexDocument><Suffix>${escaped(index.value)}</Suffix></IndexDocument>${more}</WebsiteConfiguration>`);
       note("Website saved");
       await website(box, bucket);

@@ -449,9 +449,11 @@ def a_silent_node_is_named(world):
     page = world.root()
     world.open(page, "cluster")
     expect(page.get_by_text("The cluster is healthy")).to_be_visible()
+    expect(named(page, "region", "Fault tolerance")).to_contain_text("Any 1 node may fail")
     os.kill(int(pid), signal.SIGSTOP)
     try:
         expect(page.get_by_text(re.compile(f"node {name} .* has been down"))).to_be_visible(timeout=5_000)
+        expect(named(page, "region", "Fault tolerance")).to_contain_text("NoneNodes are down")
     finally:
         os.kill(int(pid), signal.SIGCONT)
 

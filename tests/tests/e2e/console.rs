@@ -393,6 +393,16 @@ async fn people_publish_and_visit_a_website() {
 }
 
 #[tokio::test]
+async fn people_change_the_settings_of_a_bucket() {
+    on_dev("bucket_settings.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test]
+async fn operators_see_tolerance_space_and_traffic() {
+    on_dev("overview.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test]
 #[ignore = "`make suite NAME=long-console` runs it: writing the keys takes minutes"]
 async fn first_rows_of_100_000_keys_come_at_once() {
     let checked = on_dev("check.py", &["--keys", "100000", "first_rows_come_at_once"]).await;
