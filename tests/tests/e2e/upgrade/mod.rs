@@ -161,7 +161,7 @@ async fn the_walkthrough_upgrades_the_previous_release() -> Test {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "the suite `upgrade` runs it: it needs the previous release"]
+#[ignore = "`make prove` and the suite `upgrade` run it: it needs the previous release"]
 async fn a_key_that_the_previous_release_has_removed_is_not_provisioned_again() -> Test {
     let programs = Programs::find()?;
     let mut site = programs.start_previous("east", Options { nodes: 1, ..three_nodes() }).await?;
