@@ -47,7 +47,7 @@ pub use crate::iam::simulation as iam_simulation;
 pub use crate::mc::fuzzing;
 pub use crate::release::Release;
 pub use crate::resource::cluster::plan;
-pub use crate::resource::{migration, node, remote};
+pub use crate::resource::{history, migration, node, remote};
 
 /// Runs the command line as the given release, which determines the protocol and format versions.
 pub fn main(release: Release) -> ExitCode {

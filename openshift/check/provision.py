@@ -69,7 +69,7 @@ def targets():
     hook = {"name": "thumbs", "webhook": "https://app.example/s3?a=b@c", "for": "photos,team-*", "batch": 10}
     queue = {"name": "ledger", "redis": "redis://redis", "for": "*", "topic": AWKWARD, "strict": True}
     keys = ["signing-secret", "old-signing-secret", "token", "ca.crt"]
-    buckets = [{"name": "photos", "keep_changes": "7d", "events": [{"target": "thumbs", "events": ["s3:ObjectCreated:*"], "prefix": AWKWARD}]}]
+    buckets = [{"name": "photos", "keep_changes": "7d", "history_days": 7, "events": [{"target": "thumbs", "events": ["s3:ObjectCreated:*"], "prefix": AWKWARD}]}]
     provision = {"targets": [hook | {"secretName": "ours", "secretKeys": keys}, queue], "buckets": buckets}
     made = render({"provision": provision})
     found = tomllib.loads(made["ConfigMap", "shop-provision"]["data"]["provision.toml"])

@@ -1,5 +1,6 @@
 //! A `StorageClass`, which only administrators can create.
 
+use holdfast_wire::history::DAYS_MAX;
 use holdfast_wire::id::{BucketName, BucketNameError};
 use holdfast_wire::usage::Quota;
 use serde_json::Value;
@@ -31,6 +32,7 @@ pub struct ClassParameters {
     /// The quota of each bucket, which a claim may lower.
     pub limit: Quota,
     pub versioning: bool,
+    pub history_days: Option<u32>,
     pub placement: BucketPlacement,
 }
 
@@ -62,6 +64,10 @@ impl ClassParameters {
                 ("versioning", value) => {
                     parsed.versioning = value.parse().map_err(|_| "versioning must be true or false")?;
                 }
+                ("historyDays", value) => {
+                    let days = value.parse::<u32>().ok().filter(|days| (1..=DAYS_MAX).contains(days));
+                    parsed.history_days = Some(days.ok_or("historyDays must be a number from 1 to 3650")?);
+                }
                 ("placement", value) => {
                     parsed.placement = BucketPlacement::parse(value).ok_or("placement must be root or key")?;
                 }
@@ -78,6 +84,9 @@ impl ClassParameters {
             }
             Some(_) if parsed.placement != BucketPlacement::Root => {
                 Err("placement cannot be combined with bucketName".to_owned())
+            }
+            Some(_) if parsed.history_days.is_some() => {
+                Err("historyDays cannot be combined with bucketName".to_owned())
             }
             _ => Ok(parsed),
         }

@@ -4,6 +4,7 @@
 use holdfast_gateway::audit::{self, AuditRecord, AuditSink};
 use holdfast_gateway_iam::records;
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
+use holdfast_wire::history::HistoryChange;
 use holdfast_wire::identity::{Identities, IdentityChange};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -19,7 +20,7 @@ use crate::resource::key::KeyUpdate;
 use crate::resource::policy::PolicySpec;
 use crate::resource::principal::{self, Principal};
 use crate::resource::user::UserSpec;
-use crate::resource::{bucket, key, policy, user};
+use crate::resource::{bucket, history, key, policy, user};
 
 /// The objects from which a step was decided.
 #[derive(Clone, Copy)]
@@ -154,6 +155,7 @@ fn bucket_action(step: BucketStep) -> &'static str {
         BucketStep::Create => "bucket create",
         BucketStep::Grant => "bucket allow",
         BucketStep::EnableVersioning => "bucket versioning",
+        BucketStep::StartHistory(_) => "bucket history",
         BucketStep::SetQuota(_) => "bucket quota",
         BucketStep::StartEmptying => "bucket empty",
         BucketStep::StopEmptying => "bucket keep",
@@ -177,6 +179,10 @@ async fn change_bucket(admin: &Admin, step: BucketStep, record: &Record) -> Resu
             return bucket::policy::edit(admin, name, |policy| Some(access::with_grant(policy, record)))
                 .await
                 .map(drop);
+        }
+        BucketStep::StartHistory(days) => {
+            let window = history::window(admin, days)?;
+            return history::change(admin, name, HistoryChange::Extend(window)).await.map(drop);
         }
         BucketStep::Delete => return bucket::delete(admin, name).await,
         BucketStep::EnableVersioning => BucketChange::Versioning(Versioning::Enabled),

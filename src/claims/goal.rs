@@ -101,6 +101,7 @@ fn planned(config: &ClaimsConfig, claim: &Claim, class: &Class, name: Option<Str
         is_shared,
         deletes: class.deletes && !is_shared,
         versioning: parameters.versioning,
+        history_days: parameters.history_days,
         placement: parameters.placement,
         limit: parameters.limit,
         applied: Quota::default(),

@@ -2,6 +2,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::migration::ShardBucketState;
 use holdfast_wire::replication::SiteRole;
@@ -17,7 +18,7 @@ use super::record::Record;
 use super::{Claims, access, manifest};
 use crate::admin::{Admin, AdminError};
 use crate::resource::lifecycle::rules::{self, RuleEntry};
-use crate::resource::{bucket, remote, site};
+use crate::resource::{bucket, history, remote, site};
 
 /// The length of a day in the rule that empties a bucket, in milliseconds.
 const EMPTYING_DAY_MS: u64 = 1000;
@@ -160,6 +161,7 @@ pub async fn store(
     if known.is_own && record.deletes && !facts.has_user {
         let usage = bucket::quota::usage(admin, Some(&record.bucket)).await?;
         known.is_empty = usage.iter().all(|usage| usage.objects == 0 && usage.versions == 0);
+        known.holds_history = known.has_history && history::totals(admin, &found).await?.usage.objects > 0;
     }
     facts.bucket = Some(known);
     Ok(facts)
@@ -181,6 +183,8 @@ fn bucket_facts(bucket: &Bucket, id: &ClaimId) -> Result<BucketFacts, AdminError
         is_claimed: bucket.owner.starts_with(access::OWNER_PREFIX),
         has_grant: access::is_named_in(bucket.document(Document::Policy), id),
         is_versioned: bucket.versioning() != Versioning::Off,
+        has_history: HistoryWindow::of(bucket).is_some(),
+        holds_history: false,
         quota: bucket.configuration.quota.unwrap_or_default(),
         has_object_lock: bucket.configuration.lock.is_some(),
         is_linked: is_replicated || ShardBucketState::of(bucket) != ShardBucketState::Here,

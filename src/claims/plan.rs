@@ -31,6 +31,9 @@ pub struct BucketFacts {
     /// Whether its policy names the claim's user.
     pub has_grant: bool,
     pub is_versioned: bool,
+    pub has_history: bool,
+    /// Whether its history is known to hold removed objects.
+    pub holds_history: bool,
     pub quota: Quota,
     pub has_object_lock: bool,
     /// Whether it is paired on its own, replicated to another store, or being migrated.
@@ -89,6 +92,8 @@ pub enum BucketStep {
     Create,
     Grant,
     EnableVersioning,
+    /// Starts a history of this many days.
+    StartHistory(u32),
     SetQuota(Quota),
     StartEmptying,
     StopEmptying,
@@ -156,9 +161,12 @@ fn configure(record: &Record, quota: Quota, bucket: Option<&BucketFacts>) -> Opt
     }
     let Some(bucket) = bucket else { return Some(Step::Bucket(BucketStep::Create)) };
     let lacks_versioning = record.versioning && !bucket.is_versioned;
+    // Once the claim is bound, the history is the operator's to change.
+    let missing_history = record.history_days.filter(|_| !bucket.has_history && !record.is_bound());
     first([
         (!bucket.has_grant).then_some(Step::Bucket(BucketStep::Grant)),
         lacks_versioning.then_some(Step::Bucket(BucketStep::EnableVersioning)),
+        missing_history.map(|days| Step::Bucket(BucketStep::StartHistory(days))),
         (record.applied != quota && bucket.quota != quota).then_some(Step::Bucket(BucketStep::SetQuota(quota))),
         (record.applied != quota).then_some(Step::Record(RecordStep::NoteQuota(quota))),
     ])
@@ -200,6 +208,7 @@ fn reclaim(record: &Record, bucket: &BucketFacts, has_claim: bool) -> Decision {
         BucketFacts { is_emptying: true, .. } if stays || bucket.is_linked => BucketStep::StopEmptying,
         _ if stays => return Ok(None),
         BucketFacts { is_linked: true, .. } => return Err(Problem::Linked(name())),
+        BucketFacts { is_empty: true, holds_history: true, .. } => return Err(Problem::History(name())),
         BucketFacts { is_empty: true, .. } => BucketStep::Delete,
         BucketFacts { is_emptying: false, .. } => BucketStep::StartEmptying,
         BucketFacts { has_object_lock: true, .. } => return Err(Problem::Locked(name())),

@@ -59,6 +59,11 @@ pub enum Problem {
          reclaimPolicy of the ObjectBucket to Retain"
     )]
     Linked(String),
+    #[error(
+        "bucket {0} is empty, and is deleted once its history has expired; an administrator can turn the history off, \
+         or set reclaimPolicy of the ObjectBucket to Retain"
+    )]
+    History(String),
 }
 
 /// What can resolve a problem.
@@ -90,6 +95,7 @@ impl Problem {
             Self::Emptying(_) => "EmptyingBucket",
             Self::Locked(_) => "ObjectLock",
             Self::Linked(_) => "BucketInUse",
+            Self::History(_) => "BucketHasHistory",
         }
     }
 
@@ -122,6 +128,7 @@ impl Problem {
             | Self::NoRecordName
             | Self::Emptying(_)
             | Self::Locked(_)
+            | Self::History(_)
             | Self::Linked(_) => Remedy::Retry,
             Self::Standby => Remedy::Promotion,
         }

@@ -33,6 +33,7 @@ pub struct Record {
     /// Whether `reclaimPolicy` is `Delete`. An administrator may change it.
     pub deletes: bool,
     pub versioning: bool,
+    pub history_days: Option<u32>,
     pub placement: BucketPlacement,
     /// The class's quota.
     pub limit: Quota,
@@ -65,6 +66,7 @@ impl Record {
             is_shared: state["existingBucket"] == "true",
             deletes: spec["reclaimPolicy"] == "Delete",
             versioning: state["versioning"] == "true",
+            history_days: state["historyDays"].as_str().and_then(|days| days.parse().ok()),
             placement: state["placement"].as_str().and_then(BucketPlacement::parse).unwrap_or_default(),
             limit: quota(LIMIT),
             applied: quota(APPLIED),
@@ -81,6 +83,9 @@ impl Record {
         set("claimUid", self.claim.uid.clone());
         set("existingBucket", self.is_shared.to_string());
         set("versioning", self.versioning.to_string());
+        if let Some(days) = self.history_days {
+            set("historyDays", days.to_string());
+        }
         set("placement", self.placement.as_str().to_owned());
         for (prefix, quota) in [(LIMIT, self.limit), (APPLIED, self.applied)] {
             for (suffix, limit) in [("Size", quota.bytes), ("Objects", quota.objects)] {

@@ -66,6 +66,22 @@ fn with_bucket(bucket: BucketFacts) -> StoreFacts {
 }
 
 #[test]
+fn a_class_starts_a_history_which_delays_the_deletion_of_the_bucket() {
+    let claim = bound(UID);
+    let record = stored(&claim, json!({ "historyDays": "7" }));
+    let own = BucketFacts { is_own: true, has_grant: true, ..BucketFacts::default() };
+
+    let unbound = Record { phase: None, ..record.clone() };
+    let next =
+        plan::bind(&claim, &claim.label, &unbound, Quota::default(), &with_bucket(own.clone()), Outputs::default());
+    assert_eq!(next, Ok(Some(Step::Bucket(BucketStep::StartHistory(7)))));
+
+    let emptied = with_bucket(BucketFacts { is_empty: true, holds_history: true, ..own });
+    assert_eq!(plan::release(Some(&claim), Some(&record), &emptied), Err(Problem::History("photos".to_owned())));
+    assert!(class(json!({ "historyDays": "0" })).parameters.unwrap_err().starts_with("historyDays"));
+}
+
+#[test]
 fn a_class_chooses_the_placement_of_new_buckets() {
     let placement = |parameters| stored(&bound(UID), parameters).placement.as_str();
     assert_eq!([placement(json!({})), placement(json!({ "placement": "key" }))], ["root", "key"]);

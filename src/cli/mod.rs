@@ -52,6 +52,7 @@ commands! {
         Lifecycle(resource::lifecycle::command::LifecycleCommand),
         Encryption(resource::encryption::command::EncryptionCommand),
         Undelete(resource::undelete::command::UndeleteCommand),
+        Rewind(resource::history::command::RewindCommand),
         Watch(watch::WatchCommand),
         Parked(resource::parked::command::ParkedCommand),
     }

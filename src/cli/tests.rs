@@ -146,6 +146,11 @@ fn invalid_command_lines_are_usage_errors() {
         "bucket create b --key k",
         "bucket create b --standby-of east/b --key k --on east",
         "bucket changes b --keep 7d --off",
+        "bucket history b --days 0",
+        "bucket history b --days 7 --off",
+        "bucket history b --shorten",
+        "rewind b",
+        "rewind b --to 2026-12-30T14:00:00",
         "parked b --retry --drop",
         "parked b --limit 1001",
         "replicate promote",
@@ -170,7 +175,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 45] = [
+const PAGES: [&str; 46] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -208,6 +213,7 @@ const PAGES: [&str; 45] = [
     include_str!("../../docs/performance.md"),
     include_str!("../../docs/redis.md"),
     include_str!("../../docs/replication.md"),
+    include_str!("../../docs/rewind.md"),
     include_str!("../../docs/runbooks.md"),
     include_str!("../../docs/s3-compatibility.md"),
     include_str!("../../docs/second-site.md"),

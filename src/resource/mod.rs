@@ -13,6 +13,7 @@ pub mod explain;
 pub mod fault;
 pub mod group;
 pub mod health;
+pub mod history;
 pub mod identity;
 pub mod inline;
 pub mod key;
@@ -53,6 +54,7 @@ pub fn routes() -> Vec<Route> {
         explain::routes::routes(),
         fault::routes::routes(),
         group::routes::routes(),
+        history::routes::routes(),
         key::routes::routes(),
         ldap::routes::routes(),
         lifecycle::routes::routes(),

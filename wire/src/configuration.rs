@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::feed::FeedChange;
+use crate::history::HistoryChange;
 use crate::lifecycle::Lifecycle;
 use crate::lock::BucketLock;
 use crate::relations::{Relations, UnreadableRelation};
@@ -67,7 +68,7 @@ pub enum Versioning {
     Suspended,
 }
 
-/// Kinds of documents. Six of them are only the stored form of a bucket's [`Relations`].
+/// Kinds of documents. Seven of them are only the stored form of a bucket's [`Relations`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "named after the S3 operations")]
 pub enum Document {
@@ -100,6 +101,8 @@ pub enum Document {
     /// The IDs of the lifecycle rules that set `ExpiredObjectDeleteMarker` to false, as a JSON list. They are only
     /// returned. Requires format 5.
     KeptMarkers,
+    /// The bucket's [`HistoryWindow`](crate::history::HistoryWindow). Requires format 5.
+    History,
 }
 
 /// A change of one bucket.
@@ -130,4 +133,6 @@ pub enum BucketChange {
     /// Like [`Lifecycle`](Self::Lifecycle), but rejected if the name now belongs to a bucket of another owner. Requires
     /// format 4.
     LifecycleOfOwner { owner: String, lifecycle: Option<Lifecycle> },
+    /// Changes the window of the history. Requires format 5.
+    History(HistoryChange),
 }

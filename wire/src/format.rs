@@ -74,3 +74,5 @@ pub const IDENTITY_ROWS_FORMAT: u8 = 4;
 pub const STATED_DEFAULTS_FORMAT: u8 = 5;
 /// A site pauses its writes for a planned switch although buckets are being created or deleted.
 pub const BUSY_DEMOTION_FORMAT: u8 = 5;
+/// A bucket has a [history](crate::history), and can be rewound.
+pub const REWIND_FORMAT: u8 = 5;

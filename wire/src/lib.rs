@@ -29,6 +29,7 @@ pub mod handover;
 pub mod handshake;
 pub mod heartbeat;
 pub mod histogram;
+pub mod history;
 pub mod id;
 pub mod identity;
 pub mod lifecycle;

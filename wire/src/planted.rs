@@ -174,11 +174,19 @@ pub enum PlantedBug {
     HandoverUnread,
     /// A copy is reduced to a fragment however long ago the other voters verified their files.
     ReducedUnchecked,
+    /// A history's removed objects are purged like those of a bucket without one.
+    HistoryEvicted,
+    /// A history does not keep a version that is deleted by its ID, or the source of a rename.
+    RemovalUnkept,
+    /// The child of a split shard gets no recorded changes.
+    HistoryLostInSplit,
+    /// A rewind follows every change of a key after the time, not only the first.
+    LaterChangeRewound,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 85] = [
+    pub const ALL: [(&'static str, Self); 89] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -264,6 +272,10 @@ impl PlantedBug {
         ("standby-cached", Self::StandbyCached),
         ("handover-unread", Self::HandoverUnread),
         ("reduced-unchecked", Self::ReducedUnchecked),
+        ("history-evicted", Self::HistoryEvicted),
+        ("removal-unkept", Self::RemovalUnkept),
+        ("history-lost-in-split", Self::HistoryLostInSplit),
+        ("later-change-rewound", Self::LaterChangeRewound),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -1,4 +1,4 @@
-//! A bucket's relations to other stores and to the readers of its changes, which the state machine interprets.
+//! A bucket's relations to other stores, to the readers of its changes and to its past, which the state machine interprets.
 //!
 //! They are stored as text among the bucket's [`Document`]s, and decoded once, together with the bucket. Text that
 //! would not be written again byte for byte is an error, because no default is safe: it could make a remote bucket
@@ -9,6 +9,7 @@ use std::fmt::Display;
 
 use crate::configuration::Document;
 use crate::feed::FeedSettings;
+use crate::history::HistoryWindow;
 use crate::migration::MigrationOrigin;
 use crate::remote::RemoteBucket;
 use crate::replication::{Era, ReplicationLink};
@@ -26,6 +27,8 @@ pub struct Relations {
     /// The highest era of a bucket that is or was paired.
     pub era: Option<Era>,
     pub site: Option<SiteMember>,
+    /// Each site has its own.
+    pub history: Option<HistoryWindow>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,12 +45,13 @@ impl Relations {
             link: take(documents, Document::Link, ReplicationLink::decode)?,
             era: take(documents, Document::Era, Era::decode)?,
             site: take(documents, Document::Site, SiteMember::decode)?,
+            history: take(documents, Document::History, HistoryWindow::decode)?,
         })
     }
 
     /// The documents as which they are stored.
     pub fn documents(&self) -> impl Iterator<Item = (Document, String)> {
-        let Self { remote, origin, feed, link, era, site } = self;
+        let Self { remote, origin, feed, link, era, site, history } = self;
         let texts = [
             (Document::Remote, remote.as_ref().map(ToString::to_string)),
             (Document::Origin, origin.as_ref().map(ToString::to_string)),
@@ -55,6 +59,7 @@ impl Relations {
             (Document::Link, link.as_ref().map(ToString::to_string)),
             (Document::Era, era.as_ref().map(ToString::to_string)),
             (Document::Site, site.as_ref().map(ToString::to_string)),
+            (Document::History, history.as_ref().map(ToString::to_string)),
         ];
         texts.into_iter().filter_map(|(kind, text)| Some((kind, text?)))
     }

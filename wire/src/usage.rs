@@ -11,7 +11,7 @@ pub struct Usage {
     pub objects: u64,
     /// The number of noncurrent versions and delete markers.
     pub versions: u64,
-    /// The size of all versions in bytes, before encryption.
+    /// The size in bytes, before encryption, of all versions and of the removed objects that a history holds.
     pub bytes: u64,
     /// The number of incomplete multipart uploads.
     pub uploads: u64,

@@ -14,6 +14,7 @@ mod erasure;
 mod feed;
 mod group;
 mod handover;
+mod history;
 mod identities;
 mod leader;
 mod list;

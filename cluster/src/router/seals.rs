@@ -59,7 +59,11 @@ impl Router {
         Ok(ShardResponse { group, range, result })
     }
 
-    async fn read_at(&self, point: u64, read: &Read) -> Result<ShardResponse<(Response, Body, OpenCall)>, RouteError> {
+    pub(super) async fn read_at(
+        &self,
+        point: u64,
+        read: &Read,
+    ) -> Result<ShardResponse<(Response, Body, OpenCall)>, RouteError> {
         let (deadline, mut backoff) = (Instant::now() + READ_TIMEOUT, BACKOFF);
         loop {
             let place = self.core.view().map().shard_of(point).and_then(|place| Some((place.group, place.range?)));

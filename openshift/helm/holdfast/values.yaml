@@ -107,9 +107,9 @@ provision:
 # administrator, and adds port 443 (or 80, without TLS in the pods) to the Service.
 claims:
   enabled: false
-  # Each has a `name`, and optionally reclaimPolicy (default: Retain), maxSize, maxObjects, versioning, placement,
-  # namespaces and bucketName. Default: holdfast, rook-ceph-bucket and openshift-storage.noobaa.io, except those that
-  # exist.
+  # Each has a `name`, and optionally reclaimPolicy (default: Retain), maxSize, maxObjects, versioning, historyDays,
+  # placement, namespaces and bucketName. Default: holdfast, rook-ceph-bucket and openshift-storage.noobaa.io, except
+  # those that exist.
   storageClasses: []
   # The namespaces in which the provisioner may create Secrets. They must exist. Default: all.
   namespaces: []

@@ -7,7 +7,7 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{FeedRefusal, FeedSettings};
 use holdfast_wire::id::{BucketName, GroupId, RequestId};
-use holdfast_wire::request::{Response, RootRefusal};
+use holdfast_wire::request::{Response, RootRefusal, StateConflict};
 use holdfast_wire::site::{SiteMember, SiteRefusal};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -152,6 +152,11 @@ async fn freeze(
 
 /// Why the outcomes of all shards do not allow a bucket to be removed.
 fn obstacle(outcomes: &[CommandOutcome]) -> Option<RootRefusal> {
+    if outcomes.contains(&CommandOutcome::HasHistory)
+        && !outcomes.contains(&CommandOutcome::BucketInstalled { empty: false })
+    {
+        return Some(RootRefusal::BucketState(StateConflict::HasHistory));
+    }
     let is_empty =
         |outcome: &_| matches!(outcome, CommandOutcome::BucketInstalled { empty: true } | CommandOutcome::Undelivered);
     if !outcomes.iter().all(is_empty) {

@@ -177,6 +177,7 @@ fn respond(coordinator: &Coordinator, outcome: CommandOutcome) -> Result<Respons
         | CommandOutcome::Shared { .. }
         | CommandOutcome::Dropped(_)
         | CommandOutcome::Undelivered
+        | CommandOutcome::HasHistory
         | CommandOutcome::Round(_) => {
             Err(CallError::Malformed { reason: format!("the request id belongs to another request: {outcome}") })
         }

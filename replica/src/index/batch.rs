@@ -9,7 +9,7 @@ use super::record;
 use super::rows::{GroupRows, read};
 
 /// A batch ends with the row that brings it to this many pieces.
-const PIECES: usize = 2000;
+pub const PIECES: usize = 2000;
 
 /// How many of the expiry rows that are due at `now_ms` one command may handle, at most `limit`.
 pub fn expiry(rows: GroupRows<'_>, now_ms: u64, limit: u32) -> Result<u32, IndexError> {

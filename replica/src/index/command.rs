@@ -191,6 +191,9 @@ pub enum Command {
     InstallBuckets(Vec<Bucket>),
     /// Like [`RaiseFormat`](Self::RaiseFormat), for a format from 5 on.
     Finalize { format: u8 },
+    /// Erases what has left the window of a bucket's history (shards). Each command does a limited amount of work, so
+    /// repeat it until done.
+    TrimHistory { bucket: BucketId },
 }
 
 /// A write that carries no body, and the object on which its permission depends.
@@ -426,6 +429,9 @@ pub enum CommandOutcome {
     /// The result of [`Command::InstallBucket`] for a bucket that is being deleted, if it is empty but has events to
     /// deliver.
     Undelivered,
+    /// The result of [`Command::InstallBucket`] and [`Command::RemoveBucket`] for a bucket that is being deleted, if it
+    /// is empty but its history holds objects.
+    HasHistory,
 }
 
 impl fmt::Display for CommandOutcome {
@@ -447,6 +453,7 @@ impl fmt::Display for CommandOutcome {
             Self::Round(round) => write!(f, "round {round}"),
             Self::Dropped(changes) => write!(f, "dropped {changes} parked changes"),
             Self::Undelivered => f.write_str("the bucket has undelivered events"),
+            Self::HasHistory => f.write_str("the bucket's history holds objects"),
         }
     }
 }

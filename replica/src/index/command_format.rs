@@ -10,7 +10,7 @@ use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
     EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT,
-    PIN_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
+    PIN_FORMAT, REWIND_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
@@ -58,6 +58,7 @@ impl Command {
             Self::Resume => HISTORY_FORMAT,
             Self::RaiseFormat { .. } => 4,
             Self::Finalize { format } => (*format).clamp(5, NEWEST),
+            Self::TrimHistory { .. } => REWIND_FORMAT,
         }
     }
 }
@@ -78,6 +79,7 @@ fn of_write(write: &Write) -> u8 {
         Write::Ingest(_) => 2,
         Write::Replicate(step) if step.is_move() => 4,
         Write::Replicate(_) | Write::Differs(_) | Write::Rewrap(_) => 3,
+        Write::Rewind(_) => REWIND_FORMAT,
     };
     kind.max(of_kms(write.needs_kms_format()))
 }
@@ -128,6 +130,7 @@ fn of_bucket_change(change: &BucketChange) -> u8 {
         ) => 3,
         BucketChange::Feed(FeedChange::Extend) => EXTENDED_FEED_FORMAT,
         BucketChange::Owner { .. } | BucketChange::LifecycleOfOwner { .. } => OWNER_FORMAT,
+        BucketChange::History(_) => REWIND_FORMAT,
     }
 }
 
@@ -190,6 +193,7 @@ fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
         Document::KeyMap => [1, 3, 3],
         Document::Site => [SITE_FORMAT; 3],
         Document::MfaDelete | Document::KeptMarkers => [STATED_DEFAULTS_FORMAT; 3],
+        Document::History => [REWIND_FORMAT; 3],
     };
     DocumentFormats { created, changed, installed }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::erasure::ShardCoding;
+use holdfast_wire::history::HistoryUsage;
 use holdfast_wire::id::{BlobId, BucketId};
 use holdfast_wire::object::{Piece, PieceSource};
 use holdfast_wire::usage::Usage;
@@ -12,10 +13,10 @@ use holdfast_wire::usage::Usage;
 use super::engine::KeySpace;
 use super::feed::{Amount, Feed};
 use super::key::{self, Table};
-use super::record::{self, BlobRow, UploadPosition};
+use super::record::{self, BlobRow, LastChange, UploadPosition};
 use super::rows::{GroupRows, read};
 use super::tally::{FeedCounter, Tally};
-use super::{IndexError, coding};
+use super::{IndexError, coding, history};
 
 /// The maximum number of problems that are reported.
 const REPORTED_MAX: usize = 20;
@@ -25,6 +26,9 @@ const REPORTED_MAX: usize = 20;
 struct CrossReferences {
     usage: BTreeMap<BucketId, Usage>,
     kept: RetainedUsage,
+    histories: BTreeMap<BucketId, HistoryUsage>,
+    /// The number of objects in [`Table::Deleted`] that histories hold.
+    held: u64,
     feeds: BTreeMap<FeedCounter, Amount>,
     /// The number of references to each blob.
     named: BTreeMap<BlobId, u64>,
@@ -55,7 +59,12 @@ impl CrossReferences {
 
     /// Adds a row to the totals.
     fn count(&mut self, rows: GroupRows<'_>, suffix: &[u8], value: &Bytes) -> Result<(), IndexError> {
-        let Tally { usage, kept, feed, pieces } = Tally::of(rows, suffix, value)?;
+        let Tally { usage, kept, history, feed, pieces } = Tally::of(rows, suffix, value)?;
+        if let Some((bucket, usage)) = history {
+            let counted = self.histories.entry(bucket).or_default();
+            *counted = counted.plus(usage);
+            self.held += usage.objects;
+        }
         if let Some((counter, amount)) = feed {
             let counted = self.feeds.entry(counter).or_default();
             *counted = counted.plus(amount);
@@ -74,9 +83,16 @@ impl CrossReferences {
 /// Describes the inconsistencies between the tables.
 pub fn problems(rows: GroupRows<'_>) -> Result<Vec<String>, IndexError> {
     let mut seen = CrossReferences::default();
-    for table in
-        [Table::Objects, Table::Versions, Table::UploadIds, Table::Parts, Table::Deleted, Table::Changes, Table::Parked]
-    {
+    for table in [
+        Table::Objects,
+        Table::Versions,
+        Table::UploadIds,
+        Table::Parts,
+        Table::Deleted,
+        Table::Changes,
+        Table::Parked,
+        Table::History,
+    ] {
         for row in rows.under(&key::table(table)) {
             let (suffix, value) = row?;
             seen.count(rows, &suffix, &value)?;
@@ -84,6 +100,7 @@ pub fn problems(rows: GroupRows<'_>) -> Result<Vec<String>, IndexError> {
     }
     uploads(rows, &mut seen)?;
     deleted(rows, &mut seen)?;
+    histories(rows, &mut seen)?;
     blobs(rows, &mut seen)?;
     bodies(rows, &mut seen)?;
     usage(rows, &mut seen)?;
@@ -111,10 +128,15 @@ fn deleted(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexE
         let (leaving, object) = read(&suffix, record::decode_deleted(&value))?;
         let name = key::read_version_key(&suffix).ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
         let bucket = key::read_bucket(&suffix).ok_or(IndexError::Corrupt { table: Table::Deleted as u8 })?;
-        if rows.get(&key::deleted_at(leaving.since_ms, bucket, &name, object.summary.seq))?.is_none() {
+        let schedule = if leaving.in_history {
+            key::history::retained(bucket, leaving.since_ms, &name, object.summary.seq)
+        } else {
+            by_time = by_time.saturating_sub(1);
+            key::deleted_at(leaving.since_ms, bucket, &name, object.summary.seq)
+        };
+        if rows.get(&schedule)?.is_none() {
             seen.report_problem(format!("deleted object {} is not scheduled to be purged", object.summary.seq));
         }
-        by_time = by_time.saturating_sub(1);
     }
     if by_time > 0 {
         seen.report_problem(format!("{by_time} objects are scheduled to be purged but do not exist"));
@@ -125,6 +147,44 @@ fn deleted(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexE
         seen.report_problem(format!(
             "the counters of deleted objects are {counted:?}, but the rows add up to {kept:?}"
         ));
+    }
+    Ok(())
+}
+
+fn histories(rows: GroupRows<'_>, seen: &mut CrossReferences) -> Result<(), IndexError> {
+    let corrupt = || IndexError::Corrupt { table: Table::History as u8 };
+    let states: BTreeMap<_, _> = history::states(rows, None)?.into_iter().collect();
+    let mut scheduled = 0;
+    let mut newest = 0;
+    for row in rows.under(&key::table(Table::History)) {
+        let (suffix, _) = row?;
+        let bucket = key::read_bucket(&suffix).ok_or_else(corrupt)?;
+        let row = key::history::read(&suffix).ok_or_else(corrupt)?;
+        if states.get(&bucket).and_then(|history| history.oldest_ms).is_none_or(|oldest_ms| oldest_ms > row.time_ms) {
+            seen.report_problem(format!("the history of bucket {bucket} has a row that is not scheduled to be erased"));
+        }
+        if row.retained.is_some() {
+            scheduled += 1;
+            continue;
+        }
+        match rows.record::<LastChange>(&key::history::last_change(bucket, &row.key))? {
+            Some(last) if last.time_ms >= row.time_ms => newest += usize::from(last.time_ms == row.time_ms),
+            _ => seen.report_problem(format!("bucket {bucket} has a change after the last one of its key")),
+        }
+    }
+
+    if scheduled != seen.held {
+        seen.report_problem(format!("histories hold {} objects, but schedule {scheduled}", seen.held));
+    }
+    if rows.under(&key::table(Table::LastChanges)).count() != newest {
+        seen.report_problem("the last change of a key is missing from its history".to_owned());
+    }
+    let mut counters: BTreeMap<_, _> = states.into_iter().map(|(bucket, history)| (bucket, history.usage)).collect();
+    counters.retain(|_, counted| *counted != HistoryUsage::default());
+    if counters != seen.histories {
+        let problem =
+            format!("the counters of histories are {counters:?}, but the rows add up to {:?}", seen.histories);
+        seen.report_problem(problem);
     }
     Ok(())
 }

@@ -53,6 +53,11 @@
 //! 64  Marks        bucket u64 | key                                the key's latest read point (standby), expiry time
 //! 65  MarksAt      as in Expiry, with a sequence number of 0       (empty)
 //! 66  Replications bucket u64                                      the progress of the bucket's replication (root)
+//! 70  Histories    bucket u64                                      window, horizon and counters of the bucket's history
+//! 71  History      bucket u64 | time u64 | 00 | key                the previous object, time of the previous change
+//!                  bucket u64 | time u64 | 01 | group u32 | index u64 | key   (empty; an object in Deleted)
+//! 72  LastChanges  bucket u64 | key                                time of the key's last change, what it restored
+//! 73  Activity     bucket u64 | time u64                           totals of writes and deletes before that second
 //! ```
 //!
 //! Numbers are big-endian, so they sort correctly as bytes. An object key at the end of a row key is stored unchanged,
@@ -60,6 +65,7 @@
 //! which preserves the order even for keys that contain NUL.
 
 pub mod feed;
+pub mod history;
 pub mod local;
 pub mod replication;
 mod tables;

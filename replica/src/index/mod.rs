@@ -20,6 +20,7 @@ mod due;
 pub mod engine;
 mod evicted;
 pub mod feed;
+mod history;
 mod identities;
 mod key;
 mod leftover;

@@ -6,6 +6,7 @@
 //! Blobs          see `blob`
 //! Membership     01 | as the Raft adapter encoded it
 //! Deleted        01 | postcard(deletion time, cause) | postcard(Summary) | postcard(Detail)
+//!                02 | the same, for an object that a history holds
 //! Trash, FinishedAt, DeletedAt, Gone   01
 //! Bodies         the bytes themselves, no version byte (their table id is the version)
 //! ```
@@ -35,7 +36,9 @@ pub use blob::BlobRow;
 pub use holdfast_wire::deleted::RetainedUsage;
 pub use holdfast_wire::usage::Usage;
 
-/// The version of every record.
+/// The version of a removed object that a history holds.
+const IN_HISTORY: u8 = 2;
+/// The version of every other record.
 const VERSION: u8 = 1;
 /// The value of marker rows, whose key carries all of their information.
 pub const MARK: Bytes = Bytes::from_static(&[VERSION]);
@@ -181,6 +184,27 @@ pub struct DeletionRecord {
     /// In Unix milliseconds.
     pub since_ms: u64,
     pub why: DeletionCause,
+    /// Whether the bucket's history holds it for its whole window. The record's version stores this.
+    #[serde(skip)]
+    pub in_history: bool,
+}
+
+/// A change of a key's current object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyChange {
+    /// The previous object, if there was one.
+    pub before: Option<Seq>,
+    /// The time of the key's previous change, in Unix milliseconds; 0 if the history has none.
+    pub since_ms: u64,
+}
+
+/// The newest change of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastChange {
+    /// In Unix milliseconds.
+    pub time_ms: u64,
+    /// The object of which the change made a copy, if it was a rewind or an undelete.
+    pub restored: Option<Seq>,
 }
 
 pub fn encode<T: Serialize>(record: &T) -> Bytes {
@@ -207,14 +231,17 @@ pub fn decode_object(bytes: &[u8]) -> Result<Object, RecordDecodeError> {
 
 pub fn encode_deleted(leaving: DeletionRecord, object: &Object) -> Bytes {
     let mut bytes = Vec::with_capacity(192);
-    bytes.push(VERSION);
+    bytes.push(if leaving.in_history { IN_HISTORY } else { VERSION });
     let bytes = postcard::to_extend(&leaving, bytes).expect("two numbers are always encodable");
     let bytes = postcard::to_extend(&object.summary, bytes).expect("a summary is always encodable");
     postcard::to_extend(&object.detail, bytes).expect("a detail is always encodable").into()
 }
 
 pub fn decode_deleted(bytes: &[u8]) -> Result<(DeletionRecord, Object), RecordDecodeError> {
-    let (leaving, rest) = postcard::take_from_bytes::<DeletionRecord>(body(bytes)?).map_err(|_| RecordDecodeError)?;
+    let in_history = bytes.first() == Some(&IN_HISTORY);
+    let fields = if in_history { &bytes[1..] } else { body(bytes)? };
+    let (leaving, rest) = postcard::take_from_bytes::<DeletionRecord>(fields).map_err(|_| RecordDecodeError)?;
+    let leaving = DeletionRecord { in_history, ..leaving };
     let (summary, rest) = postcard::take_from_bytes::<Summary>(rest).map_err(|_| RecordDecodeError)?;
     let (detail, rest) = postcard::take_from_bytes::<Detail>(rest).map_err(|_| RecordDecodeError)?;
     if rest.is_empty() { Ok((leaving, Object { summary, detail })) } else { Err(RecordDecodeError) }

@@ -5,18 +5,19 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
+use holdfast_wire::history::ShardHistory;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
 use holdfast_wire::site::SiteLink;
 use holdfast_wire::split::Split;
 
-use super::IndexError;
 use super::feed::Feed;
 use super::identities::{self, IdentityLayout};
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
 use super::rows::{GroupRows, read};
+use super::{IndexError, history};
 
 /// A group's buckets, usage and metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,6 +49,8 @@ pub struct Resident {
     /// Empty in the root group.
     pub feeds: BTreeMap<BucketId, Feed>,
     /// Empty in the root group.
+    pub histories: BTreeMap<BucketId, ShardHistory>,
+    /// Empty in the root group.
     pub coding: Arc<ShardCoding>,
     /// Off in shards.
     pub erasure: ErasureSetting,
@@ -74,6 +77,8 @@ pub struct ResidentChanges {
     pub remotes: Option<Arc<Remotes>>,
     /// Changed feeds; `None` removes one.
     pub feeds: BTreeMap<BucketId, Option<Feed>>,
+    /// Changed histories; `None` removes one.
+    pub histories: BTreeMap<BucketId, Option<ShardHistory>>,
     pub coding: Option<ShardCoding>,
     pub erasure: Option<ErasureSetting>,
     /// `Some(None)` removes the link.
@@ -112,6 +117,9 @@ impl Resident {
             let bucket = key::read_bucket(&row?.0).ok_or(IndexError::Corrupt { table: Table::Feeds as u8 })?;
             changes.feeds.insert(bucket, Feed::load(rows, bucket)?);
         }
+        for (bucket, history) in history::states(rows, None)? {
+            changes.histories.insert(bucket, Some(history));
+        }
         let mut resident = Self::default();
         resident.adopt(changes);
         Ok(resident)
@@ -139,6 +147,12 @@ impl Resident {
             match feed {
                 Some(feed) => self.feeds.insert(id, feed),
                 None => self.feeds.remove(&id),
+            };
+        }
+        for (id, history) in changes.histories {
+            match history {
+                Some(history) => self.histories.insert(id, history),
+                None => self.histories.remove(&id),
             };
         }
         self.kept = changes.kept.unwrap_or(self.kept);

@@ -1,12 +1,15 @@
-//! What a row contributes to its bucket's usage, to the counters of retained objects and feeds, and to data references.
+//! What a row contributes to its bucket's usage, to the counters of retained objects, histories and feeds, and to
+//! data references.
 
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
+use holdfast_wire::history::HistoryUsage;
 use holdfast_wire::id::{BucketId, UploadId};
 use holdfast_wire::object::{Part, Piece};
 use holdfast_wire::usage::Usage;
 
 use super::IndexError;
+use super::apply::history_usage;
 use super::feed::{Amount, ReaderId};
 use super::key::{self, Table};
 use super::record::{self, UploadPosition};
@@ -20,6 +23,7 @@ pub type FeedCounter = (BucketId, Option<ReaderId>);
 pub struct Tally {
     pub usage: Option<(BucketId, Usage)>,
     pub kept: RetainedUsage,
+    pub history: Option<(BucketId, HistoryUsage)>,
     /// The feed counter that the row belongs to, and the row's size.
     pub feed: Option<(FeedCounter, Amount)>,
     /// The data that the row references.
@@ -49,9 +53,19 @@ impl Tally {
                 Self { usage: Some((place.bucket, usage)), pieces: part.pieces, ..Self::default() }
             }
             Some(Table::Deleted) => {
-                let (_, object) = read(suffix, record::decode_deleted(value))?;
+                let (leaving, object) = read(suffix, record::decode_deleted(value))?;
+                if leaving.in_history {
+                    let usage = Some((bucket()?, Usage { bytes: object.summary.size, ..Usage::default() }));
+                    let history = Some((bucket()?, history_usage(&object)));
+                    return Ok(Self { usage, history, pieces: object.detail.pieces, ..Self::default() });
+                }
                 let bytes = object.detail.pieces.iter().map(|piece| piece.len).sum();
                 Self { kept: RetainedUsage { objects: 1, bytes }, pieces: object.detail.pieces, ..Self::default() }
+            }
+            Some(Table::History) => {
+                let row = key::history::read(suffix).ok_or(IndexError::Corrupt { table: Table::History as u8 })?;
+                let usage = HistoryUsage { changes: row.retained.is_none().into(), ..HistoryUsage::default() };
+                Self { history: Some((bucket()?, usage)), ..Self::default() }
             }
             Some(table @ (Table::Changes | Table::Parked)) => {
                 let reader = key::feed::read_reader(suffix).filter(|_| table == Table::Parked);

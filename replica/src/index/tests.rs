@@ -14,6 +14,7 @@ mod erasure;
 mod feed;
 mod formats;
 mod golden;
+mod history;
 mod hostile;
 mod identities;
 mod lifecycle;

@@ -204,7 +204,7 @@ impl Reporter {
             let all = group.index().total_usage().weight();
             GroupFigures {
                 group: group.id(),
-                rows: all.objects + kept.objects,
+                rows: all.objects + kept.objects + group.index().history_rows(),
                 bytes: all.bytes + kept.bytes,
                 reads: group.reads(),
             }

@@ -53,6 +53,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::KeyView { bucket, .. } | Read::Seals { bucket, .. } => Some(*bucket),
         Read::Records(list) => Some(list.bucket),
         Read::Deleted(list) => Some(list.bucket),
+        Read::History(query) => query.bucket(),
         Read::Usage { bucket } | Read::Census { bucket } => *bucket,
     }
 }
@@ -157,6 +158,9 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
         Read::Deleted(list) => {
             let page = reader.deleted(&list).map_err(CallError::unavailable)?;
             done(Response::Deleted(Box::new(page)))
+        }
+        Read::History(query) => {
+            done(Response::History(Box::new(reader.history(&query).map_err(CallError::unavailable)?)))
         }
         Read::Seals { bucket, after } => {
             done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))

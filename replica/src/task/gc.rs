@@ -1,6 +1,6 @@
 //! Garbage collection. Deletes the blobs in the index's trash, which no entry references any more, after a grace period.
-//! Leaders also purge deleted objects whose undelete window has passed, and remove old records. Files without any row
-//! are left to [`orphans`](super::orphans).
+//! Leaders also purge deleted objects whose undelete window has passed, trim histories, and remove old records.
+//! Files without any row are left to [`orphans`](super::orphans).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -178,6 +178,7 @@ impl GarbageCollector {
         Ok(!index.trash(cursor, before(self.settings.grace), 1)?.is_empty()
             || group.leads()
                 && (index.reader().forget_batch(before(self.settings.undelete))?.is_some()
+                    || !index.due_histories(at_ms).is_empty()
                     || index.reader().is_collectable(at_ms.saturating_sub(TRASH_MS))?))
     }
 
@@ -187,6 +188,12 @@ impl GarbageCollector {
             && let Err(error) = self.purge_deleted(group, full).await
         {
             tracing::debug!(group = %group.id(), error, "failed to purge deleted objects; will retry");
+            activity.failed_in(group.id(), error);
+        }
+        if group.leads()
+            && let Err(error) = self.trim_histories(group).await
+        {
+            tracing::debug!(group = %group.id(), error, "failed to trim the history of a bucket; will retry");
             activity.failed_in(group.id(), error);
         }
         let purged = group.index().take_purge_count();
@@ -221,6 +228,28 @@ impl GarbageCollector {
             THROTTLE.pause().await;
         }
         Ok(())
+    }
+
+    /// Erases what has left the windows of histories. A full disk changes nothing here, or a client could destroy a
+    /// history by filling it.
+    async fn trim_histories(&self, group: &RaftGroup) -> Result<(), String> {
+        let now_ms = self.custody.member.now_ms();
+        let until = Instant::now() + PURGE_TIME_BUDGET;
+        loop {
+            let due = group.index().due_histories(now_ms);
+            if due.is_empty() {
+                return Ok(());
+            }
+            for bucket in due {
+                if Instant::now() >= until {
+                    return Ok(());
+                }
+                let deadline = Instant::now() + PROPOSAL_TIMEOUT;
+                let trimmed = group.propose(None, Command::TrimHistory { bucket }, AckMode::Majority, deadline).await;
+                trimmed.map_err(|error| error.to_string())?;
+            }
+            THROTTLE.pause().await;
+        }
     }
 
     async fn empty_trash(&self, group: &RaftGroup, full: bool) -> Result<(), String> {

@@ -1,5 +1,6 @@
 //! The cluster status as one process sees it: nodes, groups, and a description of problems. It performs no I/O.
 
+pub mod bucket_history;
 mod clocks;
 mod diagnosis;
 mod disk_faults;
@@ -30,6 +31,7 @@ use holdfast_wire::heartbeat::ClusterView;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use bucket_history::HistoryStatus;
 use disks::DiskView;
 pub use facts::leader;
 use feeds::FeedView;
@@ -120,6 +122,9 @@ pub struct ClusterStatus {
     /// The change feeds of the buckets that have one, if requested and if the root group responds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub feeds: Vec<FeedView>,
+    /// The histories of the buckets that have one, under the same conditions as `feeds`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub histories: Vec<HistoryStatus>,
     /// The replicated buckets, under the same conditions as `feeds`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replication: Vec<ReplicationStatus>,
@@ -317,6 +322,7 @@ impl ClusterStatus {
             unreadable: Vec::new(),
             clusters: Vec::new(),
             feeds: Vec::new(),
+            histories: Vec::new(),
             replication: Vec::new(),
             site: None,
         };

@@ -97,7 +97,11 @@ const BUCKET_USAGE: &[Metric<Usage>] = &[
         "Noncurrent versions and delete markers, in the shards that the node leads.",
         |usage| usage.versions,
     ),
-    ("holdfast_bucket_bytes", "Bytes of all versions, in the shards that the node leads.", |usage| usage.bytes),
+    (
+        "holdfast_bucket_bytes",
+        "Bytes of all versions and of the history, in the shards that the node leads.",
+        |usage| usage.bytes,
+    ),
     ("holdfast_bucket_uploads", "Incomplete multipart uploads, in the shards that the node leads.", |usage| {
         usage.uploads
     }),

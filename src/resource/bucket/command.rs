@@ -17,6 +17,7 @@ use super::quota::QuotaSpec;
 use crate::command::api::{ApiArgs, encode};
 use crate::command::{CommandResult, Program, Run, examples, output};
 use crate::resource::explain::readers::BucketReaders;
+use crate::resource::history::command::HistoryArgs;
 use crate::resource::policy::{self, document};
 
 /// Manage the buckets of all users, with their quotas and access
@@ -32,6 +33,7 @@ use crate::resource::policy::{self, document};
     "holdfast bucket usage reports",
     "holdfast bucket quota reports --bytes 100GiB",
     "holdfast bucket changes reports --keep 7d",
+    "holdfast bucket history reports --days 7",
 ]))]
 pub struct BucketCommand {
     #[command(subcommand)]
@@ -116,6 +118,8 @@ enum BucketAction {
         #[arg(long, conflicts_with = "keep")]
         off: bool,
     },
+    /// Set or show how long a bucket keeps its earlier states for `holdfast rewind`
+    History(HistoryArgs),
     /// Grant the user of an access key read or write access to a bucket
     #[command(group = ArgGroup::new("permissions").args(["read", "write"]).multiple(true).required(true))]
     Allow {
@@ -189,6 +193,7 @@ impl Run for BucketCommand {
                 Some(keep) => api.submit(Method::PUT, &path(&name, "/changes"), &ChangesSpec { keep }).await,
                 None => api.show(Method::GET, &path(&name, "/changes")).await,
             },
+            BucketAction::History(history) => history.run(api).await,
             BucketAction::Allow { name, key, read, write, undo } => {
                 api.submit(Method::POST, &path(&name, "/allow"), &GrantRequest { key, read, write, undo }).await
             }

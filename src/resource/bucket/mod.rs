@@ -14,6 +14,7 @@ use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::id::{BucketName, RequestId};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::SiteRole;
@@ -95,6 +96,9 @@ pub struct BucketView {
     /// Present unless it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<BucketPlacement>,
+    /// The window of its history, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_days: Option<u32>,
 }
 
 pub fn view(bucket: &Bucket) -> BucketView {
@@ -112,6 +116,7 @@ pub fn view(bucket: &Bucket) -> BucketView {
         on: RemoteBucket::of(bucket).map(|at| at.to_string()),
         role: SiteRole::of(bucket).map(|role| role.to_string()),
         placement: Some(BucketPlacement::of(bucket)).filter(|placement| *placement != BucketPlacement::Root),
+        history_days: HistoryWindow::of(bucket).map(|window| window.days),
     }
 }
 

@@ -41,7 +41,7 @@ pub struct UsageView {
     pub objects: u64,
     /// The number of noncurrent versions and delete markers.
     pub versions: u64,
-    /// The total size of all versions.
+    /// The total size of all versions, and of the removed objects that its history holds.
     pub bytes: u64,
     pub uploads: u64,
     /// The total size of the parts of incomplete multipart uploads.

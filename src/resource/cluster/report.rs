@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use indicatif::HumanBytes;
+
 use super::{feeds, load, replication, site};
 use crate::cluster::status::{ClusterStatus, Health, MemberView};
 use crate::command::table::table;
@@ -19,7 +21,7 @@ pub fn exit_code(health: Health) -> ExitCode {
     }
 }
 
-/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes, feeds, the
+/// Formats the health, the problems with their remedies, and tables of nodes, groups, remotes, feeds, histories, the
 /// second site and replicated buckets.
 pub fn text(status: &ClusterStatus) -> String {
     let mut text = format!("cluster {}  {}\n", status.cluster, status.health.as_str());
@@ -40,11 +42,28 @@ pub fn text(status: &ClusterStatus) -> String {
     if !status.feeds.is_empty() {
         text += &format!("\n{}", feeds::text(&status.feeds));
     }
+    if !status.histories.is_empty() {
+        text += &format!("\n{}", histories(status));
+    }
     text.extend(status.site.iter().map(|view| format!("\n{}", site::text(view))));
     if !status.replication.is_empty() {
         text += &format!("\n{}", replication::text(&status.replication));
     }
     text
+}
+
+fn histories(status: &ClusterStatus) -> String {
+    let known = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
+    let rows = status.histories.iter().map(|history| {
+        vec![
+            history.bucket.clone(),
+            history.days.to_string(),
+            known(history.earliest.clone()),
+            known(history.objects.map(|objects| objects.to_string())),
+            known(history.bytes.map(|bytes| HumanBytes(bytes).to_string())),
+        ]
+    });
+    table(["BUCKET", "DAYS OF HISTORY", "EARLIEST", "OBJECTS", "SIZE"], rows)
 }
 
 fn nodes(status: &ClusterStatus) -> String {

@@ -19,6 +19,7 @@ use crate::admin::route::{Right, Route, RouteRequest, RouteSpec};
 use crate::admin::{Admin, AdminError};
 use crate::cluster::OperationError;
 use crate::cluster::status::{ClusterStatus, Health};
+use crate::resource::history;
 use crate::resource::policy::review;
 
 /// The timeout for the load of remotes, the list of buckets and the policy findings.
@@ -34,7 +35,7 @@ pub fn routes() -> Vec<Route> {
         )
         .query(&[
             ("clusters", "With `true`, also compare the load of this cluster and its remotes"),
-            ("feeds", "With `true`, also report change feeds, replication, the second site and LDAP, and count their problems in the health"),
+            ("feeds", "With `true`, also report change feeds, histories, replication, the second site and LDAP, and count their problems in the health"),
         ])
         .json(status),
         RouteSpec::new(
@@ -178,6 +179,7 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
         if with_feeds {
             site::add_to(&mut status, &admin).await;
             feeds::add_to(&mut status, &admin, &buckets).await;
+            history::add_to(&mut status, &admin, &buckets).await;
             if let Ok(Ok(identities)) = timeout(DETAILS_TIMEOUT, admin.identities()).await {
                 status.diagnose_ldap(&identities, admin.ldap.is_some(), admin.seams.clock.unix_millis());
             }

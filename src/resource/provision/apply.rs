@@ -8,6 +8,7 @@ use holdfast_gateway_iam::root_only;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::history::{HistoryChange, HistoryWindow};
 use holdfast_wire::identity::{Identities, IdentityChange, RecordName};
 use holdfast_wire::remote::{Remote, RemoteSetting};
 use schemars::JsonSchema;
@@ -23,6 +24,7 @@ use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::bucket::standby;
 use crate::resource::cluster::erasure;
 use crate::resource::group::GroupSpec;
+use crate::resource::history;
 use crate::resource::key::KeyUpdate;
 use crate::resource::policy::PolicySpec;
 use crate::resource::remote::target::{self, TargetSpec};
@@ -278,7 +280,37 @@ impl Provisioning<'_> {
             }
             self.result.changed.push(format!("{setting} of bucket {name}"));
         }
+        if let Some(days) = spec.history_days {
+            self.history(&bucket, history::window(admin, days)?).await?;
+        }
         Ok(bucket)
+    }
+
+    /// Never shortens a history, because the console lets S3 keys with `admin:Write` apply a file.
+    async fn history(&mut self, bucket: &Bucket, wanted: HistoryWindow) -> Result<(), AdminError> {
+        let name = bucket.name.as_str();
+        match HistoryWindow::of(bucket) {
+            Some(current) if current == wanted => return Ok(()),
+            Some(current) if current.ms() > wanted.ms() => {
+                self.note(format!(
+                    "bucket {name} keeps its longer history until `holdfast bucket history {name} --days {} --shorten`",
+                    wanted.days
+                ));
+                return Ok(());
+            }
+            Some(_) | None => {}
+        }
+        // An error would keep the nodes from starting, and so from being finalized.
+        if !history::is_available(self.admin).await {
+            self.note(format!("bucket {name} has no history: run `holdfast cluster finalize`, and provision again"));
+            return Ok(());
+        }
+
+        if self.mode == ApplyMode::Apply {
+            history::change(self.admin, name, HistoryChange::Extend(wanted)).await?;
+        }
+        self.result.changed.push(format!("history of bucket {name}"));
+        Ok(())
     }
 }
 

@@ -14,6 +14,7 @@ use super::remotes::RemoteKind;
 use super::{BucketEntry, Provision, events, replication};
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::bucket::{changes, quota};
+use crate::resource::history;
 use crate::resource::lifecycle::rules;
 use crate::resource::policy::document;
 use crate::resource::remote::{self, LEAST_BUSY, target};
@@ -120,6 +121,12 @@ fn check_bucket(admin: &Admin, spec: &BucketEntry, there: Option<&Bucket>) -> Re
     }
     if let Some(rules) = &spec.lifecycle {
         rules::parse(rules, admin.day_ms)?;
+    }
+    if let Some(days) = spec.history_days {
+        history::window(admin, days)?;
+        if elsewhere {
+            return Err(ProvisionError::RemoteHistory(name.clone()).into());
+        }
     }
     if let Some(keep) = &spec.keep_changes {
         changes::parse(keep)?;

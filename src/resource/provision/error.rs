@@ -10,6 +10,8 @@ pub enum ProvisionError {
     Incomplete { what: &'static str, name: String, element: &'static str },
     #[error("bucket {0:?} is a remote bucket: configure its versioning, quota and lifecycle rules in the remote")]
     RemoteBucket(String),
+    #[error("bucket {0:?} is a remote bucket, which cannot have a history: migrate it first")]
+    RemoteHistory(String),
     #[error("bucket {0:?} sets both `on` and `placement`, which applies only to buckets in this cluster")]
     RemotePlacement(String),
     #[error("bucket {0:?} sets `existing`, so `on` must name the remote that has it")]

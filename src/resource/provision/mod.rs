@@ -206,6 +206,9 @@ pub struct BucketEntry {
     /// How long changes are kept for clients that pull them, such as `7d`, or `off`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_changes: Option<String>,
+    /// For how many days the bucket can be rewound. A history is started or lengthened, but never shortened.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_days: Option<u32>,
     /// The complete list of notification rules. For a remote bucket, they take effect when it is migrated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub events: Option<Vec<EventEntry>>,

@@ -111,9 +111,10 @@ impl OwnPart {
                 return true;
             }
             let (name, events, keep_changes) = (entry.name.clone(), entry.events.take(), entry.keep_changes.take());
-            let has_local_settings = events.is_some() || keep_changes.is_some();
+            let history_days = entry.history_days;
+            let has_local_settings = events.is_some() || keep_changes.is_some() || history_days.is_some();
             awaited.extend((has_local_settings && bucket.is_none()).then(|| name.clone()));
-            *entry = BucketEntry { name, events, keep_changes, ..BucketEntry::default() };
+            *entry = BucketEntry { name, events, keep_changes, history_days, ..BucketEntry::default() };
             has_local_settings && bucket.is_some()
         });
         Self { spec: own, awaited }

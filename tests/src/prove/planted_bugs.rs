@@ -68,6 +68,10 @@ pub fn finder(fault: PlantedBug) -> Finder {
         PlantedBug::ShareDoubled => Finder::Test("index::tests::split::halves_share_what_a_quota_left"),
         PlantedBug::VoteEarly | PlantedBug::OldHeartbeat => Finder::Seeds(Scenario::Turnover),
         PlantedBug::HandoverUnread => Finder::Seeds(Scenario::Decay),
+        PlantedBug::HistoryEvicted
+        | PlantedBug::RemovalUnkept
+        | PlantedBug::HistoryLostInSplit
+        | PlantedBug::LaterChangeRewound => Finder::Seeds(Scenario::Rewind),
         PlantedBug::ReducedUnchecked => {
             Finder::Test("node::tests::erasure::decay::a_late_voter_keeps_the_only_intact_copy")
         }

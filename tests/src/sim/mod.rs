@@ -28,6 +28,7 @@ pub mod net;
 pub mod operator;
 mod pending;
 mod retry;
+mod rewind;
 pub mod run;
 pub mod scenario;
 pub mod setup;

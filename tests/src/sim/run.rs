@@ -24,6 +24,7 @@ use super::invariants::InvariantChecker;
 use super::migration::{MigrationLog, MigrationOperator};
 use super::operator::Operator;
 use super::pending::PendingChecker;
+use super::rewind;
 use super::scenario::Scenario;
 use super::setup::Setup;
 use super::sites;
@@ -299,7 +300,7 @@ impl Simulation {
         }
         let feed: Arc<Mutex<FeedLog>> = Arc::default();
         if feeds {
-            let (admin, limit) = (admin_with_remotes(admin.clone(), seams), FeedLimit::of(options.seed));
+            let (admin, limit) = (admin_with_remotes(admin.clone(), seams.clone()), FeedLimit::of(options.seed));
             self.begin_feed(FeedOperator {
                 admin,
                 router: router.clone(),
@@ -315,9 +316,12 @@ impl Simulation {
         self.until("clients run", 1000, |_| workload.lock().is_some())?;
 
         let undelete_state: Arc<Mutex<UndeleteState>> = Arc::default();
+        let rng = Rng::new(options.seed ^ 0x7265_6772_6574);
         if options.scenario == Scenario::Undelete {
-            let rng = Rng::new(options.seed ^ 0x7265_6772_6574);
             self.cluster.clients.spawn(undelete::run_client(router, rng, undelete_state.clone()));
+        } else if options.scenario == Scenario::Rewind {
+            let admin = admin_with_remotes(admin.clone(), seams);
+            self.cluster.clients.spawn(rewind::run_client(admin, router, rng, undelete_state.clone()));
         }
         let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * options.scenario.length();
         self.operator = operated.then(|| Operator::start(options, &self.cluster, admin, self.archive.clone(), end));
@@ -356,18 +360,18 @@ impl Simulation {
         if feeds {
             self.finish_feed(&feed)?;
         }
-        if options.scenario == Scenario::Undelete {
+        if matches!(options.scenario, Scenario::Undelete | Scenario::Rewind) {
             let wanted = undelete_state.lock().back + 3;
-            self.until("objects are undeleted", WHOLE_WITHIN, |_| {
+            self.until("objects are restored", WHOLE_WITHIN, |_| {
                 let told = undelete_state.lock();
                 told.back >= wanted || !told.violations.is_empty()
             })?;
             undelete_state.lock().enough = true;
-            self.until("the undelete client has finished", WHOLE_WITHIN, |_| undelete_state.lock().ended)?;
+            self.until("the restoring client has finished", WHOLE_WITHIN, |_| undelete_state.lock().ended)?;
             let told = std::mem::take(&mut *undelete_state.lock());
-            self.note(format!("{} objects were undeleted, {} were too old", told.back, told.too_late));
+            self.note(format!("{} restores were checked, {} were too old", told.back, told.too_late));
             if let Some(violation) = told.violations.first() {
-                return Err(format!("undelete: {violation}"));
+                return Err(format!("{}: {violation}", options.scenario));
             }
             figures.acknowledged += told.back;
         }

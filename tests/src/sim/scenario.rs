@@ -86,6 +86,8 @@ pub enum Scenario {
     Disks,
     /// Files vanish or rot unnoticed while an operator drains and removes nodes, splits, recodes and makes backups.
     Decay,
+    /// A bucket with a history is changed and rewound to random times, while shards are split and disks fill up.
+    Rewind,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -103,7 +105,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 38] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -141,6 +143,7 @@ impl Scenario {
         Self::Zones,
         Self::Disks,
         Self::Decay,
+        Self::Rewind,
     ];
 
     /// Parses a scenario's name.
@@ -163,6 +166,7 @@ impl Scenario {
             Self::Grow => vec![Self::Kill, Self::Partition, Self::Power, Self::Transfer],
             Self::Wipe => vec![Self::Kill, Self::Kill, Self::Partition, Self::Pause],
             Self::Undelete => vec![Self::Kill, Self::Power, Self::Partition, Self::Weather, Self::Transfer],
+            Self::Rewind => vec![Self::Kill, Self::Power, Self::Partition, Self::Transfer, Self::Disk],
             Self::Split => vec![Self::Partition, Self::Transfer, Self::Weather],
             Self::Cascade | Self::Directory => vec![Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             Self::Spread => vec![Self::Members, Self::Members, Self::Grow, Self::Kill, Self::Power],
@@ -226,7 +230,7 @@ impl Scenario {
     pub fn length(self) -> u64 {
         match self {
             Self::Migrate => 3,
-            Self::Feed | Self::Sites | Self::Disks => 2,
+            Self::Feed | Self::Sites | Self::Disks | Self::Rewind => 2,
             _ if self.has_operator() => 2,
             _ => 1,
         }
@@ -247,7 +251,10 @@ impl Scenario {
 
     /// Whether shards are split all the time.
     pub fn splits(self) -> bool {
-        matches!(self, Self::Split | Self::Cascade | Self::Directory | Self::Spread | Self::Feed | Self::Sites)
+        matches!(
+            self,
+            Self::Split | Self::Cascade | Self::Directory | Self::Spread | Self::Feed | Self::Sites | Self::Rewind
+        )
     }
 
     /// The shortest time between two requests for a split, in milliseconds.
@@ -255,6 +262,7 @@ impl Scenario {
         match self {
             // Backlogs need time to grow, and every new shard takes a share of `changes-max`.
             Self::Feed => 3000,
+            Self::Rewind => 2000,
             // Every shard costs CPU time for the rest of the run.
             Self::Sites => 10_000,
             _ => 50,

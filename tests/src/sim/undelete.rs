@@ -19,12 +19,12 @@ use super::archive::{create_bucket, get};
 use super::cluster::UNDELETE;
 use crate::rng::Rng;
 
-/// The state and results of the client.
+/// The state and results of this client, or of the one that [rewinds](super::rewind).
 #[derive(Debug, Default)]
 pub struct UndeleteState {
-    /// The number of objects that were undeleted and read back.
+    /// The number of undeletes or rewinds that were read back.
     pub back: u64,
-    /// The number of objects whose undelete window had expired.
+    /// The number of those whose window had expired.
     pub too_late: u64,
     /// The violation that was found, if any.
     pub violations: Vec<String>,

@@ -1,6 +1,8 @@
 //! The real `aws` command line against three real nodes, byte for byte. `HOLDFAST_TEST_LARGE_MIB=500` makes the five
 //! parallel copies as large as in the report.
 
+mod rewind;
+
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

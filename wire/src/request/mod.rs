@@ -21,6 +21,7 @@ use crate::erasure::ErasureSetting;
 use crate::feed::{FeedRequest, FeedResponse};
 use crate::handover::{Handover, HandoverRequest};
 use crate::heartbeat::ClusterView;
+use crate::history::HistoryResponse;
 use crate::id::{BlobId, ClusterId, GroupId, NodeId, Seq};
 use crate::identity::{Identities, IdentityUpdate};
 use crate::migration::{KeyStates, Migration};
@@ -199,4 +200,6 @@ pub enum Response {
     Site(Option<Box<SiteLink>>),
     /// To [`RootRequest::Identities`] with a copy. The link is set if the cluster has one.
     IdentityUpdate(Box<IdentityUpdate>, Option<Box<SiteLink>>),
+    /// To [`Read::History`].
+    History(Box<HistoryResponse>),
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::bucket::ReadMode;
 use crate::condition::{ReadCondition, ReadRefusal};
 use crate::deleted::ListDeleted;
+use crate::history::HistoryQuery;
 use crate::id::{BucketId, GroupId, ObjectKey, Seq, UploadId, VersionId};
 use crate::migration::KeySelection;
 use crate::object::{Object, Summary};
@@ -86,6 +87,8 @@ pub enum Read {
         /// The bucket; `None`: all.
         bucket: Option<BucketId>,
     },
+    /// A query on the histories of buckets. It may only be sent once a bucket has one, which requires format 5.
+    History(HistoryQuery),
 }
 
 /// Reads an object.

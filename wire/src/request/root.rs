@@ -286,4 +286,12 @@ pub enum StateConflict {
     /// No release sends such a request.
     #[error("the location or the link of the new bucket is unreadable")]
     Unreadable,
+    /// The bucket is empty, but could be rewound to a state in which it was not.
+    #[error(
+        "the bucket's history still holds deleted objects; the bucket can be deleted after they have expired, or \
+         shortly after an operator has turned its history off"
+    )]
+    HasHistory,
+    #[error("the bucket's history is longer; shortening it needs `holdfast bucket history --shorten`")]
+    LongerHistory,
 }

@@ -12,6 +12,7 @@ use crate::deleted::Undelete;
 use crate::encryption::Salt;
 use crate::encryption::rewrap::Rewrap;
 use crate::feed::Actor;
+use crate::history::Rewind;
 use crate::id::{BucketId, GroupId, ObjectKey, RequestId, Seq, UploadId, VersionId};
 use crate::lock::{ObjectLock, Retention};
 use crate::migration::IngestVersion;
@@ -80,6 +81,8 @@ pub enum Write {
     Differs(KeyDifferences),
     /// Replaces wrapped data keys.
     Rewrap(Rewrap),
+    /// Gives keys the objects that they had at an earlier time.
+    Rewind(Rewind),
 }
 
 impl Write {
@@ -101,10 +104,11 @@ impl Write {
             Self::Replicate(replica) => replica.bucket,
             Self::Differs(differences) => differences.bucket,
             Self::Rewrap(rewrap) => rewrap.bucket,
+            Self::Rewind(rewind) => rewind.bucket,
         }
     }
 
-    /// The key under which it stores bytes, new or existing ones; `None` if it stores none.
+    /// The key under which it stores bytes, new or existing ones; `None` if it stores none, or under several keys.
     pub fn stored_key(&self) -> Option<&ObjectKey> {
         match self {
             Self::Put(put) => Some(&put.key),
@@ -116,7 +120,7 @@ impl Write {
             Self::Undelete(undelete) => Some(&undelete.key),
             Self::Ingest(bring) => Some(&bring.key),
             Self::Replicate(replica) => replica.version().map(|_| &replica.key),
-            Self::Differs(_) | Self::Rewrap(_) => None,
+            Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
     }
@@ -128,7 +132,7 @@ impl Write {
             Self::PutPart(part) => Some(&part.body),
             Self::Ingest(bring) => bring.body(),
             Self::Replicate(replica) => replica.body(),
-            Self::Differs(_) | Self::Rewrap(_) => None,
+            Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) => None,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::CompleteUpload(_) | Self::Undelete(_) => None,
             Self::Delete { .. } | Self::Amend(_) | Self::CreateUpload { .. } | Self::AbortUpload { .. } => None,
         }
@@ -141,7 +145,7 @@ impl Write {
             Self::Put(put) => !put.condition.is_none() || put.attributes.lock != ObjectLock::default(),
             Self::Delete { keys, .. } => keys.iter().any(|key| key.version.is_some() || !key.condition.is_none()),
             Self::CreateUpload { .. } => false,
-            Self::Replicate(_) | Self::Differs(_) | Self::Rewrap(_) => true,
+            Self::Replicate(_) | Self::Differs(_) | Self::Rewrap(_) | Self::Rewind(_) => true,
             Self::Copy(_) | Self::CopyPart(_) | Self::Rename(_) | Self::Amend(_) | Self::Ingest(_) => true,
             Self::PutPart(_) | Self::CompleteUpload(_) | Self::AbortUpload { .. } | Self::Undelete(_) => true,
         }
@@ -311,8 +315,8 @@ pub enum WriteOutcome {
         /// Its version id, where the bucket has versions.
         version: Option<VersionId>,
     },
-    /// The outcome of a delete, with one result per key in request order, of a rewrap, with one result per swap, or of
-    /// an abort, with one result.
+    /// The outcome of a delete, with one result per key in request order, of a rewrap, with one result per swap, of a
+    /// rewind, with one result per step, or of an abort, with one result.
     Deleted {
         /// The write's version number.
         seq: Seq,
@@ -418,6 +422,8 @@ pub enum Refusal {
     /// A process of the cluster may be too old to read the write, for this reason. Never stored.
     #[error("{0}")]
     TooEarly(String),
+    #[error("the bucket has no history")]
+    NoHistory,
 }
 
 impl WriteOutcome {

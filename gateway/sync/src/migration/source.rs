@@ -185,6 +185,7 @@ fn local(bucket: &Bucket, change: &BucketChange) -> Option<BucketChange> {
         BucketChange::Versioning(_)
         | BucketChange::Lock(_)
         | BucketChange::Feed(_)
+        | BucketChange::History(_)
         | BucketChange::Owner { .. }
         | BucketChange::LifecycleOfOwner { .. } => None,
     }

@@ -2,13 +2,14 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::format::SPLIT_FORMAT;
+use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
-use super::{feed, lifecycle, multipart, quota};
+use super::{feed, history, lifecycle, multipart, quota};
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 use crate::index::key::{self, Table};
@@ -34,9 +35,13 @@ pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<CommandOutcome, 
             super::replication::history::forget(draft, id)?;
         }
         feed::configure(draft, &bucket);
+        history::configure(draft, id, HistoryWindow::of(&bucket));
         draft.put_bucket(bucket);
     }
     let deleting = draft.bucket(id).is_some_and(|bucket| bucket.state == BucketState::Deleting);
+    if deleting && draft.usage(id).is_empty() && history::holds_objects(draft, id) {
+        return Ok(CommandOutcome::HasHistory);
+    }
     if deleting && draft.usage(id).is_empty() && feed::has_undelivered(draft, id) {
         return Ok(CommandOutcome::Undelivered);
     }
@@ -49,6 +54,10 @@ pub fn remove(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, Ind
     if in_use || !draft.usage(id).is_empty() {
         return Ok(CommandOutcome::BucketInstalled { empty: false });
     }
+    if history::holds_objects(draft, id) {
+        return Ok(CommandOutcome::HasHistory);
+    }
+    history::configure(draft, id, None);
     multipart::abandon_in(draft, id, usize::MAX)?;
     quota::forget(draft, id)?;
     feed::disable(draft, id);

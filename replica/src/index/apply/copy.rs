@@ -141,7 +141,7 @@ fn source_of_seq(draft: &Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq)
 }
 
 /// Adds a reference to each blob and duplicates each inline body.
-fn share(draft: &mut Draft<'_>, pieces: &[Piece]) -> Result<Vec<Piece>, IndexError> {
+pub fn share(draft: &mut Draft<'_>, pieces: &[Piece]) -> Result<Vec<Piece>, IndexError> {
     let mut shared = Vec::with_capacity(pieces.len());
     for piece in pieces {
         shared.push(match piece.source {

@@ -1,6 +1,7 @@
 //! The uncommitted changes of one log entry, overlaid on the stored rows while the entry is being applied.
 
 mod blobs;
+mod history;
 mod identities;
 
 use std::cell::RefCell;
@@ -464,6 +465,7 @@ impl<'a> Draft<'a> {
     /// Writes the blob, usage and feed rows, and returns all changes.
     pub fn finish(mut self) -> EntryChanges {
         self.finish_blobs();
+        self.finish_histories();
         for (bucket, usage) in &self.changes.resident.usage {
             if let Some(usage) = usage {
                 self.changes.records.insert(key::bucket(Table::Usage, *bucket), Some(record::encode(usage)));

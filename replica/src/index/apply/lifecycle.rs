@@ -191,7 +191,7 @@ fn expire_version(
             Some(_) => {
                 done.objects += 1;
                 if home.versioning() == Versioning::Off {
-                    version::delete_and_retain(draft, home.id, &key, object, DeletionCause::Expired);
+                    version::delete_and_retain(draft, home.id, &key, object, DeletionCause::Expired)?;
                     feed::record(draft, home, ChangeKind::Expired, &key, object);
                 } else {
                     version::cover(draft, home, &key, current, DeletionCause::Expired)?;
@@ -241,7 +241,7 @@ fn expire_version(
         next_ms = Some(until_ms.max(now_ms + if object.detail.lock.is_held() { DAY_MS } else { 1 }));
     } else if goes {
         feed::record(draft, home, ChangeKind::Expired, &key, &object);
-        version::remove(draft, home.id, &key, &LocatedVersion { object, current: false })?;
+        version::remove_as(draft, home.id, &key, &LocatedVersion { object, current: false }, DeletionCause::Expired)?;
         done.versions += 1;
         return Ok(());
     }

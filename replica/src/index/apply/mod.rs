@@ -10,6 +10,7 @@ mod draft;
 mod erasure;
 mod feed;
 mod gc;
+mod history;
 mod layout;
 mod lifecycle;
 mod lock;
@@ -22,6 +23,7 @@ mod pin;
 mod quota;
 mod remote;
 mod replication;
+mod rewind;
 mod rewrap;
 mod root;
 mod split;
@@ -32,6 +34,7 @@ use std::sync::Arc;
 
 pub use draft::{Draft, Effects, EntryChanges, EntryContext};
 pub use erasure::{check_codable, check_replicas};
+pub use history::usage_of as history_usage;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::id::{BlobId, BucketId, ObjectKey};
 use holdfast_wire::migration::{MigrationStage, STAGING, ShardBucketState};
@@ -85,6 +88,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::Reindex { bucket, limit } => lifecycle::reindex(draft, bucket, limit),
         Command::Collect { before_ms } => gc::collect(draft, before_ms),
         Command::Forget { before_ms } => undelete::forget(draft, before_ms),
+        Command::TrimHistory { bucket } => history::trim(draft, bucket),
         Command::Quota { bucket, round, step } => quota::step(draft, bucket, round, step),
         Command::PlanSplit(plan) => Ok(split::plan(draft, plan)),
         Command::DropSplit { child } => Ok(split::forget(draft, child)),
@@ -140,8 +144,9 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
     }
     let before = draft.usage(bucket.id).weight();
     let touched = migration::touched(&bucket, &write);
-    // Quotas never block a delete, even if it creates a delete marker, nor what a primary has accepted.
-    let is_unlimited = matches!(write, Write::Delete { .. }) || SiteRole::of(&bucket) == Some(SiteRole::Standby);
+    // Quotas never block a delete, even if it creates a delete marker, nor a rewind, nor what a primary has accepted.
+    let is_unlimited =
+        matches!(write, Write::Delete { .. } | Write::Rewind(_)) || SiteRole::of(&bucket) == Some(SiteRole::Standby);
     let outcome = match write {
         Write::Put(put) => object::put(draft, &bucket, put),
         Write::Delete { keys, bypass_governance, .. } => object::delete(draft, &bucket, keys, bypass_governance),
@@ -162,6 +167,7 @@ fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError
         Write::Ingest(version) => migration::store_version(draft, &bucket, *version),
         Write::Replicate(replica) => replication::standby::apply(draft, &bucket, *replica),
         Write::Differs(differences) => replication::differs(draft, &bucket, differences),
+        Write::Rewind(steps) => rewind::apply(draft, &bucket, steps),
         Write::Rewrap(_) => unreachable!("a rewrap is applied before the checks for client writes"),
     }?;
     if !is_unlimited {

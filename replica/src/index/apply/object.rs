@@ -66,7 +66,12 @@ pub fn delete(
     Ok(WriteOutcome::Deleted { seq: draft.place.seq(), keys: outcomes })
 }
 
-fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass: bool) -> Result<Deleted, ApplyError> {
+pub fn delete_one(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    delete: &DeleteKey,
+    bypass: bool,
+) -> Result<Deleted, ApplyError> {
     let DeleteKey { key, version, condition } = delete;
     held(draft, bucket, key)?;
     if let Some(id) = *version {
@@ -85,7 +90,7 @@ fn delete_one(draft: &mut Draft<'_>, bucket: &Bucket, delete: &DeleteKey, bypass
     condition.judge(current.as_ref().map(|object| &object.summary)).map_err(Refusal::Condition)?;
     if bucket.versioning() == Versioning::Off {
         if let Some(object) = current {
-            version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted);
+            version::delete_and_retain(draft, bucket.id, key, &object, DeletionCause::Deleted)?;
             feed::record(draft, bucket, ChangeKind::Removed, key, &object);
         } else if migration::may_be_in_source(draft, bucket, key)? {
             feed::record(draft, bucket, ChangeKind::Removed, key, &Object::default());

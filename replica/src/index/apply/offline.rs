@@ -20,9 +20,9 @@ pub fn remove(draft: &mut Draft<'_>, BlobReference { bucket, key, named }: &Blob
                 draft.put(row, &KeyState { lost: true, ..state });
             }
             let found = version::find(draft, *bucket, key, summary.version())?;
-            found.map_or(Ok(()), |found| version::remove(draft, *bucket, key, &found))
+            found.map_or(Ok(()), |found| version::destroy(draft, *bucket, key, &found))
         }
-        ReferenceKind::Deleted(summary) => undelete::forget_one(draft, *bucket, key, summary.seq),
+        ReferenceKind::Deleted(summary) => undelete::forget_one(draft, *bucket, key, summary.seq).map(drop),
         ReferenceKind::Upload(upload) => {
             let place = draft.record(&key::by_upload(Table::UploadIds, *upload))?;
             place.map_or(Ok(()), |place| multipart::abandon(draft, *upload, &place))

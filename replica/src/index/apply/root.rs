@@ -7,6 +7,7 @@ use holdfast_wire::configuration::{BucketChange, Configuration, Document, Versio
 use holdfast_wire::feed::FeedChange;
 use holdfast_wire::format::{ERASURE_FORMAT, REMOTES_FORMAT, REPLICATION_FORMAT};
 use holdfast_wire::heartbeat::{Layout, NodeInfo};
+use holdfast_wire::history::HistoryChange;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId, GroupId, NodeId};
 use holdfast_wire::identity::{EntityKind, IdentityChange, IdentityEdit, IdentityRefusal};
 use holdfast_wire::lock::BucketLock;
@@ -132,7 +133,12 @@ fn initial_configuration(lock: bool, documents: Vec<(Document, String)>) -> Resu
     let is_plain = |(kind, _): &(Document, String)| {
         !matches!(
             kind,
-            Document::Feed | Document::Notification | Document::Replication | Document::Era | Document::Site
+            Document::Feed
+                | Document::Notification
+                | Document::Replication
+                | Document::Era
+                | Document::Site
+                | Document::History
         )
     };
     let mut documents = documents.into_iter().filter(is_plain).collect();
@@ -242,7 +248,11 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
             bucket.owner = owner;
             configuration.documents.extend(acl.map(|acl| (Document::Acl, acl)));
         }
-        BucketChange::Versioning(_) | BucketChange::Lock(_) | BucketChange::Lifecycle(_) | BucketChange::Quota(_)
+        BucketChange::Versioning(_)
+        | BucketChange::Lock(_)
+        | BucketChange::Lifecycle(_)
+        | BucketChange::Quota(_)
+        | BucketChange::History(_)
             if is_remote =>
         {
             return Err(StateConflict::Remote);
@@ -257,11 +267,25 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
         }
         // A new quota could reject objects that are still to be migrated.
         BucketChange::Quota(Some(_)) if is_migrating => return Err(StateConflict::Migrating),
+        // A history would not know the objects that are still in the source.
+        BucketChange::History(_) if is_migrating => return Err(StateConflict::Migrating),
+        BucketChange::History(HistoryChange::Extend(window)) => {
+            if configuration.relations.history.is_some_and(|before| before.ms() > window.ms()) {
+                return Err(StateConflict::LongerHistory);
+            }
+            configuration.relations.history = Some(window);
+        }
+        BucketChange::History(HistoryChange::Shorten(window)) => configuration.relations.history = window,
         // Only a migration may change where a bucket is stored.
         BucketChange::Document(Document::Remote | Document::Origin, _) => return Err(StateConflict::Remote),
         // These are derived or checked elsewhere, and never stored as they are given.
         BucketChange::Document(
-            Document::Feed | Document::Replication | Document::Link | Document::Era | Document::Site,
+            Document::Feed
+            | Document::Replication
+            | Document::Link
+            | Document::Era
+            | Document::Site
+            | Document::History,
             _,
         )
         | BucketChange::Feed(_) => {}

@@ -3,6 +3,9 @@
 //!
 //! They do not count toward the bucket's usage or quota. Restoring one is an ordinary write: it gets a new sequence
 //! number, must fit into the quota, and gets the Object Lock settings of a new object.
+//!
+//! In a bucket with a [`history`], every removed version is retained in the same table. It then counts toward the usage,
+//! stays for the history's window whatever the free space, and is copied when it is restored.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::deleted::{DeletionCause, Undelete};
@@ -10,11 +13,12 @@ use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::lock::ObjectLock;
 use holdfast_wire::object::{Detail, Object, Summary};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::request::{Refusal, WriteOutcome};
 
 use super::draft::Draft;
 use super::object::{modified_ms, stored};
-use super::{ApplyError, feed, held, lock, version};
+use super::{ApplyError, copy, feed, held, history, lock, version};
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
 use crate::index::engine::KeySpace;
@@ -26,15 +30,28 @@ use crate::index::rows::read;
 /// The maximum number of rows that one command purges.
 pub const BATCH_SIZE: usize = 1000;
 
-/// Retains an object that has just been deleted or overwritten, together with its data.
-pub fn keep(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, why: DeletionCause) {
-    let (bytes, seq, since_ms) = (key.as_str().as_bytes(), object.summary.seq, draft.place.now_ms);
-    draft.put_deleted_at(key::deleted(bucket, bytes, seq), DeletionRecord { since_ms, why }, object);
-    draft.mark(key::deleted_at(since_ms, bucket, bytes, seq));
-    draft.recount_kept(|kept| {
-        kept.objects += 1;
-        kept.bytes += len(object);
-    });
+/// Retains an object that has just been removed, together with its data.
+pub fn keep(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    object: &Object,
+    why: DeletionCause,
+) -> Result<(), IndexError> {
+    let name = key.as_str().as_bytes();
+    let seq = object.summary.seq;
+    let in_history = history::is_on(draft, bucket) && !PlantedBug::HistoryEvicted.is_planted();
+
+    let since_ms = if in_history { history::hold(draft, bucket, key, object)? } else { draft.place.now_ms };
+    draft.put_deleted_at(key::deleted(bucket, name, seq), DeletionRecord { since_ms, why, in_history }, object);
+    if !in_history {
+        draft.mark(key::deleted_at(since_ms, bucket, name, seq));
+        draft.recount_kept(|kept| {
+            kept.objects += 1;
+            kept.bytes += len(object);
+        });
+    }
+    Ok(())
 }
 
 /// Restores a retained object.
@@ -49,22 +66,43 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
             None => None,
         },
     };
-    let (leaving, object) = found.ok_or(Refusal::NotKept)?;
+    let (leaving, mut object) = found.ok_or(Refusal::NotKept)?;
     let current = draft.object(bucket.id, &key)?;
     if current.is_some() && !replace {
         return Err(Refusal::InTheWay.into());
     }
+
+    if leaving.in_history {
+        object.detail.pieces = copy::share(draft, &object.detail.pieces)?;
+    } else {
+        remove(draft, bucket.id, &key, leaving, &object);
+    }
+    Ok(stored(bucket, restore(draft, bucket, &key, object, current)?))
+}
+
+/// Writes an earlier object of a key as its newest version, for an undelete or a rewind. The new version takes over the
+/// references of the object's pieces.
+pub fn restore(
+    draft: &mut Draft<'_>,
+    bucket: &Bucket,
+    key: &ObjectKey,
+    object: Object,
+    current: Option<Object>,
+) -> Result<Object, ApplyError> {
+    // The default retention is never refused.
     let lock = lock::of_new(bucket, ObjectLock::default(), draft.place.now_ms)?;
-    remove(draft, bucket.id, &key, leaving, &object);
+    let source = object.summary.seq;
     let seq = draft.version_seq(bucket);
     let object = Object {
         // The new modification time keeps the lifecycle rule that expired the object from expiring it again at once.
         summary: Summary { seq, modified_ms: modified_ms(draft, current.as_ref()), ..object.summary },
         detail: Detail { lock, noncurrent_ms: None, ..object.detail },
     };
-    let object = version::put(draft, bucket, &key, object, current)?;
-    feed::record(draft, bucket, ChangeKind::Put, &key, &object);
-    Ok(stored(bucket, object))
+
+    let object = version::put(draft, bucket, key, object, current)?;
+    history::note_restored(draft, bucket.id, key, source)?;
+    feed::record(draft, bucket, ChangeKind::Put, key, &object);
+    Ok(object)
 }
 
 /// Purges retained objects that were deleted before `before_ms`.
@@ -96,18 +134,26 @@ pub fn forget_newest(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -
     draft.release(&object.detail.pieces).map(|()| true)
 }
 
-/// Purges the retained object with this sequence number, if there is one.
-pub fn forget_one(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, seq: Seq) -> Result<(), IndexError> {
+/// Purges the retained object with this sequence number, if there is one, and returns the number of its pieces.
+pub fn forget_one(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    seq: Seq,
+) -> Result<Option<usize>, IndexError> {
     let found = draft.deleted_at(&key::deleted(bucket, key.as_str().as_bytes(), seq))?;
-    let Some((leaving, object)) = found else { return Ok(()) };
+    let Some((leaving, object)) = found else { return Ok(None) };
     remove(draft, bucket, key, leaving, &object);
-    draft.release(&object.detail.pieces)
+    draft.release(&object.detail.pieces).map(|()| Some(object.detail.pieces.len()))
 }
 
 /// The inverse of [`keep`].
 fn remove(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, leaving: DeletionRecord, object: &Object) {
     let (bytes, seq) = (key.as_str().as_bytes(), object.summary.seq);
     draft.remove(key::deleted(bucket, bytes, seq));
+    if leaving.in_history {
+        return history::release(draft, bucket, key, object, leaving.since_ms);
+    }
     draft.remove(key::deleted_at(leaving.since_ms, bucket, bytes, seq));
     draft.recount_kept(|kept| {
         kept.objects -= 1;

@@ -12,10 +12,11 @@ use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::format::HISTORY_FORMAT;
 use holdfast_wire::id::{BucketId, ObjectKey, Seq, VersionId};
 use holdfast_wire::object::{Object, Summary};
+use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
-use super::{feed, lifecycle, undelete};
+use super::{feed, history, lifecycle, undelete};
 use crate::index::IndexError;
 use crate::index::key;
 
@@ -83,7 +84,7 @@ pub fn put(
 ) -> Result<Object, IndexError> {
     object.summary.versioned = bucket.versioning() == Versioning::Enabled;
     make_way(draft, bucket, key, current, DeletionCause::Overwritten)?;
-    insert(draft, bucket.id, key, &object, true);
+    insert(draft, bucket.id, key, &object, true)?;
     Ok(object)
 }
 
@@ -98,12 +99,12 @@ pub fn put_in_order(
     let newest = newest(draft, bucket, key)?;
     let is_behind = newest.as_ref().is_some_and(|newest| newest.object.summary.seq > object.summary.seq);
     if let Some(LocatedVersion { object: mut before, current }) = newest.filter(|_| !is_behind) {
-        take(draft, bucket, key, &before, current);
+        take(draft, bucket, key, &before, current)?;
         before.detail.noncurrent_ms = Some(object.summary.modified_ms);
-        insert(draft, bucket, key, &before, false);
+        insert(draft, bucket, key, &before, false)?;
     }
     object.detail.noncurrent_ms = is_behind.then(|| object.detail.noncurrent_ms.unwrap_or(draft.place.now_ms));
-    insert(draft, bucket, key, &object, !is_behind && !object.summary.marker);
+    insert(draft, bucket, key, &object, !is_behind && !object.summary.marker)?;
     Ok(object)
 }
 
@@ -126,7 +127,7 @@ pub fn cover(
         ..Summary::default()
     };
     let marker = Object { summary, ..Object::default() };
-    insert(draft, bucket.id, key, &marker, false);
+    insert(draft, bucket.id, key, &marker, false)?;
     let kind = if why == DeletionCause::Expired { ChangeKind::ExpiredCovered } else { ChangeKind::Covered };
     let summary = Summary { etag, ..marker.summary.clone() };
     feed::record(draft, bucket, kind, key, &Object { summary, ..Object::default() });
@@ -160,24 +161,49 @@ pub fn delete_and_retain(
     key: &ObjectKey,
     object: &Object,
     why: DeletionCause,
-) {
-    take(draft, bucket, key, object, true);
-    undelete::keep(draft, bucket, key, object, why);
+) -> Result<(), IndexError> {
+    take(draft, bucket, key, object, true)?;
+    undelete::keep(draft, bucket, key, object, why)
 }
 
-/// Deletes a version permanently. If it was the newest, the next version takes its place.
+/// Deletes a version, which only a history retains. If it was the newest, the next version takes its place.
 pub fn remove(
     draft: &mut Draft<'_>,
     bucket: BucketId,
     key: &ObjectKey,
     found: &LocatedVersion,
 ) -> Result<(), IndexError> {
-    take(draft, bucket, key, &found.object, found.current);
+    remove_as(draft, bucket, key, found, DeletionCause::Deleted)
+}
+
+/// Like [`remove`], with the cause that a history shows.
+pub fn remove_as(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    found: &LocatedVersion,
+    why: DeletionCause,
+) -> Result<(), IndexError> {
+    if history::is_on(draft, bucket) && !found.object.summary.marker && !PlantedBug::RemovalUnkept.is_planted() {
+        remove_and_retain(draft, bucket, key, found, why)
+    } else {
+        destroy(draft, bucket, key, found)
+    }
+}
+
+/// Like [`remove`], but releases the version's data even if the bucket has a history.
+pub fn destroy(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    found: &LocatedVersion,
+) -> Result<(), IndexError> {
+    take(draft, bucket, key, &found.object, found.current)?;
     draft.release(&found.object.detail.pieces)?;
     uncover(draft, bucket, key)
 }
 
-/// Like [`remove`], but retains the version for undelete.
+/// Like [`remove`], but retains the version even without a history.
 pub fn remove_and_retain(
     draft: &mut Draft<'_>,
     bucket: BucketId,
@@ -185,8 +211,8 @@ pub fn remove_and_retain(
     found: &LocatedVersion,
     why: DeletionCause,
 ) -> Result<(), IndexError> {
-    take(draft, bucket, key, &found.object, found.current);
-    undelete::keep(draft, bucket, key, &found.object, why);
+    take(draft, bucket, key, &found.object, found.current)?;
+    undelete::keep(draft, bucket, key, &found.object, why)?;
     uncover(draft, bucket, key)
 }
 
@@ -196,9 +222,9 @@ fn uncover(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey) -> Result<(
         && let Some(mut next) = draft.newest_version(bucket, key)?
     {
         // A delete marker that was already the newest may now be the only version, so lifecycle must check it again.
-        take(draft, bucket, key, &next, false);
+        take(draft, bucket, key, &next, false)?;
         next.detail.noncurrent_ms = None;
-        insert(draft, bucket, key, &next, !next.summary.marker);
+        insert(draft, bucket, key, &next, !next.summary.marker)?;
     }
     Ok(())
 }
@@ -240,13 +266,13 @@ fn make_way(
         lifecycle::overtaken(draft, bucket.id, key)?;
     }
     if let Some(mut current) = current {
-        take(draft, bucket.id, key, &current, true);
+        take(draft, bucket.id, key, &current, true)?;
         if null_goes && !current.summary.versioned {
             null_is_current = true;
-            undelete::keep(draft, bucket.id, key, &current, why);
+            undelete::keep(draft, bucket.id, key, &current, why)?;
         } else {
             current.detail.noncurrent_ms = Some(draft.place.now_ms);
-            insert(draft, bucket.id, key, &current, false);
+            insert(draft, bucket.id, key, &current, false)?;
             lifecycle::overtaken(draft, bucket.id, key)?;
         }
     }
@@ -254,10 +280,10 @@ fn make_way(
         && !null_is_current
         && let Some(found) = find(draft, bucket.id, key, VersionId::Null)?
     {
-        take(draft, bucket.id, key, &found.object, found.current);
+        take(draft, bucket.id, key, &found.object, found.current)?;
         // The newer versions had already overwritten it. A delete marker has no data to retain.
         if !found.object.summary.marker {
-            undelete::keep(draft, bucket.id, key, &found.object, DeletionCause::Overwritten);
+            undelete::keep(draft, bucket.id, key, &found.object, DeletionCause::Overwritten)?;
         }
     }
     Ok(())
@@ -269,9 +295,19 @@ pub fn row(bucket: BucketId, key: &ObjectKey, seq: Seq, current: bool) -> key::S
     if current { key::object(bucket, bytes) } else { key::version(bucket, bytes, seq) }
 }
 
-/// Writes the rows of a version and adds it to the bucket's usage.
-fn insert(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, current: bool) {
+/// Writes the rows of a version and adds it to the bucket's usage. Every change of a key's current object passes
+/// through this function or [`take`], which record it in the history.
+fn insert(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    object: &Object,
+    current: bool,
+) -> Result<(), IndexError> {
     let Summary { seq, size, versioned, .. } = object.summary;
+    if current {
+        history::note_write(draft, bucket, key)?;
+    }
     draft.put_object_at(row(bucket, key, seq, current), object);
     lifecycle::schedule(draft, bucket, key, object);
     if !current && !versioned {
@@ -281,11 +317,21 @@ fn insert(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Obj
         *(if current { &mut usage.objects } else { &mut usage.versions }) += 1;
         usage.bytes += size;
     });
+    Ok(())
 }
 
 /// The inverse of [`insert`]. It does not release the version's data.
-fn take(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, current: bool) {
+fn take(
+    draft: &mut Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    object: &Object,
+    current: bool,
+) -> Result<(), IndexError> {
     let Summary { seq, size, versioned, .. } = object.summary;
+    if current {
+        history::note_removal(draft, bucket, key, seq)?;
+    }
     draft.remove(row(bucket, key, seq, current));
     lifecycle::unschedule(draft, bucket, key, object);
     if !current && !versioned {
@@ -295,4 +341,5 @@ fn take(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Objec
         *(if current { &mut usage.objects } else { &mut usage.versions }) -= 1;
         usage.bytes -= size;
     });
+    Ok(())
 }

@@ -53,7 +53,7 @@ pub enum Table {
     Blobs = 0x20,
     /// Blobs without references, by time.
     Trash = 0x21,
-    /// Deleted objects that are retained for undelete.
+    /// Deleted objects that are retained for undelete, or by a history.
     Deleted = 0x22,
     /// Retained objects by deletion time.
     DeletedAt = 0x23,
@@ -95,6 +95,14 @@ pub enum Table {
     Replications = 0x66,
     /// Where and when new leaders have continued the changes of each primary bucket.
     Resumptions = 0x67,
+    /// The window, horizon and counters of each bucket's history.
+    Histories = 0x70,
+    /// The changes of current objects, and the removed objects, of buckets that have a history, by time.
+    History = 0x71,
+    /// The newest change of each key in [`Table::History`].
+    LastChanges = 0x72,
+    /// Running totals of the writes and deletes of buckets that have a history, by time.
+    Activity = 0x73,
 }
 
 impl Table {
@@ -145,6 +153,10 @@ impl Table {
         Self::MarksAt,
         Self::Replications,
         Self::Resumptions,
+        Self::Histories,
+        Self::History,
+        Self::LastChanges,
+        Self::Activity,
     ];
 
     /// The table of a key without group and generation.

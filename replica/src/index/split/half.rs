@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::erasure::{CodeWidth, CodedUsage};
+use holdfast_wire::history::{HistoryUsage, ShardHistory};
 use holdfast_wire::id::{BlobId, BucketId};
 use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
@@ -33,6 +34,8 @@ pub struct Half {
     pub usage: BTreeMap<BucketId, Usage>,
     /// The number and size of its retained deleted objects.
     pub kept: RetainedUsage,
+    /// The size of its histories, by bucket.
+    pub histories: BTreeMap<BucketId, HistoryUsage>,
     /// The number and size of its stored and parked changes.
     pub feeds: BTreeMap<FeedCounter, Amount>,
     /// The number and size of the coded blobs that it references. They are not counted in a half that is `known`.
@@ -70,6 +73,7 @@ impl Half {
             known,
             usage: BTreeMap::new(),
             kept: RetainedUsage::default(),
+            histories: BTreeMap::new(),
             feeds: BTreeMap::new(),
             coded: BTreeMap::new(),
             totals: BlobTotals::default(),
@@ -98,6 +102,10 @@ impl Half {
             let counted = self.feeds.entry(counter).or_default();
             *counted = counted.plus(amount);
         }
+        if let Some((bucket, usage)) = tally.history {
+            let counted = self.histories.entry(bucket).or_default();
+            *counted = counted.plus(usage);
+        }
         self.kept.objects += tally.kept.objects;
         self.kept.bytes += tally.kept.bytes;
         for piece in &tally.pieces {
@@ -121,6 +129,10 @@ impl Half {
         if let Some((counter, amount)) = tally.feed {
             let counted = self.feeds.entry(counter).or_default();
             *counted = counted.less(amount);
+        }
+        if let Some((bucket, usage)) = tally.history {
+            let counted = self.histories.entry(bucket).or_default();
+            *counted = counted.less(usage);
         }
         self.kept.objects -= tally.kept.objects;
         self.kept.bytes -= tally.kept.bytes;
@@ -201,6 +213,11 @@ impl Half {
             }
         }
         feed
+    }
+
+    /// This half's part of a history of the unsplit shard. Both halves keep the horizon.
+    pub fn history_of(&self, bucket: BucketId, history: ShardHistory) -> ShardHistory {
+        ShardHistory { usage: self.histories.get(&bucket).copied().unwrap_or_default(), ..history }
     }
 
     /// Builds the mutation that sets or removes one of its rows.

@@ -433,6 +433,10 @@ fn settle(half: &Half, state: IndexState, batch: &mut Vec<Mutation>) -> IndexSta
         *feed = half.share_of(*bucket, feed.clone());
         feed.rows(*bucket).into_iter().for_each(|(suffix, value)| put(&suffix, value));
     }
+    for (bucket, history) in &mut resident.histories {
+        *history = half.history_of(*bucket, *history);
+        put(&key::bucket(Table::Histories, *bucket), record::encode(&*history));
+    }
     let coding = ShardCoding { coded: half.coded.clone(), ..(*resident.coding).clone() };
     if coding != ShardCoding::default() {
         put(&key::table(Table::Coding), record::encode(&coding));

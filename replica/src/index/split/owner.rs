@@ -7,6 +7,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::ParkedChange;
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::placement::{self, Placement};
+use holdfast_wire::planted::PlantedBug;
 
 use crate::index::IndexError;
 use crate::index::feed::StoredChange;
@@ -49,6 +50,7 @@ impl Placements {
             | Table::Lineage
             | Table::Feeds
             | Table::Cursors
+            | Table::Histories
             | Table::Coding
             | Table::Blobs => Ok(RowOwner::Each),
             // These rows are added and removed as a whole, or are harmless in the wrong half.
@@ -61,6 +63,7 @@ impl Placements {
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
             Table::Trash
+            | Table::Activity
             | Table::Root
             | Table::Identities
             | Table::IdentityRows
@@ -71,7 +74,9 @@ impl Placements {
             | Table::Site
             | Table::RetiredEras
             | Table::Replications => Ok(RowOwner::Parent),
-            Table::Objects | Table::Nulls | Table::KeyStates | Table::Marks => {
+            Table::History | Table::LastChanges if PlantedBug::HistoryLostInSplit.is_planted() => Ok(RowOwner::Parent),
+            Table::History => self.point_of(rows, bucket()?, &key::history::read(suffix).ok_or_else(corrupt)?.key),
+            Table::Objects | Table::Nulls | Table::KeyStates | Table::Marks | Table::LastChanges => {
                 let name = suffix.get(key::BEFORE_KEY..).ok_or_else(corrupt)?;
                 self.point(rows, bucket()?, name.to_vec())
             }

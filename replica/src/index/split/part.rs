@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::erasure::{CodeWidth, CodedUsage};
+use holdfast_wire::history::ShardHistory;
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
@@ -16,7 +17,7 @@ use crate::index::engine::{Durability, Engine, KeySpace, MemoryEngine};
 use crate::index::feed::Feed;
 use crate::index::key::{self, PREFIX, Table};
 use crate::index::record::{self, BlobRow, RetainedUsage, ShardRecord, Usage};
-use crate::index::rows::GroupRows;
+use crate::index::rows::{GroupRows, read};
 use crate::index::{IndexError, chunk};
 
 /// Selects the rows of one hash range, and writes them under a generation that is being installed.
@@ -26,13 +27,15 @@ pub(in crate::index) struct PartBuilder {
     locator: RowLocator,
     /// The number of inline bodies that are referenced and have not arrived. Each has a placeholder in the engine.
     awaited_bodies: u64,
+    /// The histories of the unsplit shard.
+    histories: BTreeMap<BucketId, ShardHistory>,
 }
 
 impl PartBuilder {
     /// The `first` part keeps the shard's ID, and the rows that belong to no range.
     pub fn new(engine: Arc<dyn Engine>, prefix: [u8; PREFIX], range: HashRange, first: bool) -> Self {
         let half = Half::new(prefix, range, first, false);
-        Self { engine, half, locator: RowLocator::default(), awaited_bodies: 0 }
+        Self { engine, half, locator: RowLocator::default(), awaited_bodies: 0, histories: BTreeMap::new() }
     }
 
     /// Writes the part's records of a chunk, and returns a chunk with its other rows, for the installer. `code` gives
@@ -45,6 +48,10 @@ impl PartBuilder {
             match (space, Table::of(&suffix)) {
                 (KeySpace::Bodies, _) => bodies.push((suffix, value)),
                 (_, Some(Table::Format)) => chunk::put_row(&mut rest, space, &suffix, &value),
+                (_, Some(Table::Histories)) => {
+                    let bucket = key::read_bucket(&suffix).ok_or(IndexError::BrokenSnapshot)?;
+                    self.histories.insert(bucket, read(&suffix, record::decode(&value))?);
+                }
                 // The rows of blobs are computed from the references, and a backup has no file of the trash.
                 (_, Some(Table::Blobs | Table::Trash)) => {}
                 _ => {
@@ -89,8 +96,11 @@ impl PartBuilder {
         if self.awaited_bodies > 0 {
             return Err(IndexError::Corrupt { table: Table::Bodies as u8 });
         }
-        let Half { range, usage, kept, coded, .. } = self.half;
         let mut put = |suffix: &[u8], value: Bytes| chunk::put_row(rows, KeySpace::Records, suffix, &value);
+        for (bucket, history) in self.histories {
+            put(&key::bucket(Table::Histories, bucket), record::encode(&self.half.history_of(bucket, history)));
+        }
+        let Half { range, usage, kept, coded, .. } = self.half;
         put(&key::table(Table::Shard), record::encode(&ShardRecord { range, epoch: Epoch::default() }));
         for (bucket, usage) in usage.iter().filter(|(_, usage)| **usage != Usage::default()) {
             put(&key::bucket(Table::Usage, *bucket), record::encode(usage));

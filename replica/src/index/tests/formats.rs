@@ -169,6 +169,8 @@ fn records_are_these_bytes() {
             encode_object(&object()),
             "0103ac0201000be8070165010401010153016f01017400000000000001016d016e010161016201017601010b010401017600020180010a00ac02010101ac02010101050000",
         ),
+        ("Key change", encode(&KeyChange { before: Some(seq), since_ms: 5 }), "010103ac0205"),
+        ("Last change", encode(&LastChange { time_ms: 5, restored: Some(seq) }), "01050103ac02"),
         ("Upload", encode(&upload), "01016b0905016f0000000000000000000000000000010200"),
         ("UploadPlace", encode(&UploadPosition { bucket: BucketId(1), key: key("k"), initiated_ms: 5 }), "0101016b05"),
         ("Part", encode(&part), "01ac0203ac0204050165000100ac020400"),

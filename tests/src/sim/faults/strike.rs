@@ -33,6 +33,7 @@ impl Adversary {
             | Scenario::Calm
             | Scenario::Restore
             | Scenario::Undelete
+            | Scenario::Rewind
             | Scenario::Zones => None,
             Scenario::Disks => self.begin_disk_fault(cluster, one, now),
             Scenario::Migrate => self.disturb_migration(cluster, now),

@@ -207,11 +207,11 @@ impl StandbyKey<'_, '_> {
         Ok(())
     }
 
-    /// Like the primary, a standby retains unversioned objects for undelete.
+    /// Like the primary, a standby retains unversioned objects for undelete, and all objects if it has a history.
     fn discard(&mut self, found: &LocatedVersion, why: DeletionCause) -> Result<(), ApplyError> {
         self.check_removable(&found.object)?;
         Ok(match found.object.summary.versioned || found.object.summary.marker {
-            true => version::remove(self.draft, self.bucket.id, self.key, found),
+            true => version::remove_as(self.draft, self.bucket.id, self.key, found, why),
             false => version::remove_and_retain(self.draft, self.bucket.id, self.key, found, why),
         }?)
     }

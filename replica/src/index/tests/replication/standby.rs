@@ -2,6 +2,7 @@
 
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::encryption::{Encryption, KmsChoice, KmsMaster, KmsSeal, Salt, SealedBy, stored_len};
+use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::id::{ClusterId, UploadId, VersionId};
 use holdfast_wire::lock::{BucketLock, LockMode, ObjectLock, Retention};
 use holdfast_wire::migration::STAGING;
@@ -15,6 +16,7 @@ use proptest::prelude::*;
 use super::{BUCKET, Side};
 use crate::index::command::Command;
 use crate::index::key::Table;
+use crate::index::tests::history::{plan, rewind, to};
 use crate::index::tests::support::{create_upload, delete, forget, inline, key, put, put_part, rows};
 
 const STALE: Result<(), Refusal> = Err(Refusal::Replica(ReplicaRefusal::Stale));
@@ -33,6 +35,26 @@ fn stage(standby: &mut Side, id: u128, parts: &[(u16, &str)]) {
     for (number, text) in parts {
         standby.write(put_part("k", id, *number, inline(text))).unwrap();
     }
+}
+
+#[test]
+fn a_standby_keeps_its_own_history_and_rewinds_only_after_its_promotion() {
+    let (mut east, mut west) = Side::pair(Versioning::Enabled);
+    west.install(|home| home.configuration.relations.history = Some(HistoryWindow { days: 1, day_ms: 60_000 }));
+    let id = east.put("k", "data");
+    west.receive(east.steps("k", id)).unwrap();
+    let before_ms = west.now_ms;
+
+    west.now_ms += 1;
+    east.remove("k", id);
+    west.receive(east.steps("k", id)).unwrap();
+    assert_eq!(west.current("k"), None);
+
+    let command = rewind(plan(&west.index, to(before_ms)).unwrap(), west.now_ms);
+    assert_eq!(west.write(command.clone()), Err(Refusal::Standby));
+    west.relink(|link| link.role = SiteRole::Primary);
+    west.write(command).unwrap();
+    assert_eq!(west.current("k").as_deref(), Some("data"));
 }
 
 #[test]

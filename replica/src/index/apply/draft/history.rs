@@ -1,0 +1,41 @@
+//! An entry's changes to the states of the buckets' histories.
+
+use holdfast_wire::history::ShardHistory;
+use holdfast_wire::id::BucketId;
+
+use super::Draft;
+use crate::index::key::{self, Table};
+use crate::index::record;
+
+impl Draft<'_> {
+    /// The bucket's history, even if it is off and being erased.
+    pub fn history(&self, bucket: BucketId) -> Option<ShardHistory> {
+        match self.changes.resident.histories.get(&bucket) {
+            Some(changed) => *changed,
+            None => self.resident.histories.get(&bucket).copied(),
+        }
+    }
+
+    pub fn put_history(&mut self, bucket: BucketId, history: Option<ShardHistory>) {
+        self.changes.resident.histories.insert(bucket, history);
+    }
+
+    /// Updates the bucket's history, if it has one.
+    pub fn change_history(&mut self, bucket: BucketId, change: impl FnOnce(&mut ShardHistory)) {
+        if let Some(mut history) = self.history(bucket) {
+            change(&mut history);
+            self.put_history(bucket, Some(history));
+        }
+    }
+
+    /// Whether this entry has removed the row.
+    pub fn has_removed(&self, suffix: &[u8]) -> bool {
+        matches!(self.changes.records.get(suffix), Some(None))
+    }
+
+    pub(super) fn finish_histories(&mut self) {
+        for (bucket, history) in &self.changes.resident.histories {
+            self.changes.records.insert(key::bucket(Table::Histories, *bucket), history.as_ref().map(record::encode));
+        }
+    }
+}

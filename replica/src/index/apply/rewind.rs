@@ -1,0 +1,63 @@
+//! Applies the steps of a rewind, which [`index::history`](crate::index::history) has planned. Each step is an ordinary
+//! write or delete of its key, so it is recorded, causes an event and removes no locked version.
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::history::{Rewind, RewindStep};
+use holdfast_wire::id::{BucketId, ObjectKey, Seq};
+use holdfast_wire::object::Object;
+use holdfast_wire::request::{DeleteKey, Deleted, Refusal, WriteOutcome};
+
+use super::draft::Draft;
+use super::{ApplyError, copy, held, history, object, undelete, version};
+use crate::index::{IndexError, key};
+
+pub(super) fn apply(draft: &mut Draft<'_>, bucket: &Bucket, rewind: Rewind) -> Result<WriteOutcome, ApplyError> {
+    // Without a history, the rewind could not be undone.
+    if !history::is_on(draft, bucket.id) {
+        return Err(Refusal::NoHistory.into());
+    }
+
+    let mut keys = Vec::with_capacity(rewind.steps.len());
+    for step in rewind.steps {
+        keys.push(match apply_step(draft, bucket, step, rewind.undo_ms) {
+            Ok(()) => Ok(Deleted::default()),
+            Err(ApplyError::Refused(refusal)) => Err(refusal),
+            Err(ApplyError::Failed(error)) => return Err(error.into()),
+        });
+    }
+    Ok(WriteOutcome::Deleted { seq: draft.place.seq(), keys })
+}
+
+fn apply_step(draft: &mut Draft<'_>, bucket: &Bucket, step: RewindStep, undo_ms: u64) -> Result<(), ApplyError> {
+    held(draft, bucket, &step.key)?;
+    let current = draft.object(bucket.id, &step.key)?;
+    if current.as_ref().map(|object| object.summary.seq) != step.current {
+        return Err(Refusal::SourceChanged.into());
+    }
+    let source = match step.target {
+        Some(seq) => Some(earlier_object(draft, bucket.id, &step.key, seq)?.ok_or(Refusal::NotKept)?),
+        None => None,
+    };
+
+    history::note(draft, bucket.id, &step.key, step.current, undo_ms.saturating_add(1))?;
+    match source {
+        Some(mut source) => {
+            source.detail.pieces = copy::share(draft, &source.detail.pieces)?;
+            undelete::restore(draft, bucket, &step.key, source, current).map(drop)
+        }
+        None => object::delete_one(draft, bucket, &DeleteKey::current(step.key, Default::default()), false).map(drop),
+    }
+}
+
+/// A noncurrent version or a retained object.
+fn earlier_object(
+    draft: &Draft<'_>,
+    bucket: BucketId,
+    key: &ObjectKey,
+    seq: Seq,
+) -> Result<Option<Object>, IndexError> {
+    match draft.deleted_at(&key::deleted(bucket, key.as_str().as_bytes(), seq))? {
+        Some((_, object)) => Ok(Some(object)),
+        None => draft.object_at(&version::row(bucket, key, seq, false)),
+    }
+}

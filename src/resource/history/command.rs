@@ -1,0 +1,202 @@
+//! `holdfast rewind` and `holdfast bucket history`.
+
+use std::process::ExitCode;
+
+use clap::Args;
+use holdfast_wire::history::DAYS_MAX;
+use http::Method;
+
+use super::HistorySpec;
+use super::rewind::{RewindCounts, RewindReport, RewindRequest};
+use crate::admin::client::ClientError;
+use crate::command::api::{ApiArgs, ApiConnection, encode};
+use crate::command::pages::PagePrinter;
+use crate::command::print::Stream::Stderr;
+use crate::command::progress::ReportThrottle;
+use crate::command::{CommandResult, Program, Run, examples, failed};
+use crate::text::timestamp::{self, InvalidPastTime};
+
+/// The arguments of `holdfast bucket history`.
+#[derive(Debug, Args)]
+pub struct HistoryArgs {
+    /// Bucket name
+    name: String,
+    /// Keep every state of the bucket for this many days
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=i64::from(DAYS_MAX)))]
+    days: Option<u32>,
+    /// Allow fewer days than before, which erases the older states
+    #[arg(long, requires = "days")]
+    shorten: bool,
+    /// Turn the history off and erase it
+    #[arg(long, conflicts_with_all = ["days", "shorten"])]
+    off: bool,
+}
+
+impl HistoryArgs {
+    pub async fn run(self, api: &ApiConnection) -> CommandResult {
+        let path = format!("/v1/buckets/{}/history", encode(&self.name));
+        let spec = HistorySpec { days: self.days.unwrap_or(0) };
+
+        if self.shorten || self.off {
+            api.submit(Method::POST, &format!("{path}/shorten"), &spec).await
+        } else if self.days.is_some() {
+            api.submit(Method::PUT, &path, &spec).await
+        } else {
+            api.show(Method::GET, &path).await
+        }
+    }
+}
+
+/// Return a bucket or prefix to an earlier time (point-in-time recovery)
+#[derive(Debug, Args)]
+#[command(after_help = examples(&[
+    "holdfast bucket history photos --days 7    # a rewind needs a history",
+    "holdfast rewind photos --to 2h             # show what would change",
+    "holdfast rewind photos --to 2026-12-30T14:00:00Z --prefix 2026/ --apply",
+]))]
+pub struct RewindCommand {
+    /// Bucket name
+    name: String,
+    /// A time in RFC 3339 with a time zone, or an age such as 90s, 30m, 2h or 1d
+    #[arg(long, value_name = "TIME", value_parser = checked_time)]
+    to: String,
+    /// Rewind only keys with this prefix
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+    /// Keep the objects of keys that had none at that time
+    #[arg(long)]
+    keep_new: bool,
+    /// Make the changes, instead of listing them
+    #[arg(long)]
+    apply: bool,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+/// The server resolves an age, because its clock is the cluster's.
+fn checked_time(text: &str) -> Result<String, InvalidPastTime> {
+    timestamp::parse_past(text, 0).map(|_| text.to_owned())
+}
+
+impl Run for RewindCommand {
+    fn run(self, _: &Program) -> CommandResult {
+        let Self { name, to, prefix, keep_new, apply, api } = self;
+        let request = RewindRequest { to, prefix: prefix.unwrap_or_default(), keep_new, cursor: None };
+        api.run(async |api| RewindRun { name, request, apply }.run(api).await)
+    }
+}
+
+struct RewindRun {
+    name: String,
+    request: RewindRequest,
+    apply: bool,
+}
+
+impl RewindRun {
+    async fn run(mut self, api: &ApiConnection) -> CommandResult {
+        // With a fixed time, the advice after an interruption can name it.
+        let mut page = self.page(api, false).await?;
+        self.request.to.clone_from(&page.to);
+        if self.apply {
+            Stderr.line(format!("To continue after an interruption: {}", self.command_line(&page.to, true)));
+            Stderr.line(format!("To undo this rewind: {}", self.command_line(&page.undo_to, false)));
+            page = self.page(api, true).await?;
+        }
+
+        let mut printer = PagePrinter::new(api.output);
+        let mut counts = RewindCounts::default();
+        let mut throttle = ReportThrottle::default();
+        let interruption = loop {
+            counts.add(page.counts);
+            printer.print(&page.keys)?;
+            self.request.cursor = page.next;
+            if self.request.cursor.is_none() {
+                break None;
+            }
+
+            let progress = format!("{:.0} %: {}", page.progress * 100.0, summary(counts));
+            if self.apply && throttle.is_due(&progress) {
+                Stderr.line(progress);
+            }
+            page = match self.page(api, self.apply).await {
+                Ok(page) => page,
+                Err(error) => break Some(error),
+            };
+        };
+        printer.finish();
+
+        match interruption {
+            Some(error) => Err(failed(format!("stopped early ({}): {error}", summary(counts)))),
+            None => self.conclude(counts),
+        }
+    }
+
+    async fn page(&self, api: &ApiConnection, apply: bool) -> Result<RewindReport, ClientError> {
+        let path = format!("/v1/buckets/{}/rewind", encode(&self.name));
+        if apply {
+            return api.client.request(&path, &self.request).await;
+        }
+
+        let RewindRequest { to, prefix, keep_new, cursor } = &self.request;
+        let cursor = cursor.as_ref().map(|cursor| format!("&cursor={}", encode(cursor))).unwrap_or_default();
+        api.client.get(&format!("{path}?to={}&prefix={}&keep-new={keep_new}{cursor}", encode(to), encode(prefix))).await
+    }
+
+    fn conclude(&self, counts: RewindCounts) -> CommandResult {
+        let to = &self.request.to;
+        if self.apply {
+            Stderr.line(format!("Rewound to {to}: {}.", summary(counts)));
+        } else {
+            Stderr.line(format!("Nothing was changed. A rewind to {to} would leave {}.", summary(counts)));
+            Stderr.line(format!("To apply it: {}", self.command_line(to, true)));
+        }
+
+        match counts.failed {
+            0 => Ok(ExitCode::SUCCESS),
+            count if self.apply => Err(failed(format!("{count} keys were not rewound; they are listed above"))),
+            count => Err(failed(format!("{count} keys cannot be rewound; they are listed above with an error"))),
+        }
+    }
+
+    /// The command that applies a rewind of the same prefix. An undo must also delete what was restored, so it never
+    /// has `--keep-new`.
+    fn command_line(&self, to: &str, may_keep_new: bool) -> String {
+        let mut line = format!("holdfast rewind {} --to {to}", self.name);
+        if !self.request.prefix.is_empty() {
+            line += &format!(" --prefix='{}'", self.request.prefix.replace('\'', r"'\''"));
+        }
+        if self.request.keep_new && may_keep_new {
+            line += " --keep-new";
+        }
+        line + " --apply"
+    }
+}
+
+fn summary(RewindCounts { restored, replaced, deleted, .. }: RewindCounts) -> String {
+    format!("{restored} keys restored, {replaced} replaced and {deleted} deleted")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_is_quoted_for_a_shell_and_an_undo_keeps_no_new_keys() {
+        let request = RewindRequest { prefix: "it's/".to_owned(), keep_new: true, ..RewindRequest::default() };
+        let run = RewindRun { name: "photos".to_owned(), request, apply: true };
+
+        assert_eq!(
+            run.command_line("T", true),
+            r"holdfast rewind photos --to T --prefix='it'\''s/' --keep-new --apply"
+        );
+        assert_eq!(run.command_line("U", false), r"holdfast rewind photos --to U --prefix='it'\''s/' --apply");
+    }
+
+    #[test]
+    fn a_key_that_fails_makes_the_command_fail() {
+        let run = RewindRun { name: "photos".to_owned(), request: RewindRequest::default(), apply: true };
+
+        assert!(run.conclude(RewindCounts { restored: 2, ..RewindCounts::default() }).is_ok());
+        assert!(run.conclude(RewindCounts { restored: 2, failed: 1, ..RewindCounts::default() }).is_err());
+    }
+}

@@ -1,0 +1,205 @@
+//! The history of a bucket: its window, its size, its activity, and rewinding to a time in it.
+
+mod activity;
+pub mod command;
+mod cursor;
+pub mod rewind;
+pub mod routes;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::BucketChange;
+use holdfast_wire::format::REWIND_FORMAT;
+use holdfast_wire::history::{
+    DAYS_MAX, HistoryChange, HistoryQuery, HistoryResponse, HistoryUsage, HistoryWindow, ShardHistory,
+};
+use holdfast_wire::id::BucketId;
+use holdfast_wire::request::{NotRead, Read, Response};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::admin::{Admin, AdminError, InvalidInput};
+use crate::cluster::OperationError;
+use crate::cluster::status::ClusterStatus;
+use crate::cluster::status::bucket_history::HistoryStatus;
+use crate::cluster::status::format::FormatView;
+use crate::text::timestamp;
+
+/// How long heartbeats may take to show that the cluster has just been bootstrapped or finalized.
+const FORMAT_WAIT: Duration = Duration::from_secs(2);
+const FORMAT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The status reports the sizes as unknown if the shards take longer than this.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, thiserror::Error)]
+pub enum HistoryError {
+    #[error("bucket {0} has no history: start one with `holdfast bucket history {0} --days 7`")]
+    Off(String),
+    #[error("the history of bucket {0} has not started in every shard yet: repeat `holdfast bucket history --days`")]
+    Starting(String),
+    #[error("a history needs data format {REWIND_FORMAT}: run `holdfast cluster finalize`")]
+    NotFinalized,
+    #[error("the history does not reach back to {to}: the earliest time is {earliest}")]
+    TooOld { to: String, earliest: String },
+    #[error("{0} is in the future")]
+    Future(String),
+}
+
+/// The window of a history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HistorySpec {
+    /// From 1 to 3650. When shortening, 0 turns the history off.
+    pub days: u32,
+}
+
+/// A bucket's history. Without one, every field is null.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HistoryView {
+    pub days: Option<u32>,
+    /// The earliest time to which the bucket can be rewound, in RFC 3339.
+    pub earliest: Option<String>,
+    /// The size of the removed objects that it holds. It is part of the bucket's usage.
+    pub bytes: Option<u64>,
+    /// The number of those objects.
+    pub objects: Option<u64>,
+    /// The number of recorded changes.
+    pub changes: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+/// A bucket's history in all shards together.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HistoryTotals {
+    pub usage: HistoryUsage,
+    /// The earliest time to which every shard can rewind.
+    horizon_ms: u64,
+    /// No change is newer than this.
+    latest_ms: u64,
+    /// The number of shards that record changes.
+    recording: usize,
+}
+
+impl HistoryTotals {
+    fn add(&mut self, shard: ShardHistory) {
+        self.usage = self.usage.plus(shard.usage);
+        self.horizon_ms = self.horizon_ms.max(shard.horizon_ms);
+        self.latest_ms = self.latest_ms.max(shard.latest_ms);
+        self.recording += usize::from(shard.keep_ms.is_some());
+    }
+
+    /// The start of the window. The horizon may be older, but only until the next erasure.
+    fn earliest_ms(&self, window: HistoryWindow, now_ms: u64) -> u64 {
+        self.horizon_ms.max(now_ms.saturating_sub(window.ms()))
+    }
+}
+
+/// Checks a number of days.
+pub fn window(admin: &Admin, days: u32) -> Result<HistoryWindow, InvalidInput> {
+    if (1..=DAYS_MAX).contains(&days) {
+        return Ok(HistoryWindow { days, day_ms: admin.day_ms });
+    }
+    let what = "the days of a history".to_owned();
+    Err(InvalidInput::Value { what, value: days.to_string(), expected: "a number from 1 to 3650" })
+}
+
+/// Whether the cluster's format allows a history. Until then, nodes may be unable to decode any request about one.
+pub async fn is_available(admin: &Admin) -> bool {
+    let deadline = Instant::now() + FORMAT_WAIT;
+    loop {
+        let format = admin.cluster.view().and_then(|view| FormatView::of(&view));
+        let is_finalized = format.is_some_and(|format| format.current >= REWIND_FORMAT);
+        if is_finalized || Instant::now() >= deadline {
+            return is_finalized;
+        }
+        sleep(FORMAT_POLL_INTERVAL).await;
+    }
+}
+
+/// Changes the window, and returns once every shard has it.
+pub async fn change(admin: &Admin, name: &str, change: HistoryChange) -> Result<Bucket, AdminError> {
+    if !is_available(admin).await {
+        return Err(AdminError::conflict(HistoryError::NotFinalized));
+    }
+    admin.change_bucket(name, BucketChange::History(change)).await
+}
+
+pub async fn view(admin: &Admin, bucket: &Bucket) -> Result<HistoryView, AdminError> {
+    let Some(window) = HistoryWindow::of(bucket) else { return Ok(HistoryView::default()) };
+    let totals = totals(admin, bucket).await?;
+
+    let has_quota = bucket.configuration.quota.is_some_and(|quota| quota.bytes.is_some());
+    let warning = format!(
+        "the bucket has no size quota, so a client that keeps overwriting objects can fill the disks: set one with \
+         `holdfast bucket quota {} --bytes SIZE`",
+        bucket.name
+    );
+    Ok(HistoryView {
+        days: Some(window.days),
+        earliest: Some(timestamp::format_exact(totals.earliest_ms(window, admin.seams.clock.unix_millis()))),
+        bytes: Some(totals.usage.bytes),
+        objects: Some(totals.usage.objects),
+        changes: Some(totals.usage.changes),
+        warning: (!has_quota).then_some(warning),
+    })
+}
+
+/// Fails unless every shard records the bucket's changes.
+pub async fn totals(admin: &Admin, bucket: &Bucket) -> Result<HistoryTotals, AdminError> {
+    require_window(bucket)?;
+    let all = all_totals(admin, Some(bucket.id)).await?;
+    all.get(&bucket.id).copied().ok_or_else(|| AdminError::conflict(HistoryError::Starting(bucket.name.to_string())))
+}
+
+fn require_window(bucket: &Bucket) -> Result<HistoryWindow, AdminError> {
+    HistoryWindow::of(bucket).ok_or_else(|| AdminError::conflict(HistoryError::Off(bucket.name.to_string())))
+}
+
+/// The histories that every shard records, of one bucket or of all.
+async fn all_totals(admin: &Admin, only: Option<BucketId>) -> Result<BTreeMap<BucketId, HistoryTotals>, AdminError> {
+    let responses = ask_every_shard(admin, HistoryQuery::States(only)).await?;
+    let shards = responses.len();
+
+    let mut all = BTreeMap::<BucketId, HistoryTotals>::new();
+    for response in responses {
+        match response {
+            HistoryResponse::States(states) => {
+                states.into_iter().for_each(|(bucket, shard)| all.entry(bucket).or_default().add(shard));
+            }
+            HistoryResponse::Off => {}
+            _ => return Err(OperationError::UnexpectedResponse.into()),
+        }
+    }
+    all.retain(|_, totals| totals.recording == shards);
+    Ok(all)
+}
+
+async fn ask_every_shard(admin: &Admin, query: HistoryQuery) -> Result<Vec<HistoryResponse>, AdminError> {
+    let responses = admin.cluster.every_shard(&Read::History(query)).await?;
+    let unwrapped = responses.into_iter().map(|response| match response {
+        Response::History(response) => Ok(*response),
+        Response::NotRead(NotRead::NoSuchBucket) => Ok(HistoryResponse::Off),
+        _ => Err(AdminError::from(OperationError::UnexpectedResponse)),
+    });
+    unwrapped.collect()
+}
+
+/// Adds the histories of `buckets` to the status. If there is none, it sends no request.
+pub async fn add_to(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
+    let windows: Vec<_> = buckets.iter().filter_map(|bucket| Some((bucket, HistoryWindow::of(bucket)?))).collect();
+    if windows.is_empty() {
+        return;
+    }
+
+    let all = timeout(STATUS_TIMEOUT, all_totals(admin, None)).await.ok().and_then(Result::ok).unwrap_or_default();
+    let now_ms = admin.seams.clock.unix_millis();
+    let histories = windows.into_iter().map(|(bucket, window)| {
+        let known = all.get(&bucket.id).map(|totals| (totals.usage, totals.earliest_ms(window, now_ms)));
+        HistoryStatus::new(bucket.name.to_string(), window, known, now_ms)
+    });
+    status.add_histories(histories.collect());
+}
