@@ -14,7 +14,7 @@ use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
 use holdfast_tests::bench::{
-    blobs, erasure, events, identities, kms, meter, peers, rebuild, replication, scale, training, used,
+    blobs, erasure, events, identities, kms, meter, peers, rebuild, replication, rewind, scale, training, used,
 };
 use holdfast_tests::cluster::{Cluster, Options, binary};
 
@@ -39,6 +39,7 @@ struct Arguments {
             ("figure", "erasure", "1"),
             ("figure", "kms", "0.75"),
             ("figure", "peers", "1"),
+            ("figure", "rewind", "1"),
         ]
     )]
     seconds: f64,
@@ -102,6 +103,9 @@ struct Arguments {
     /// Events in the backlog that `events` drains.
     #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     backlog: u64,
+    /// Objects that `rewind` deletes and restores.
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(100..))]
+    keys: u64,
 }
 
 /// A benchmark other than the standard cases.
@@ -123,6 +127,8 @@ enum Figure {
     Rebuild,
     /// Measure the lag and speed of replication to a second cluster, and the write pause of a planned switch.
     Replication,
+    /// Measure what a history adds to the CPU time of a PUT, and how many keys a rewind changes in a second.
+    Rewind,
     /// Compare the cost of requests and of routine work with a cluster that holds far more data. Requires `strace`.
     Scale,
     /// Send the fixed load that `packaging/optimize` records for profile-guided optimization.
@@ -271,6 +277,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         Some(Figure::Rebuild) => return rebuild::table(&options, asked).await,
         Some(Figure::Replication) => return replication::table(&options, asked).await,
+        Some(Figure::Rewind) => return rewind::table(&options, span, arguments.turns, arguments.keys).await,
         Some(Figure::Training) => return training::run(options).await,
         Some(Figure::Scale) => {
             let schedule =

@@ -2,7 +2,8 @@
 //! prints the results. [`floor`] and [`least`] measure the machine's baselines. The comparisons are with another build
 //! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`], [`identities`]), caches ([`cache`]),
 //! notifications ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
-//! [`rebuild`] compares clusters of several sizes that have lost a disk. [`training`] measures nothing.
+//! [`rebuild`] compares clusters of several sizes that have lost a disk, and [`rewind`] buckets with and without a history.
+//! [`training`] measures nothing.
 
 pub mod blobs;
 pub mod cache;
@@ -20,6 +21,7 @@ pub mod peers;
 pub mod rebuild;
 pub mod replication;
 pub mod report;
+pub mod rewind;
 pub mod scale;
 pub mod subject;
 pub mod training;
