@@ -76,3 +76,5 @@ pub const STATED_DEFAULTS_FORMAT: u8 = 5;
 pub const BUSY_DEMOTION_FORMAT: u8 = 5;
 /// A bucket has a [history](crate::history), and can be rewound.
 pub const REWIND_FORMAT: u8 = 5;
+/// One log entry indexes the lifecycle rules of several buckets, or expires objects ahead of another bucket's backlog.
+pub const LIFECYCLE_TURNS_FORMAT: u8 = 5;

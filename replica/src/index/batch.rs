@@ -16,21 +16,26 @@ pub fn expiry(rows: GroupRows<'_>, now_ms: u64, limit: u32) -> Result<u32, Index
     let (mut count, mut pieces) = (0, 0);
     let to = key::expiry_from(now_ms.saturating_add(1));
     for row in rows.range(KeySpace::Records, &key::table(Table::Expiry), &to) {
-        let ExpiryKey { bucket, what, .. } =
-            key::read_expiry(&row?.0).ok_or(IndexError::Corrupt { table: Table::Expiry as u8 })?;
         count += 1;
-        pieces += match what {
-            ExpiryKind::Upload(id) => rows.under(&key::by_upload(Table::Parts, id)).take(PIECES).count(),
-            ExpiryKind::Version(name, seq) => match pieces_at(rows, &key::version(bucket, &name, seq))? {
-                Some(pieces) => pieces,
-                None => pieces_at(rows, &key::object(bucket, &name))?.unwrap_or(0),
-            },
-        };
+        pieces += pieces_of_expiry(rows, &row?.0)?;
         if count == limit || pieces >= PIECES {
             break;
         }
     }
     Ok(count)
+}
+
+/// The number of pieces that an expiry row may release.
+pub fn pieces_of_expiry(rows: GroupRows<'_>, suffix: &[u8]) -> Result<usize, IndexError> {
+    let corrupt = IndexError::Corrupt { table: Table::Expiry as u8 };
+    let ExpiryKey { bucket, what, .. } = key::read_expiry(suffix).ok_or(corrupt)?;
+    Ok(match what {
+        ExpiryKind::Upload(id) => rows.under(&key::by_upload(Table::Parts, id)).take(PIECES).count(),
+        ExpiryKind::Version(name, seq) => match pieces_at(rows, &key::version(bucket, &name, seq))? {
+            Some(pieces) => pieces,
+            None => pieces_at(rows, &key::object(bucket, &name))?.unwrap_or(0),
+        },
+    })
 }
 
 fn pieces_at(rows: GroupRows<'_>, suffix: &[u8]) -> Result<Option<usize>, IndexError> {

@@ -194,6 +194,20 @@ pub enum Command {
     /// Erases what has left the window of a bucket's history (shards). Each command does a limited amount of work, so
     /// repeat it until done.
     TrimHistory { bucket: BucketId },
+    /// Like [`Reindex`](Self::Reindex), for at most `limit` entries of each bucket. A small bucket is done at once.
+    ReindexSeveral { buckets: Vec<BucketId>, limit: u32 },
+    /// Like [`Expire`](Self::Expire), for the first rows of these runs instead of the oldest ones.
+    ExpireRuns(Vec<ExpiryRun>),
+}
+
+/// The expiry rows of one bucket that are due at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpiryRun {
+    /// In Unix milliseconds.
+    pub due_ms: u64,
+    pub bucket: BucketId,
+    /// The number of rows to process.
+    pub limit: u32,
 }
 
 /// A write that carries no body, and the object on which its permission depends.

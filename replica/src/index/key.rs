@@ -262,6 +262,11 @@ pub fn expiry_from(time_ms: u64) -> Suffix {
     suffix(Table::Expiry, &[&time_ms.to_be_bytes()])
 }
 
+/// The prefix of a bucket's expiry rows that are due at this time.
+pub fn expiry_run(time_ms: u64, bucket: BucketId) -> Suffix {
+    suffix(Table::Expiry, &[&time_ms.to_be_bytes(), &bucket.0.to_be_bytes()])
+}
+
 /// The inverse of [`expiry`] and [`deleted_at`].
 pub fn read_expiry(suffix: &[u8]) -> Option<ExpiryKey> {
     let (time, rest) = suffix.get(1..)?.split_first_chunk::<8>()?;

@@ -155,11 +155,12 @@ impl IndexReader {
         Ok(allowance.unwrap_or_default().share)
     }
 
-    /// Finds a bucket whose lifecycle rules have changed and that is not yet fully reindexed.
-    pub fn unindexed(&self) -> Result<Option<BucketId>, IndexError> {
-        let Some(row) = self.rows().under(&key::table(Table::Reindex)).next() else { return Ok(None) };
-        let bucket = key::read_number(&row?.0).ok_or(IndexError::Corrupt { table: Table::Reindex as u8 })?;
-        Ok(Some(BucketId(bucket)))
+    /// At most `limit` buckets whose lifecycle rules have changed and are not yet fully indexed, by ID from `first` on.
+    pub fn unindexed(&self, first: BucketId, limit: usize) -> Result<Vec<BucketId>, IndexError> {
+        let end = super::engine::behind(&key::table(Table::Reindex));
+        let id = |suffix: &[u8]| key::read_number(suffix).ok_or(IndexError::Corrupt { table: Table::Reindex as u8 });
+        let rows = self.rows().range(KeySpace::Records, &key::bucket(Table::Reindex, first), &end);
+        rows.take(limit).map(|row| id(&row?.0).map(BucketId)).collect()
     }
 
     /// Lists referenced blobs with their lengths, in ID order, starting after `after`.

@@ -19,6 +19,8 @@ use crate::index::feed::{Cursor, Feed};
 
 /// The local gateway stays preferred for this long after its claim has ended, until it has sent the next one.
 const RECLAIM_TIME: Duration = Duration::from_secs(1);
+/// The maximum number of readers in one response. The gateway's next claim follows at once.
+const ASSIGNMENTS_MAX: usize = 4096;
 
 pub async fn handle(handler: &Handler, request: FeedRequest) -> Result<FeedResponse, CallError> {
     let (feeds, until) = (&*handler.feeds, Instant::now() + request.wait());
@@ -78,8 +80,8 @@ async fn claim(feeds: &Feeds, sender: SenderId, local: bool, until: Instant) -> 
     loop {
         // Created first, so that it also receives notifications from during the search.
         let unclaimed = feeds.unclaimed.notified();
-        let mut assignments = feeds.with_work();
-        assignments.retain(|assignment| feeds.leases.lock().claim(&assignment.reader, sender, Instant::now()));
+        let claim = |assignment: &Assignment| feeds.leases.lock().claim(&assignment.reader, sender, Instant::now());
+        let assignments: Vec<_> = feeds.with_work().into_iter().filter(claim).take(ASSIGNMENTS_MAX).collect();
         if !assignments.is_empty() || timeout_at(until, unclaimed).await.is_err() {
             return assignments;
         }

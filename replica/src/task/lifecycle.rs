@@ -1,7 +1,11 @@
 //! Applies lifecycle rules. Each shard's leader proposes commands that expire what is due by the cluster time
 //! (`member/clock.rs`), in small batches. The progress is part of the state machine, so a new leader continues where
 //! the last one stopped, and nothing is done twice.
+//!
+//! Nothing runs to its end while other work waits. The shards take turns, so do indexing and expiry in each shard, and so
+//! do the buckets in both.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,10 +14,12 @@ use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::due::LifecycleReport;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::GroupId;
+use holdfast_wire::format::LIFECYCLE_TURNS_FORMAT;
+use holdfast_wire::id::{BucketId, GroupId};
 use tokio::time::Instant;
 
 use crate::group::RaftGroup;
+use crate::index::ExpirySweep;
 use crate::index::command::{Command, CommandOutcome, Expired};
 use crate::member::Member;
 use crate::worker::IdleGroups;
@@ -24,9 +30,8 @@ const THROTTLE: Throttle = Throttle::Fixed(Duration::from_millis(50));
 const EXPIRE_BATCH_SIZE: u32 = 100;
 /// The number of rows that one command reindexes after the rules have changed.
 const REINDEX_BATCH_SIZE: u32 = 500;
-/// The maximum number of commands per round that clean up after migrations or a standby, so that expiry does not wait
-/// for all of them.
-const CLEANUP_COMMANDS_MAX: usize = 20;
+/// The maximum number of buckets that share those rows.
+const REINDEX_BUCKETS_MAX: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What lifecycle rules have removed since the node started, and when they last did.
@@ -65,48 +70,97 @@ pub struct LifecycleWorker {
     member: Arc<Member>,
     stats: Arc<LifecycleStats>,
     idle: IdleGroups,
+    /// The shards that had work in the last round.
+    turns: BTreeMap<GroupId, BucketTurns>,
+}
+
+/// Whose turn it is in one shard.
+#[derive(Default)]
+struct BucketTurns {
+    /// The bucket from which indexing continues.
+    next_indexed: BucketId,
+    sweep: ExpirySweep,
 }
 
 impl LifecycleWorker {
     pub fn new(member: Arc<Member>, stats: Arc<LifecycleStats>) -> Self {
-        Self { member, stats, idle: IdleGroups::default() }
+        Self { member, stats, idle: IdleGroups::default(), turns: BTreeMap::new() }
     }
 
-    async fn apply_rules(&self, group: &RaftGroup, activity: &Activity) -> Result<(), CallError> {
+    /// Does one batch of each kind of work. Returns whether there was any.
+    async fn take_turn(
+        &self,
+        group: &RaftGroup,
+        turns: &mut BucketTurns,
+        activity: &Activity,
+    ) -> Result<bool, CallError> {
         let report = |step: &str| activity.progress(format!("group {}: {step}", group.id()));
-        for _ in 0..CLEANUP_COMMANDS_MAX {
-            let Some(bucket) = group.index().reader().uncleared().map_err(CallError::unavailable)? else { break };
+        let mut has_worked = false;
+
+        let uncleared = group.index().reader().uncleared().map_err(CallError::unavailable)?;
+        if let Some(bucket) = uncleared {
             report("cleaning up after a migration");
-            propose(group, Command::ClearMigration { bucket }).await?;
-            THROTTLE.pause().await;
+            self.run(group, Command::ClearMigration { bucket }).await?;
+            has_worked = true;
         }
-        for _ in 0..CLEANUP_COMMANDS_MAX {
-            if !group.index().reader().has_expired_marks(self.member.now_ms()).map_err(CallError::unavailable)? {
-                break;
-            }
+        if group.index().reader().has_expired_marks(self.member.now_ms()).map_err(CallError::unavailable)? {
             report("removing a standby's expired marks");
-            propose(group, Command::ClearMarks).await?;
-            THROTTLE.pause().await;
+            self.run(group, Command::ClearMarks).await?;
+            has_worked = true;
         }
-        while let Some(bucket) = group.index().reader().unindexed().map_err(CallError::unavailable)? {
+        if let Some(command) = next_reindex(group, turns)? {
             report("indexing changed rules");
-            propose(group, Command::Reindex { bucket, limit: REINDEX_BATCH_SIZE }).await?;
-            THROTTLE.pause().await;
+            self.run(group, command).await?;
+            has_worked = true;
         }
-        loop {
-            let now_ms = self.member.now_ms();
-            let limit =
-                group.index().reader().expiry_batch(now_ms, EXPIRE_BATCH_SIZE).map_err(CallError::unavailable)?;
-            if limit == 0 {
-                return Ok(());
-            }
-            report("expiring objects");
-            if let CommandOutcome::Expired(expired) = propose(group, Command::Expire { limit }).await? {
-                self.stats.note(&expired, now_ms);
-            }
-            THROTTLE.pause().await;
+
+        let now_ms = self.member.now_ms();
+        let limit = group.index().reader().expiry_batch(now_ms, EXPIRE_BATCH_SIZE).map_err(CallError::unavailable)?;
+        if limit == 0 {
+            return Ok(has_worked);
         }
+        report("expiring objects");
+        self.run(group, Command::Expire { limit }).await?;
+
+        // The oldest rows may all belong to one bucket.
+        if group.index().format() >= LIFECYCLE_TURNS_FORMAT {
+            let runs = turns.sweep.step(&group.index().reader(), now_ms, EXPIRE_BATCH_SIZE);
+            let runs = runs.map_err(CallError::unavailable)?;
+            if !runs.is_empty() {
+                self.run(group, Command::ExpireRuns(runs)).await?;
+            }
+        }
+        Ok(true)
     }
+
+    async fn run(&self, group: &RaftGroup, command: Command) -> Result<(), CallError> {
+        let applied = group.propose(None, command, AckMode::Majority, Instant::now() + TIMEOUT).await?;
+        if let CommandOutcome::Expired(expired) = applied.outcome {
+            self.stats.note(&expired, self.member.now_ms());
+        }
+        THROTTLE.pause().await;
+        Ok(())
+    }
+}
+
+/// The command that indexes the next buckets whose rules have changed.
+fn next_reindex(group: &RaftGroup, turns: &mut BucketTurns) -> Result<Option<Command>, CallError> {
+    let takes_several = group.index().format() >= LIFECYCLE_TURNS_FORMAT;
+    let count = if takes_several { REINDEX_BUCKETS_MAX } else { 1 };
+    let reader = group.index().reader();
+    let mut buckets = reader.unindexed(turns.next_indexed, count).map_err(CallError::unavailable)?;
+    if buckets.is_empty() && turns.next_indexed != BucketId::default() {
+        buckets = reader.unindexed(BucketId::default(), count).map_err(CallError::unavailable)?;
+    }
+
+    let Some(last) = buckets.last().copied() else { return Ok(None) };
+    turns.next_indexed = BucketId(last.0 + 1);
+    let limit = REINDEX_BATCH_SIZE / buckets.len() as u32;
+    Ok(Some(if takes_several {
+        Command::ReindexSeveral { buckets, limit }
+    } else {
+        Command::Reindex { bucket: last, limit }
+    }))
 }
 
 impl Worker for LifecycleWorker {
@@ -124,14 +178,19 @@ impl Worker for LifecycleWorker {
         if !self.member.knows_the_time() {
             return Next::Interval;
         }
+
         let now_ms = self.member.now_ms();
+        let mut earlier = std::mem::take(&mut self.turns);
         for group in self.member.groups() {
             let (id, applied) = (group.id(), group.applied());
             if id == GroupId::ROOT || !group.leads() || self.idle.contains(id, applied, now_ms) {
                 continue;
             }
-            match self.apply_rules(&group, activity).await {
-                Ok(()) => {
+
+            let mut turns = earlier.remove(&id).unwrap_or_default();
+            match self.take_turn(&group, &mut turns, activity).await {
+                Ok(true) => drop(self.turns.insert(id, turns)),
+                Ok(false) => {
                     let nothing_due_by = |ms| {
                         let reader = group.index().reader();
                         matches!((reader.expiry_batch(ms, 1), reader.has_expired_marks(ms)), (Ok(0), Ok(false)))
@@ -144,10 +203,6 @@ impl Worker for LifecycleWorker {
                 }
             }
         }
-        Next::Interval
+        if self.turns.is_empty() { Next::Interval } else { Next::Now }
     }
-}
-
-async fn propose(group: &RaftGroup, command: Command) -> Result<CommandOutcome, CallError> {
-    Ok(group.propose(None, command, AckMode::Majority, Instant::now() + TIMEOUT).await?.outcome)
 }

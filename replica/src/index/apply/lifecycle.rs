@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::deleted::DeletionCause;
@@ -21,7 +22,7 @@ use super::draft::Draft;
 use super::version::{self, LocatedVersion};
 use super::{feed, lock, multipart};
 use crate::index::IndexError;
-use crate::index::command::{CommandOutcome, Expired};
+use crate::index::command::{CommandOutcome, Expired, ExpiryRun};
 use crate::index::delivery::ExpiryHolds;
 use crate::index::engine::{KeySpace, behind};
 use crate::index::key::{self, ExpiryKey, ExpiryKind, Suffix, Table};
@@ -148,7 +149,23 @@ pub fn expire(draft: &mut Draft<'_>, limit: u32) -> Result<CommandOutcome, Index
     let to = key::expiry_from(draft.place.now_ms.saturating_add(1));
     let rows = draft.before().range(KeySpace::Records, &key::table(Table::Expiry), &to).take(limit as usize);
     let rows = rows.map(|row| Ok(row?.0)).collect::<Result<Vec<_>, IndexError>>()?;
-    let mut done = Expired { more: rows.len() == limit as usize, ..Expired::default() };
+    let more = rows.len() == limit as usize;
+    expire_rows(draft, rows, more)
+}
+
+/// Processes the first rows of each run that is due.
+pub fn expire_runs(draft: &mut Draft<'_>, runs: &[ExpiryRun]) -> Result<CommandOutcome, IndexError> {
+    let mut rows = Vec::new();
+    for run in runs.iter().filter(|run| run.due_ms <= draft.place.now_ms) {
+        for row in draft.before().under(&key::expiry_run(run.due_ms, run.bucket)).take(run.limit as usize) {
+            rows.push(row?.0);
+        }
+    }
+    expire_rows(draft, rows, true)
+}
+
+fn expire_rows(draft: &mut Draft<'_>, rows: Vec<Bytes>, more: bool) -> Result<CommandOutcome, IndexError> {
+    let mut done = Expired { more, ..Expired::default() };
     let mut holds = ExpiryHolds::new(draft.before());
     for suffix in rows {
         draft.remove(suffix.to_vec());
@@ -277,12 +294,30 @@ pub fn rules_changed(draft: &mut Draft<'_>, bucket: &Bucket) {
 
 /// Creates the expiry rows for entries that predate the rules, in pages of at most `limit` entries.
 pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<CommandOutcome, IndexError> {
+    reindex_page(draft, bucket, limit).map(|_| CommandOutcome::Done)
+}
+
+/// Reindexes at most `limit` entries of each bucket, in whichever tables they are.
+pub fn reindex_several(draft: &mut Draft<'_>, buckets: &[BucketId], limit: u32) -> Result<CommandOutcome, IndexError> {
+    for bucket in buckets {
+        let mut left = limit;
+        while left > 0
+            && let Some(count) = reindex_page(draft, *bucket, left)?
+        {
+            left -= count;
+        }
+    }
+    Ok(CommandOutcome::Done)
+}
+
+/// Reindexes entries of one table, and returns their number; `None` if the bucket is done.
+fn reindex_page(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Option<u32>, IndexError> {
     let progress_key = key::bucket(Table::Reindex, bucket);
-    let Some(mut progress) = draft.record::<Reindex>(&progress_key)? else { return Ok(CommandOutcome::Done) };
+    let Some(mut progress) = draft.record::<Reindex>(&progress_key)? else { return Ok(None) };
     let Some(table) = TABLES.get(usize::from(progress.table)).copied().filter(|_| rules(draft, bucket).is_some())
     else {
         draft.remove(progress_key);
-        return Ok(CommandOutcome::Done);
+        return Ok(None);
     };
     let first = key::bucket(table, bucket);
     let from = match progress.after.is_empty() {
@@ -311,7 +346,7 @@ pub fn reindex(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Co
         progress = Reindex { table: progress.table + 1, after: Vec::new() };
     }
     draft.put(progress_key, &progress);
-    Ok(CommandOutcome::Done)
+    Ok(Some(count))
 }
 
 fn key_of(table: Table, suffix: &[u8]) -> Option<ObjectKey> {

@@ -2,7 +2,7 @@
 
 use holdfast_wire::bucket::BucketState;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::id::VersionId;
+use holdfast_wire::id::{BucketId, VersionId};
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule, RuleFilter};
 use holdfast_wire::lock::{BucketLock, DAY_MS, LockMode, ObjectLock, Retention};
 use holdfast_wire::object::Attributes;
@@ -51,7 +51,7 @@ impl Shard {
     fn rules(&mut self, now_ms: u64, rules: Vec<Rule>) {
         self.home.configuration.lifecycle = Some(Lifecycle { rules, day_ms: DAY, size_varies: false });
         self.install(now_ms);
-        while let Some(bucket) = self.index.reader().unindexed().unwrap() {
+        while let Some(bucket) = self.index.reader().unindexed(BucketId(0), 1).unwrap().pop() {
             self.log.apply(&self.index, now_ms, Command::Reindex { bucket, limit: 3 });
         }
     }
@@ -314,4 +314,51 @@ fn no_rows_are_left_of_what_went_otherwise() {
     // Only the marker's row is left, which was due when it was created.
     assert_eq!(shard.expire(41), (0, 0, 0, 0));
     assert!(shard.index.reader().expiry_batch(u64::MAX - 1, 1).unwrap() == 0);
+}
+
+/// Installs a bucket without rules, writes an object at each of these times, and then sets a rule of one day.
+fn fill(shard: &mut Shard, id: u64, times_ms: impl IntoIterator<Item = u64>) {
+    shard.home = bucket(id);
+    shard.install(1);
+    for (number, now_ms) in times_ms.into_iter().enumerate() {
+        let put = PutObject { bucket: BucketId(id), ..put_object(&format!("k{number}"), inline("body")) };
+        shard.log.apply(&shard.index, now_ms, Command::Write(Write::Put(put)));
+    }
+
+    let rules = vec![after_days("", 1)];
+    shard.home.configuration.lifecycle = Some(Lifecycle { rules, day_ms: DAY, size_varies: false });
+    shard.install(1);
+}
+
+#[test]
+fn one_entry_indexes_small_buckets_and_a_part_of_a_large_one() {
+    let mut shard = Shard::new(Versioning::Off);
+    fill(&mut shard, 2, [10; 9]);
+    fill(&mut shard, 3, [10]);
+    fill(&mut shard, 4, []);
+    let buckets = shard.index.reader().unindexed(BucketId(0), 10).unwrap();
+    assert_eq!(buckets, [2, 3, 4].map(BucketId));
+    assert_eq!(shard.index.reader().unindexed(BucketId(3), 1).unwrap(), [BucketId(3)]);
+
+    shard.log.apply(&shard.index, 10 * DAY, Command::ReindexSeveral { buckets, limit: 5 });
+    assert_eq!(shard.index.reader().unindexed(BucketId(0), 10).unwrap(), [BucketId(2)]);
+    assert_eq!(shard.expire(10 * DAY), (6, 0, 0, 0));
+}
+
+#[test]
+fn a_bucket_gets_its_turn_behind_the_backlog_of_another() {
+    let mut shard = Shard::new(Versioning::Off);
+    fill(&mut shard, 2, (0..300).map(|number| number * 20));
+    fill(&mut shard, 3, [7 * DAY; 3]);
+    let buckets = vec![BucketId(2), BucketId(3)];
+    shard.log.apply(&shard.index, 10 * DAY, Command::ReindexSeveral { buckets, limit: 1000 });
+
+    let mut sweep = crate::index::ExpirySweep::default();
+    let mut left = Vec::new();
+    for _ in 0..3 {
+        let runs = sweep.step(&shard.index.reader(), 10 * DAY, 10).unwrap();
+        shard.log.apply(&shard.index, 10 * DAY, Command::ExpireRuns(runs));
+        left.push([2, 3].map(|id| shard.index.usage(BucketId(id)).objects));
+    }
+    assert_eq!(left, [[290, 3], [290, 0], [280, 0]]);
 }

@@ -1,8 +1,10 @@
 //! Limits a gateway's concurrent calls to each target, however many shards it sends for.
 //!
 //! Each bucket has one slot of its own, so that it makes progress while another bucket's events hang. The target's other
-//! slots are shared in order of arrival, and retries may use only half of them. Transfers of larger objects exchange their
-//! slot for one of a few others, so that they neither fill the memory nor delay small objects.
+//! slots are shared, and retries may use only half of them. Transfers of larger objects exchange their slot for one of a
+//! few others, so that they neither fill the memory nor delay small objects.
+//!
+//! The buckets take turns at every kind of slot, however many shards and changes each has waiting.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,16 +31,51 @@ struct TargetSlots {
     retries: Arc<Semaphore>,
     medium: Arc<Semaphore>,
     large: Arc<Semaphore>,
-    reserved: Mutex<BTreeMap<BucketId, Weak<Semaphore>>>,
+    buckets: Mutex<BTreeMap<BucketId, Weak<BucketSlots>>>,
     /// The number of successes of one bucket, or of all.
     successes: Mutex<BTreeMap<Option<BucketId>, Weak<AtomicU64>>>,
+}
+
+struct BucketSlots {
+    reserved: Arc<Semaphore>,
+    shared: Turn,
+    retries: Turn,
+    medium: Turn,
+    large: Turn,
+}
+
+impl BucketSlots {
+    fn new(target: &TargetSlots) -> Self {
+        Self {
+            reserved: Arc::new(Semaphore::new(1)),
+            shared: Turn::at(&target.shared),
+            retries: Turn::at(&target.retries),
+            medium: Turn::at(&target.medium),
+            large: Turn::at(&target.large),
+        }
+    }
+}
+
+/// A bucket's place in the queue for one kind of slot. Its other calls wait for that place, and so behind other buckets.
+struct Turn(tokio::sync::Mutex<Arc<Semaphore>>);
+
+impl Turn {
+    fn at(slots: &Arc<Semaphore>) -> Self {
+        Self(tokio::sync::Mutex::new(slots.clone()))
+    }
+
+    async fn permit(&self) -> OwnedSemaphorePermit {
+        let slots = self.0.lock().await;
+        permit(&slots).await
+    }
 }
 
 /// One bucket's access to a target.
 #[derive(Clone)]
 pub struct Slots {
-    target: Arc<TargetSlots>,
-    reserved: Arc<Semaphore>,
+    /// Keeps the target in the registry.
+    _target: Arc<TargetSlots>,
+    bucket: Arc<BucketSlots>,
     successes: Arc<AtomicU64>,
 }
 
@@ -55,25 +92,26 @@ impl SlotRegistry {
             retries: Arc::new(Semaphore::new((in_flight / 2).max(1))),
             medium: Arc::new(Semaphore::new(MEDIUM_TRANSFERS.min(in_flight.div_ceil(2)))),
             large: Arc::new(Semaphore::new(LARGE_TRANSFERS.min(in_flight.div_ceil(2)))),
-            reserved: Mutex::default(),
+            buckets: Mutex::default(),
             successes: Mutex::default(),
         });
         let scope = (!policy.buckets_share_health()).then_some(bucket);
         let successes = shared_entry(&target.successes, scope, AtomicU64::default);
-        Slots { reserved: shared_entry(&target.reserved, bucket, || Semaphore::new(1)), successes, target }
+        let bucket = shared_entry(&target.buckets, bucket, || BucketSlots::new(&target));
+        Slots { _target: target, bucket, successes }
     }
 }
 
 impl Slots {
     pub async fn acquire(self, class: Class) -> Slot {
         let retry = match class {
-            Class::Retry => Some(permit(&self.target.retries).await),
+            Class::Retry => Some(self.bucket.retries.permit().await),
             Class::Regular => None,
         };
         let call = tokio::select! {
             biased;
-            permit = permit(&self.reserved) => permit,
-            permit = permit(&self.target.shared) => permit,
+            permit = permit(&self.bucket.reserved) => permit,
+            permit = self.bucket.shared.permit() => permit,
         };
         Slot { _call: call, _retry: retry }
     }
@@ -81,8 +119,8 @@ impl Slots {
     /// Waits for permission to transfer `size` bytes, which is more than [`SMALL_MAX`].
     pub async fn acquire_transfer(self, size: u64) -> Slot {
         debug_assert!(size > SMALL_MAX);
-        let transfers = if size <= MEDIUM_MAX { &self.target.medium } else { &self.target.large };
-        Slot { _call: permit(transfers).await, _retry: None }
+        let transfers = if size <= MEDIUM_MAX { &self.bucket.medium } else { &self.bucket.large };
+        Slot { _call: transfers.permit().await, _retry: None }
     }
 
     /// The number of successful calls of all senders, which shows whether the target is up.
@@ -141,6 +179,30 @@ mod tests {
         let take = |size| Vec::from_iter(std::iter::from_fn(|| slots.clone().acquire_transfer(size).now_or_never()));
         let (large, medium) = (take(100 << 30), take(1 << 20));
         assert_eq!((large.len(), medium.len(), take_all(&slots, Class::Regular).len()), (4, 16, 64));
+    }
+
+    #[test]
+    fn a_transfer_does_not_wait_for_all_those_of_another_bucket() {
+        let registry = SlotRegistry::default();
+        let [busy, quiet] = [1, 2].map(|id| registry.slots("west", 1, BucketId(id), SendPolicy::Replication));
+        let mut running = busy.clone().acquire_transfer(1 << 30).now_or_never();
+        let mut waiting: Vec<_> = std::iter::repeat_n(("busy", &busy), 20)
+            .chain([("quiet", &quiet)])
+            .map(|(name, slots)| (name, slots.clone().acquire_transfer(1 << 30).boxed()))
+            .collect();
+        assert!(waiting.iter_mut().all(|(_, transfer)| transfer.now_or_never().is_none()));
+
+        let mut order = Vec::new();
+        while order.len() < 3 {
+            drop(running.take().expect("one transfer runs"));
+            waiting.retain_mut(|(name, transfer)| {
+                let Some(slot) = transfer.now_or_never() else { return true };
+                order.push(*name);
+                running = Some(slot);
+                false
+            });
+        }
+        assert_eq!(order, ["busy", "quiet", "busy"]);
     }
 
     #[test]
