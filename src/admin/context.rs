@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_cluster::router::RouteError;
+use holdfast_cluster::router::{BucketFacts, RouteError};
 use holdfast_gateway::auth::directory::KEYS;
 use holdfast_gateway::ldap::LdapService;
 use holdfast_gateway::metrics::GatewayMetrics;
@@ -13,10 +13,11 @@ use holdfast_gateway_store::remote::RemoteShared;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_logging::AuditLog;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::id::{BucketName, RequestId};
+use holdfast_wire::id::{BucketName, GroupId, RequestId};
 use holdfast_wire::lock::DAY_MS;
 use holdfast_wire::request::{Response, RootRefusal, RootRequest};
 use holdfast_wire::seam::Seams;
@@ -54,6 +55,15 @@ pub struct Admin {
     pub keys: Option<Arc<dyn KeyProvider>>,
     /// The names in this process's key ring.
     pub ring_keys: Vec<String>,
+    /// The reviews of bucket policies, which `cluster status` repeats only for those that have changed.
+    pub policy_reviews: Arc<BucketFacts<Vec<PossibleFinding>>>,
+}
+
+/// A statement of a bucket policy that `policy check` may report.
+pub struct PossibleFinding {
+    pub fingerprint: String,
+    /// If set, it is a finding only while this ARN names an entity under another path than it has.
+    pub arn_with_path: Option<String>,
 }
 
 /// The dependencies for connecting to remotes.
@@ -89,6 +99,7 @@ impl Admin {
             replicator: None,
             keys: None,
             ring_keys: Vec::new(),
+            policy_reviews: Arc::default(),
         }
     }
 
@@ -97,11 +108,15 @@ impl Admin {
         self.root.as_deref()
     }
 
+    /// All buckets with all their documents. Whatever runs often asks for less.
     pub async fn buckets(&self) -> Result<Vec<Bucket>, AdminError> {
-        match self.cluster.root(RootRequest::Buckets).await? {
-            Response::Buckets(buckets) => Ok(buckets),
-            _ => Err(OperationError::UnexpectedResponse.into()),
-        }
+        self.select_buckets(BucketFilter::All, BucketDetail::Whole).await
+    }
+
+    pub async fn select_buckets(&self, filter: BucketFilter, detail: BucketDetail) -> Result<Vec<Bucket>, AdminError> {
+        self.cluster.require_quorum(GroupId::ROOT)?;
+        let selected = self.cluster.router().select_buckets(filter, detail).await;
+        Ok(selected.map_err(|error| OperationError::Unanswered(error.to_string()))?)
     }
 
     pub async fn bucket(&self, name: &str) -> Result<Bucket, AdminError> {

@@ -16,5 +16,5 @@ pub mod slow_json;
 mod tests;
 
 pub use self::audit::{AdminCaller, LateOutcome};
-pub use self::context::{Admin, MAX_ATTEMPTS, RemoteAccess};
+pub use self::context::{Admin, MAX_ATTEMPTS, PossibleFinding, RemoteAccess};
 pub use self::error::{AdminError, InvalidInput};

@@ -12,7 +12,7 @@ mod storage;
 pub mod traffic;
 mod unreadable;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,11 +23,12 @@ use holdfast_gateway_store::remote::RemoteRegistry;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::ClusterView;
-use holdfast_wire::id::{GroupId, NodeId, ObjectKey};
+use holdfast_wire::id::{BucketId, GroupId, NodeId, ObjectKey};
 use holdfast_wire::request::{Read, Refusal, Request, Response, RootRequest, Write, WriteOutcome};
 use holdfast_wire::seam::{Clock, Random, Seams};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, decode, encode};
+use holdfast_wire::usage::Usage;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -147,6 +148,12 @@ impl Cluster {
     pub async fn every_shard(&self, read: &Read) -> Result<Vec<Response>, OperationError> {
         self.known_view()?;
         self.router.every_shard(read, READ_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
+    }
+
+    /// The usage of every bucket that has any.
+    pub async fn usages(&self) -> Result<BTreeMap<BucketId, Usage>, OperationError> {
+        self.known_view()?;
+        self.router.usages(READ_TIMEOUT).await.map_err(|(group, error)| OperationError::of(group, error))
     }
 
     /// Writes a key in the same way as a gateway.

@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
 use holdfast_wire::balance::{BALANCE, Balance};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::remote::RemoteBucket;
 use tokio::time::Instant;
@@ -134,7 +135,7 @@ impl Worker for RemoteSampler {
         if failing.is_empty() {
             return Next::Interval;
         }
-        match cluster.router.buckets().await {
+        match cluster.router.select_buckets(BucketFilter::Related, BucketDetail::BARE).await {
             Ok(buckets) => {
                 for at in buckets.iter().filter_map(RemoteBucket::needed_by) {
                     failing.remove(&at.remote);

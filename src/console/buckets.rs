@@ -30,7 +30,8 @@ struct BucketSummary {
 
 /// Lists the buckets in which `asker` may list at least one prefix.
 pub async fn list(api: &Api, rights: &Rights, asker: Requester<'_>) -> Result<Response<HttpBody>, ConsoleError> {
-    let (buckets, usage) = tokio::join!(api.admin().buckets(), bucket::quota::usage(api.admin(), None));
+    let candidates = rights.candidate_buckets(asker, api.admin().cluster.router());
+    let (buckets, usage) = tokio::join!(candidates, bucket::quota::usage(api.admin(), None));
     let buckets = buckets.map_err(|_| ConsoleError::busy())?;
     let usage = usage.unwrap_or_default().into_iter().map(|usage| (usage.bucket.clone(), usage));
     let mut usage: HashMap<String, UsageView> = usage.collect();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_gateway::guard::head;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Versioning;
 use holdfast_wire::remote::RemoteBucket;
 use http::StatusCode;
@@ -35,7 +36,7 @@ struct ClusterUsage {
 
 impl ClusterUsage {
     async fn read(admin: &Admin) -> Result<Self, AdminError> {
-        let buckets = admin.buckets().await?;
+        let buckets = admin.select_buckets(BucketFilter::All, BucketDetail::BARE).await?;
         let local = buckets.iter().filter(|bucket| RemoteBucket::needed_by(bucket).is_none());
         let versioning: BTreeMap<_, _> = local.map(|bucket| (bucket.name.as_str(), bucket.versioning())).collect();
         let local = quota::usage(admin, None).await?.into_iter().filter_map(|usage| {

@@ -2,6 +2,7 @@
 
 use holdfast_gateway_iam::records;
 pub use holdfast_gateway_iam::removal::{Principal, TRUSTS_NOBODY};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::{EntityKind, Identities, IdentityChange};
 use holdfast_wire::request::{Response, RootRefusal, RootRequest, TrailingField};
@@ -88,7 +89,7 @@ pub async fn remove_if(
     }
     let follows = site.as_ref().map(|site| &site.scope);
     let (id, mut removed) = (records::owner_id(&before, &principal.owner()), PrincipalRemoval::default());
-    for bucket in admin.buckets().await? {
+    for bucket in admin.select_buckets(BucketFilter::All, BucketDetail::Only(vec![Document::Policy])).await? {
         let (name, stored) = (bucket.name.as_str(), bucket.document(Document::Policy));
         removed.owned_buckets.extend((id.as_ref() == Ok(&bucket.owner)).then(|| name.to_owned()));
         let is_frozen = follows.is_some() && SiteMember::of(&bucket).is_some();

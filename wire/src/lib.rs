@@ -13,6 +13,7 @@ pub mod backoff;
 pub mod backup;
 pub mod balance;
 pub mod bucket;
+pub mod bucket_query;
 pub mod condition;
 pub mod configuration;
 pub mod context;

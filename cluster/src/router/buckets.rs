@@ -124,7 +124,7 @@ impl RouterCore {
     }
 }
 
-fn has_map(view: &crate::membership::MembershipView) -> Option<GroupId> {
+pub(super) fn has_map(view: &crate::membership::MembershipView) -> Option<GroupId> {
     view.map().group(GroupId::ROOT).map(|place| place.group)
 }
 
@@ -149,17 +149,6 @@ impl Router {
     /// Looks up a bucket in the root group, bypassing the cache.
     pub async fn bucket_now(&self, name: &BucketName) -> Result<Arc<Bucket>, RouteError> {
         self.core.resolve(name, self.core.deadline()).await
-    }
-
-    /// All buckets, sorted by name.
-    pub async fn buckets(&self) -> Result<Vec<Bucket>, RouteError> {
-        match self.core.ask_root(RootRequest::Buckets, self.core.deadline()).await? {
-            Response::Buckets(mut buckets) => {
-                buckets.retain(|bucket| bucket.state != BucketState::Creating);
-                Ok(buckets)
-            }
-            other => Err(self.core.unexpected_response(&other)),
-        }
     }
 
     /// Empties the cache of buckets, so that the next request for each reads its record from root.

@@ -1,6 +1,5 @@
 //! Requests from nodes and operators that address a group rather than a key.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +9,6 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::request::{Freshness, Read, ReadRequest, Request, Response, TrailingField};
 use holdfast_wire::service::Body;
-use holdfast_wire::usage::{BucketUsage, Usage};
 use tokio::time::Instant;
 
 use super::Router;
@@ -76,21 +74,8 @@ impl Router {
 
     /// Fails unless the leader of every shard confirms its quorum. The responses have a constant size.
     pub async fn confirm_shards(&self, within: Duration) -> Result<(), (GroupId, CallError)> {
-        // No bucket has this ID, and the usage of an unknown one is zero.
+        // No bucket has this ID, which a leader says only after it has confirmed its quorum.
         self.every_shard(&Read::Usage { bucket: Some(BucketId(u64::MAX)) }, within).await.map(drop)
-    }
-
-    /// The usage of every bucket that has any, summed over the shards.
-    pub async fn usages(&self, within: Duration) -> Result<BTreeMap<BucketId, Usage>, (GroupId, CallError)> {
-        let mut sums = BTreeMap::<BucketId, Usage>::new();
-        for response in self.every_shard(&Read::Usage { bucket: None }, within).await? {
-            let Response::Usage(usages) = response else { continue };
-            for BucketUsage { bucket, usage } in usages {
-                let sum = sums.entry(bucket).or_default();
-                *sum = sum.plus(usage);
-            }
-        }
-        Ok(sums)
     }
 
     /// Sends one strong read to the leader of every shard. Together the responses cover every key once.

@@ -6,6 +6,8 @@
 
 mod body;
 mod bucket_cache;
+mod bucket_facts;
+mod bucket_pages;
 mod buckets;
 mod core;
 mod delete;
@@ -48,6 +50,7 @@ use tokio::time::Instant;
 use self::core::RouterCore;
 use crate::membership::Membership;
 
+pub use bucket_facts::BucketFacts;
 pub use deletion::DeleteEntry;
 pub use identities::IdentityChangeError;
 pub use metrics::{RetryCause, RouterMetrics};

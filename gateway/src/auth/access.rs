@@ -301,11 +301,11 @@ impl AccessChecker {
     /// Decides which buckets ListBuckets shows to a caller.
     fn shows(&self) -> Box<ListPermission> {
         let access = self.clone();
-        Box::new(move |call, bucket| {
+        Box::new(move |call, router, query, wanted| {
             let access = access.clone();
             Box::pin(async move {
-                let Ok(context) = access.context(call) else { return false };
-                context.who.owns(&bucket.owner) || access.authorizer.shows(&context, bucket).await
+                let Ok(context) = access.context(call) else { return Ok(Vec::new()) };
+                access.authorizer.shown_buckets(router, &context, query, wanted).await
             })
         })
     }

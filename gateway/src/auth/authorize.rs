@@ -1,16 +1,18 @@
 //! Authorization decisions: combines the caller, the required permissions and the policies that apply.
 
+mod cache;
+mod listing;
 mod reach;
 
-use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use holdfast_cluster::router::{RequestModes, RouteError, Router};
+use holdfast_cluster::router::{BucketFacts, RequestModes, RouteError, Router};
 use holdfast_gateway_iam::ownership;
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_gateway_iam::policy::acl::{AclVerdict, Acls, OwnedAcl};
-use holdfast_gateway_iam::policy::evaluate::{EXISTING_TAGS, SHOW_BUCKET, SHOW_BY_PREFIX, evaluate_concealing_tags};
+use holdfast_gateway_iam::policy::evaluate::{EXISTING_TAGS, evaluate_concealing_tags};
 use holdfast_gateway_iam::policy::keys::ActionKey;
+use holdfast_gateway_iam::policy::listing::Audience;
 use holdfast_gateway_iam::policy::{AccessQuery, Decision, Policy, PolicySet, acl, evaluate, public};
 use holdfast_gateway_iam::public_access::PublicAccess;
 use holdfast_gateway_sync::feed::FeedSource;
@@ -19,14 +21,15 @@ use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
+use holdfast_wire::id::{BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
 use parking_lot::Mutex;
 
+use self::cache::SizedCache;
 use super::facts::{CallerContext, RequestFacts};
-use super::required::{RequiredAction, RequirementReason, ResourceRef};
+use super::required::{RequiredAction, RequirementReason};
 use crate::call::{CallerIdentity, DecisionSubject, ObjectFingerprint, Params, Tags, named};
 
 /// The result of looking up a bucket.
@@ -174,18 +177,20 @@ struct CompiledBucketPolicy {
 /// Makes authorization decisions, and caches compiled bucket policies.
 #[derive(Default)]
 pub struct Authorizer {
-    compiled: Mutex<HashMap<BucketId, Arc<CompiledBucketPolicy>>>,
+    compiled: Mutex<SizedCache<Arc<CompiledBucketPolicy>>>,
+    audiences: BucketFacts<Audience>,
 }
 
-/// The maximum number of buckets whose compiled policies are cached.
-const CACHE_CAPACITY: usize = 4096;
+/// The memory of a compiled policy or ACL for each byte of its text, and that of a cache entry besides.
+const BYTES_PER_TEXT_BYTE: usize = 8;
+const ENTRY_BYTES: usize = 512;
 
 impl Authorizer {
     fn compiled(&self, bucket: &Bucket) -> Arc<CompiledBucketPolicy> {
-        if let Some(known) = self.compiled.lock().get(&bucket.id)
+        if let Some(known) = self.compiled.lock().get(bucket.id)
             && known.revision == bucket.revision
         {
-            return known.clone();
+            return known;
         }
         let policy = match bucket.document(Document::Policy).map(|text| Policy::bucket(text, bucket.name.as_str())) {
             None => Ok(None),
@@ -200,11 +205,10 @@ impl Authorizer {
         let list = Ownership::of(bucket).lists_count().then(|| ownership::list_of(bucket));
         let list = list.map(|list| (list, !PublicAccess::of(bucket).ignore_public_acls));
         let compiled = Arc::new(CompiledBucketPolicy { revision: bucket.revision, policy, restricted, list });
-        let mut memory = self.compiled.lock();
-        if memory.len() >= CACHE_CAPACITY {
-            memory.clear();
-        }
-        memory.insert(bucket.id, compiled.clone());
+
+        let text_len = |kind| bucket.document(kind).map_or(0, str::len);
+        let bytes = ENTRY_BYTES + BYTES_PER_TEXT_BYTE * (text_len(Document::Policy) + text_len(Document::Acl));
+        self.compiled.lock().insert(bucket.id, compiled.clone(), bytes);
         compiled
     }
 
@@ -308,49 +312,5 @@ impl Authorizer {
         let (compiled, (identity, limits)) = (bucket.map(|bucket| self.compiled(bucket)), who.policies());
         let own = compiled.iter().flat_map(|compiled| compiled.policy.iter().flatten());
         identity.iter().chain(limits).map(|(_, policy)| policy).chain(own).any(|policy| policy.asks_for(prefix))
-    }
-
-    /// Whether a list of buckets shows `bucket` to the caller.
-    pub async fn shows(&self, context: &CallerContext<'_>, bucket: &Bucket) -> bool {
-        let none = Params::default();
-        let top_level = Params::default().with(ActionKey::Prefix, Some("")).with(ActionKey::Delimiter, Some("/"));
-        let is_hidden = async || {
-            let required = RequiredAction::new(
-                SHOW_BY_PREFIX,
-                ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() },
-            );
-            matches!(self.decide(None, context, &required, &none, Some(bucket)).await, Ok((Decision::Denied(_), _)))
-        };
-        self.allows(context, "s3:ListBucket", &top_level, bucket).await
-            || self.allows(context, "s3:GetBucketLocation", &none, bucket).await
-            || self.allows(context, SHOW_BUCKET, &none, bucket).await
-            || (self.may_list_something(context, bucket).await && !is_hidden().await)
-    }
-
-    /// Whether the caller may list the whole bucket, or one of the prefixes that its policies mention.
-    pub async fn may_list_something(&self, context: &CallerContext<'_>, bucket: &Bucket) -> bool {
-        if self.allows(context, "s3:ListBucket", &Params::default(), bucket).await {
-            return true;
-        }
-        let (compiled, (identity, limits)) = (self.compiled(bucket), context.who.policies());
-        let policies = identity.iter().chain(limits).map(|(_, policy)| policy).chain(compiled.policy.iter().flatten());
-        let conditions = policies.flat_map(|policy| &policy.statements).flat_map(|statement| &statement.conditions);
-        let patterns = conditions.filter(|condition| condition.key == "s3:prefix").flat_map(|it| it.patterns());
-        let prefixes: BTreeSet<String> = patterns.filter_map(|pattern| pattern.example(context)).collect();
-        for prefix in prefixes {
-            let params = Params::default().with(ActionKey::Prefix, Some(&prefix)).with(ActionKey::Delimiter, Some("/"));
-            if self.allows(context, "s3:ListBucket", &params, bucket).await {
-                return true;
-            }
-        }
-        false
-    }
-
-    async fn allows(&self, context: &CallerContext<'_>, action: &str, params: &Params, bucket: &Bucket) -> bool {
-        let required =
-            RequiredAction::new(action, ResourceRef { bucket: bucket.name.as_str(), ..ResourceRef::default() });
-        self.decide(None, context, &required, params, Some(bucket))
-            .await
-            .is_ok_and(|(decision, _)| decision.is_allowed())
     }
 }

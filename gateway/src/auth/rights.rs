@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_iam::policy::keys::ActionKey;
 use holdfast_gateway_iam::policy::{AccessQuery, Decision, PolicySet, evaluate};
 use holdfast_wire::bucket::Bucket;
@@ -67,6 +68,11 @@ impl Rights {
                 BucketLookup::Found(bucket) => withholds_names(&self.keyring, &bucket).await,
                 BucketLookup::Missing | BucketLookup::Unknown => true,
             }
+    }
+
+    /// The buckets in which the caller might list something. Their records have only the documents about access.
+    pub async fn candidate_buckets(&self, asker: Requester<'_>, router: &Router) -> Result<Vec<Bucket>, RouteError> {
+        self.authorizer.candidate_buckets(router, &self.context(asker)).await
     }
 
     /// Whether the caller may list the bucket, or a prefix in it.

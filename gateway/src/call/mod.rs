@@ -20,10 +20,11 @@ mod permit;
 use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
+use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_protocol::error::BadArgument;
 use holdfast_gateway_protocol::minio_extension::MinioExtension;
 use holdfast_gateway_protocol::operation::Operation;
-use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketQuery, BucketSummary};
 use holdfast_wire::id::Seq;
 use http::{Extensions, Response};
 use parking_lot::{Mutex, MutexGuard};
@@ -60,8 +61,11 @@ impl Default for ObjectFingerprint {
     }
 }
 
-/// Decides whether the caller may list a bucket's objects, and so may learn that the bucket exists.
-pub type ListPermission = dyn for<'a> Fn(&'a Call, &'a Bucket) -> BoxFuture<'a, bool> + Send + Sync;
+/// Finds at most this many buckets of a query that the caller may learn of.
+pub type ListPermission =
+    dyn for<'a> Fn(&'a Call, &'a Router, BucketQuery, usize) -> BoxFuture<'a, ShownBuckets> + Send + Sync;
+
+pub type ShownBuckets = Result<Vec<BucketSummary>, RouteError>;
 
 /// The state of one request.
 pub struct Call {
@@ -181,11 +185,11 @@ impl Call {
         self.permit.get()?.based_on().cloned()
     }
 
-    /// Whether `ListBuckets` shows a bucket to the caller.
-    pub async fn shows(&self, bucket: &Bucket) -> bool {
+    /// The first `wanted` buckets of the query that `ListBuckets` shows to the caller.
+    pub async fn shown_buckets(&self, router: &Router, query: BucketQuery, wanted: usize) -> ShownBuckets {
         match self.shows.get() {
-            Some(shows) => shows(self, bucket).await,
-            None => false,
+            Some(shows) => shows(self, router, query, wanted).await,
+            None => Ok(Vec::new()),
         }
     }
 

@@ -12,7 +12,8 @@ use holdfast_gateway_protocol::document::tags;
 use holdfast_gateway_protocol::error::{not_implemented, of_route};
 use holdfast_gateway_protocol::header::PLACEMENT;
 use holdfast_wire::acl::Acl;
-use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::BucketQuery;
 use holdfast_wire::configuration::{BucketChange, Versioning};
 use holdfast_wire::feed::FeedRefusal;
 use holdfast_wire::id::BucketName;
@@ -153,26 +154,14 @@ pub async fn list(s3: &S3Service, req: S3Request<ListBucketsInput>) -> S3Result<
         None | Some("") => None,
         Some(token) => Some(untoken(token)?),
     };
-    let Some(requester) = requester(&req.extensions) else { return Err(s3_error!(AccessDenied)) };
-    let everything = requester == s3.config.root_access_key;
-    let elsewhere = input.bucket_region.as_ref().is_some_and(|region| *region != s3.config.region);
-    let prefix = input.prefix.as_deref().unwrap_or_default();
-    let shown = |bucket: &Bucket| {
-        bucket.state != BucketState::Creating
-            && !elsewhere
-            && bucket.name.as_str().starts_with(prefix)
-            && after.as_deref().is_none_or(|after| bucket.name.as_str() > after)
-    };
-    let mut buckets: Vec<Bucket> = Vec::new();
-    for bucket in s3.router.buckets().await.map_err(of_route)?.into_iter().filter(shown) {
-        let own = everything || bucket.owner == requester;
-        if own || matches!(call, Some(call) if call.shows(&bucket).await) {
-            buckets.push(bucket);
-        }
-        if buckets.len() > limit as usize {
-            break;
-        }
+    let Some((call, requester)) = call.zip(requester(&req.extensions)) else { return Err(s3_error!(AccessDenied)) };
+
+    let mut buckets = Vec::new();
+    if input.bucket_region.as_ref().is_none_or(|region| *region == s3.config.region) {
+        let query = BucketQuery { after, prefix: input.prefix.clone().unwrap_or_default(), ..BucketQuery::default() };
+        buckets = call.shown_buckets(&s3.router, query, limit as usize + 1).await.map_err(of_route)?;
     }
+
     let more = buckets.len() > limit as usize;
     buckets.truncate(limit as usize);
     let token = buckets.last().filter(|_| more).map(|bucket| URL_SAFE_NO_PAD.encode(bucket.name.as_str()));
@@ -191,11 +180,11 @@ pub async fn list(s3: &S3Service, req: S3Request<ListBucketsInput>) -> S3Result<
     })
 }
 
-fn untoken(token: &str) -> S3Result<String> {
+fn untoken(token: &str) -> S3Result<BucketName> {
     let bad = || s3_error!(InvalidArgument, "The continuation token provided is incorrect");
     let bytes = URL_SAFE_NO_PAD.decode(token).map_err(|_| bad())?;
     let name = String::from_utf8(bytes).map_err(|_| bad())?;
-    BucketName::try_from(name).map(String::from).map_err(|_| bad())
+    BucketName::try_from(name).map_err(|_| bad())
 }
 
 pub async fn delete(s3: &S3Service, req: S3Request<DeleteBucketInput>) -> S3Result<S3Response<DeleteBucketOutput>> {
@@ -290,7 +279,7 @@ mod tests {
 
     #[test]
     fn tokens_come_back_or_are_refused() {
-        assert_eq!(untoken(&URL_SAFE_NO_PAD.encode("my-bucket")).unwrap(), "my-bucket");
+        assert_eq!(untoken(&URL_SAFE_NO_PAD.encode("my-bucket")).unwrap().as_str(), "my-bucket");
         assert!(untoken("?").is_err() && untoken(&URL_SAFE_NO_PAD.encode("No Bucket")).is_err());
     }
 }

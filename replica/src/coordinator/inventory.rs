@@ -1,8 +1,8 @@
 //! Finds out what the shards lack after the root group has changed its leader, who cannot know which operations its
 //! predecessor has left unfinished.
 //!
-//! Each shard is asked once, and one that has its range and all buckets gets no log entry. Any replica's response
-//! will do: an outdated one only causes a command that has no effect.
+//! Each shard is asked once for each page of buckets, and one that has its range and all buckets gets no log entry.
+//! Any replica's response will do: an outdated one only causes a command that has no effect.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,9 +10,11 @@ use std::sync::Arc;
 use futures::StreamExt;
 use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::PAGE_BUCKETS;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, Epoch, GroupId};
 use holdfast_wire::placement::GroupPlacement;
+use holdfast_wire::request::TrailingField;
 use holdfast_wire::transport::encode;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -35,7 +37,12 @@ pub struct InventoryQuery {
     group: GroupId,
     /// The [`digest`] of the buckets that the shard should have.
     expected: u64,
+    /// The first and last ID of the buckets in question. Release 0.2.0 ignores it, and reports all.
+    ids: TrailingField<(BucketId, BucketId)>,
 }
+
+/// The first and last ID of a page of buckets, and their [`digest`].
+type ExpectedPage = ((BucketId, BucketId), u64);
 
 /// What a shard has received from the root group.
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,14 +56,17 @@ pub struct ShardInventory {
 /// Handles [`INVENTORY`].
 pub fn inventory(member: &Member, query: InventoryQuery) -> Result<ShardInventory, CallError> {
     let group = member.group(query.group)?;
-    let buckets: Vec<u64> = group.index().buckets().iter().map(|bucket| fingerprint(bucket)).collect();
+    let mut buckets = group.index().buckets();
+    buckets.retain(|bucket| query.ids.0.is_none_or(|(first, last)| (first..=last).contains(&bucket.id)));
+
+    let buckets: Vec<u64> = buckets.iter().map(|bucket| fingerprint(bucket)).collect();
     let differs = digest(buckets.iter().copied()) != query.expected;
     Ok(ShardInventory { epoch: group.index().range_epoch(), buckets: differs.then(|| buckets.into_iter().collect()) })
 }
 
 /// One survey of all shards. It keeps its progress if a shard does not respond.
 pub struct ShardSurvey {
-    /// The root group's active buckets when the survey began, with their fingerprints.
+    /// The root group's active buckets when the survey began, by ID, with their fingerprints.
     buckets: Vec<(Arc<Bucket>, u64)>,
     surveyed: BTreeSet<GroupId>,
     /// The buckets that at least one shard lacks, or has in another revision.
@@ -67,8 +77,22 @@ impl ShardSurvey {
     /// `root` must have applied the entries of all earlier leaders.
     pub fn new(root: &Index) -> Self {
         let active = root.buckets().into_iter().filter(|bucket| bucket.state == BucketState::Active);
-        let buckets = active.map(|bucket| (bucket.clone(), fingerprint(&bucket))).collect();
+        let mut buckets: Vec<_> = active.map(|bucket| (bucket.clone(), fingerprint(&bucket))).collect();
+        buckets.sort_by_key(|(bucket, _)| bucket.id);
         Self { buckets, surveyed: BTreeSet::new(), lacking: BTreeSet::new() }
+    }
+
+    /// There is at least one, because a shard also reports its range.
+    fn expected_pages(&self) -> Vec<ExpectedPage> {
+        let mut pages = Vec::new();
+        for page in self.buckets.chunks(PAGE_BUCKETS) {
+            let ids = (page[0].0.id, page[page.len() - 1].0.id);
+            pages.push((ids, digest(page.iter().map(|(_, print)| *print))));
+        }
+        if pages.is_empty() {
+            pages.push(Default::default());
+        }
+        pages
     }
 
     /// Asks the remaining shards, and gives them their ranges. Returns the buckets that need no installation.
@@ -77,7 +101,8 @@ impl ShardSurvey {
         coordinator: &Coordinator,
         deadline: Instant,
     ) -> Result<BTreeSet<BucketId>, CallError> {
-        let (member, expected) = (&*coordinator.member, digest(self.buckets.iter().map(|(_, print)| *print)));
+        let member = &*coordinator.member;
+        let expected = self.expected_pages();
         loop {
             // A shard that is split off later inherits what its parent has reported.
             let all = coordinator.all_shards_mapped(deadline).await?;
@@ -87,11 +112,12 @@ impl ShardSurvey {
             if places.is_empty() {
                 break;
             }
-            let visits: Vec<_> = places.into_iter().map(|place| visit(member, place, expected, deadline)).collect();
+            let visits: Vec<_> = places.into_iter().map(|place| visit(member, place, &expected, deadline)).collect();
             let mut visits = futures::stream::iter(visits).buffer_unordered(PARALLEL);
             while let Some((group, held)) = visits.next().await.transpose()? {
-                if let Some(held) = held {
-                    let lacking = self.buckets.iter().filter(|(_, print)| !held.contains(print));
+                for (page, held) in self.buckets.chunks(PAGE_BUCKETS).zip(held) {
+                    let Some(held) = held else { continue };
+                    let lacking = page.iter().filter(|(_, print)| !held.contains(print));
                     self.lacking.extend(lacking.map(|(bucket, _)| bucket.id));
                 }
                 self.surveyed.insert(group);
@@ -106,15 +132,31 @@ impl ShardSurvey {
     }
 }
 
-/// Gives one shard its range if it lacks it. Returns its buckets, unless they are the expected ones.
+/// Gives one shard its range if it lacks it. Returns its buckets for each page, unless they are the expected ones.
 async fn visit(
     member: &Member,
     place: GroupPlacement,
-    expected: u64,
+    pages: &[ExpectedPage],
     deadline: Instant,
-) -> Result<(GroupId, Option<BTreeSet<u64>>), CallError> {
+) -> Result<(GroupId, Vec<Option<BTreeSet<u64>>>), CallError> {
     let GroupPlacement { group, range, epoch, .. } = place;
-    let query = InventoryQuery { group, expected };
+    let mut held = Vec::new();
+    let mut known_epoch = None;
+    for (ids, expected) in pages {
+        let query = InventoryQuery { group, expected: *expected, ids: TrailingField(Some(*ids)) };
+        let found = ask_shard(member, query, deadline).await?;
+        known_epoch = found.epoch;
+        held.push(found.buckets);
+    }
+
+    if let Some(range) = range.filter(|_| known_epoch < Some(epoch)) {
+        push(member, group, &Command::SetRange { range, epoch }, deadline).await?;
+    }
+    Ok((group, held))
+}
+
+async fn ask_shard(member: &Member, query: InventoryQuery, deadline: Instant) -> Result<ShardInventory, CallError> {
+    let group = query.group;
     let ask = |leader: Arc<NodeLink>, within| async move {
         if leader.local {
             return inventory(member, query);
@@ -126,11 +168,7 @@ async fn visit(
         }
     };
     let found = member.router().at_leader(group, ATTEMPT_TIMEOUT, deadline, ask).await;
-    let found = found.map_err(|error| CallError::unavailable(format!("group {group}: {error}")))?;
-    if let Some(range) = range.filter(|_| found.epoch < Some(epoch)) {
-        push(member, group, &Command::SetRange { range, epoch }, deadline).await?;
-    }
-    Ok((group, found.buckets))
+    found.map_err(|error| CallError::unavailable(format!("group {group}: {error}")))
 }
 
 /// Includes the revision, because only a copy with the latest one rejects older copies that are still on their way.

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use holdfast_wire::bucket::BucketState;
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::{
+    BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary, PAGE_BUCKETS, encoded_len,
+};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, BucketName, GroupId};
 use holdfast_wire::identity::IdentityStamp;
@@ -12,6 +15,7 @@ use tokio::time::Instant;
 
 use super::Coordinator;
 use crate::group::RaftGroup;
+use crate::index::Index;
 
 /// Returns the root group once it has applied everything that was acknowledged before the call.
 pub async fn fresh(coordinator: &Coordinator, deadline: Instant) -> Result<Arc<RaftGroup>, CallError> {
@@ -38,6 +42,47 @@ pub async fn buckets(coordinator: &Coordinator, deadline: Instant) -> Result<Res
     let buckets = fresh(coordinator, deadline).await?.index().buckets();
     let visible = buckets.iter().filter(|bucket| bucket.state != BucketState::Creating);
     Ok(Response::Buckets(visible.map(|bucket| (**bucket).clone()).collect()))
+}
+
+pub async fn bucket_summaries(
+    coordinator: &Coordinator,
+    query: BucketQuery,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = fresh(coordinator, deadline).await?;
+    // The number of buckets in a page bounds its size.
+    Ok(Response::BucketSummaries(page(root.index(), &query, |bucket| (BucketSummary::of(bucket), 0))))
+}
+
+pub async fn bucket_page(
+    coordinator: &Coordinator,
+    query: BucketQuery,
+    detail: BucketDetail,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = fresh(coordinator, deadline).await?;
+    let convert = |bucket: &Bucket| {
+        let record = detail.of(bucket);
+        let size = encoded_len(&record);
+        (record, size)
+    };
+    Ok(Response::BucketPage(page(root.index(), &query, convert)))
+}
+
+fn page<T>(index: &Index, query: &BucketQuery, convert: impl Fn(&Bucket) -> (T, usize)) -> BucketPage<T> {
+    // One name more than a page looks at shows whether another page follows.
+    let limit = PAGE_BUCKETS + 1;
+    let names: Vec<BucketName> = match &query.filter {
+        BucketFilter::Named(names) => names.iter().filter(|name| query.covers(name)).take(limit).cloned().collect(),
+        _ => index.bucket_names(query.after.as_ref(), &query.prefix, limit),
+    };
+
+    let mut page = query.page(names.iter().filter_map(|name| index.bucket_named(name)), convert);
+    // Some of the names have no bucket any more.
+    if page.next.is_none() && names.len() == limit {
+        page.next = names.last().cloned();
+    }
+    page
 }
 
 pub async fn identities(

@@ -34,6 +34,8 @@ fn dispatch(
         RootRequest::Bucket { name } => reads::bucket(coordinator, name, deadline).boxed(),
         RootRequest::KnownBucket { name } => std::future::ready(reads::known_bucket(coordinator, &name)).boxed(),
         RootRequest::Buckets => reads::buckets(coordinator, deadline).boxed(),
+        RootRequest::BucketSummaries(query) => reads::bucket_summaries(coordinator, query, deadline).boxed(),
+        RootRequest::BucketPage(query, detail) => reads::bucket_page(coordinator, query, detail, deadline).boxed(),
         RootRequest::Identities { known, copy } => reads::identities(coordinator, known, copy.0, deadline).boxed(),
         RootRequest::SiteSettings { copy } => reads::site_settings(coordinator, copy, deadline).boxed(),
         RootRequest::Remotes { known } => reads::remotes(coordinator, known, deadline).boxed(),

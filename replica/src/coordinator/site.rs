@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::{PAGE_BYTES, encoded_len};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
 use holdfast_wire::request::{Response, RootRefusal};
@@ -69,6 +70,23 @@ fn shared_quotas(coordinator: &Coordinator, buckets: &[Arc<Bucket>]) -> SharedQu
     installed.filter_map(|bucket| Some((bucket.id, bucket.configuration.quota?))).collect()
 }
 
+/// Divides the buckets so that each entry has a bounded number of them, and a bounded size.
+fn batches(buckets: &[Arc<Bucket>]) -> Vec<&[Arc<Bucket>]> {
+    let mut batches = Vec::new();
+    let mut start = 0;
+    let mut bytes = 0;
+    for (at, bucket) in buckets.iter().enumerate() {
+        bytes += encoded_len(&**bucket);
+        let end = at + 1;
+        if bytes >= PAGE_BYTES || end - start == BATCH_SIZE || end == buckets.len() {
+            batches.push(&buckets[start..end]);
+            start = end;
+            bytes = 0;
+        }
+    }
+    batches
+}
+
 /// Gives every shard all buckets that it may lack.
 pub(super) async fn install_changed(
     coordinator: &Coordinator,
@@ -81,7 +99,7 @@ pub(super) async fn install_changed(
         BucketState::Creating => Bucket { state: BucketState::Active, ..(**bucket).clone() },
         BucketState::Active | BucketState::Deleting => (**bucket).clone(),
     };
-    for batch in changed.chunks(BATCH_SIZE) {
+    for batch in batches(&changed) {
         everywhere(coordinator, &Command::InstallBuckets(batch.iter().map(copy).collect()), deadline).await?;
         for bucket in batch {
             if bucket.configuration.quota.is_some_and(|quota| shared.get(&bucket.id) != Some(&quota)) {

@@ -6,6 +6,7 @@
 
 pub mod apply;
 mod batch;
+mod bucket_pages;
 mod bucket_pool;
 mod checkpoints;
 mod chunk;

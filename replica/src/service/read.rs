@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_wire::bucket::{Bucket, ReadMode};
+use holdfast_wire::bucket_query::PAGE_BUCKETS;
 use holdfast_wire::due::DuePage;
 use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
@@ -55,6 +56,7 @@ fn bucket_of(read: &Read) -> Option<BucketId> {
         Read::Deleted(list) => Some(list.bucket),
         Read::History(query) => query.bucket(),
         Read::Usage { bucket } | Read::Census { bucket } => *bucket,
+        Read::UsagePage { .. } => None,
     }
 }
 
@@ -152,6 +154,11 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
                 None => index.usages(),
             };
             // The usage is current rather than from the reader's snapshot, so check the range again.
+            fits(index.range())?;
+            done(Response::Usage(usages))
+        }
+        Read::UsagePage { first } => {
+            let usages = index.usage_page(first, PAGE_BUCKETS);
             fits(index.range())?;
             done(Response::Usage(usages))
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::GroupId;
 use tokio::time::Instant;
@@ -66,7 +67,8 @@ impl KeySampler {
         }
 
         if self.scans.is_empty() && Instant::now() >= self.next_walk {
-            let mut buckets = router.buckets().await?;
+            let detail = BucketDetail::Only(vec![Document::Encryption]);
+            let mut buckets = router.select_buckets(BucketFilter::All, detail).await?;
             buckets.sort_by_key(|bucket| bucket.document(Document::Encryption).is_none());
             self.scans =
                 buckets.iter().map(|bucket| BucketScan::new(bucket.id, self.cluster.random.next_u64())).collect();

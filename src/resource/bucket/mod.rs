@@ -13,6 +13,7 @@ pub mod standby;
 use holdfast_gateway_iam::ownership::Ownership;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::{Document, Versioning};
 use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::id::{BucketName, RequestId};
@@ -99,6 +100,11 @@ pub struct BucketView {
     /// The window of its history, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history_days: Option<u32>,
+}
+
+async fn list(admin: &Admin) -> Result<Vec<BucketView>, AdminError> {
+    let buckets = admin.select_buckets(BucketFilter::All, BucketDetail::Only(vec![Document::Policy])).await?;
+    Ok(buckets.iter().map(view).collect())
 }
 
 pub fn view(bucket: &Bucket) -> BucketView {

@@ -1,8 +1,7 @@
 //! The usage and the quotas of buckets.
 
-use std::collections::BTreeMap;
-
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::request::{Read, Response};
 use holdfast_wire::usage::{Quota, Usage};
@@ -101,21 +100,20 @@ fn usage_view(bucket: &Bucket, usage: Usage) -> UsageView {
 
 /// The usage of one bucket or of all. It is a sum over the shards, which are not read at exactly the same time.
 pub async fn usage(admin: &Admin, name: Option<&str>) -> Result<Vec<UsageView>, AdminError> {
-    let buckets = match name {
-        Some(name) => vec![admin.bucket(name).await?],
-        None => admin.buckets().await?,
+    let Some(name) = name else {
+        let buckets = admin.select_buckets(BucketFilter::All, BucketDetail::BARE).await?;
+        let sums = admin.cluster.usages().await?;
+        let held = |bucket: &Bucket| sums.get(&bucket.id).copied().unwrap_or_default();
+        return Ok(buckets.iter().map(|bucket| usage_view(bucket, held(bucket))).collect());
     };
-    let read = Read::Usage { bucket: name.and_then(|_| buckets.first().map(|bucket| bucket.id)) };
-    let mut sums = BTreeMap::new();
-    for answer in admin.cluster.every_shard(&read).await? {
+
+    let bucket = admin.bucket(name).await?;
+    let mut sum = Usage::default();
+    for answer in admin.cluster.every_shard(&Read::Usage { bucket: Some(bucket.id) }).await? {
         let Response::Usage(held) = answer else { return Err(OperationError::UnexpectedResponse.into()) };
-        for one in held {
-            let sum: &mut Usage = sums.entry(one.bucket).or_default();
-            *sum = sum.plus(one.usage);
-        }
+        sum = held.iter().fold(sum, |sum, one| sum.plus(one.usage));
     }
-    let held = |bucket: &Bucket| sums.get(&bucket.id).copied().unwrap_or_default();
-    Ok(buckets.iter().map(|bucket| usage_view(bucket, held(bucket))).collect())
+    Ok(vec![usage_view(&bucket, sum)])
 }
 
 /// Updates a bucket's quota. Returns the new quota.

@@ -18,7 +18,7 @@ use crate::resource::policy::{PolicySpec, PolicyView, document};
 pub fn routes() -> Vec<Route> {
     vec![
         RouteSpec::new(Method::GET, "/v1/buckets", "bucket list", "List all buckets")
-            .json(|admin, _| async move { Ok(admin.buckets().await?.iter().map(super::view).collect::<Vec<_>>()) }),
+            .json(|admin, _| async move { super::list(&admin).await }),
         RouteSpec::new(Method::GET, "/v1/buckets/{name}", "bucket show", "Get a bucket")
             .json(|admin, request| async move { Ok(super::view(&admin.bucket(request.parameter(0)).await?)) }),
         RouteSpec::new(

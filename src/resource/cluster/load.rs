@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use holdfast_gateway_store::outbound::fetch;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteSetting};
 use tokio::time::{Instant, timeout};
 
@@ -37,11 +38,11 @@ pub async fn clusters(admin: &Admin) -> Result<Vec<ClusterLoad>, AdminError> {
     let began = Instant::now();
     let remotes = remote::all(admin).await?;
     let answers_ms = Some(began.elapsed().as_secs_f64() * 1e3);
-    let (buckets, now_ms) = (admin.buckets().await?, admin.seams.clock.unix_millis());
+    let since_ms = admin.seams.clock.unix_millis().saturating_sub(NEW_MS);
+    let buckets = admin.select_buckets(BucketFilter::CreatedSince(since_ms), BucketDetail::BARE).await?;
     let new = |remote: Option<&str>| {
-        let is_new = |bucket: &&Bucket| now_ms.saturating_sub(bucket.created_ms) < NEW_MS;
         let place = |bucket: &Bucket| RemoteBucket::of(bucket).map(|at| at.remote);
-        buckets.iter().filter(is_new).filter(|bucket| place(bucket).as_deref() == remote).count() as u32
+        buckets.iter().filter(|bucket| place(bucket).as_deref() == remote).count() as u32
     };
     let others = remotes.stores.iter().filter(|(_, remote)| remote.is_store()).map(async |(name, remote)| {
         let (used, answers_ms) = tokio::join!(remote_utilization(admin, remote), latency_ms(admin, name));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_replica::plan::targets::SharedZones;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::split::SplitRequest;
@@ -172,11 +173,13 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
     let clusters =
         async { if with_clusters { timeout_at(deadline, load::comparison(&admin)).await.ok()?.ok() } else { None } };
     let reminder = async {
-        let buckets = timeout_at(deadline, admin.buckets()).await.ok()?.ok()?;
-        let sites = buckets.iter().filter(|bucket| bucket.document(Document::Website).is_some());
-        let sites: Vec<_> = sites.map(|bucket| bucket.name.as_str()).collect();
+        let sites = admin.select_buckets(BucketFilter::Having(Document::Website), BucketDetail::BARE);
+        let sites = timeout_at(deadline, sites).await.ok()?.ok()?;
+        let sites: Vec<_> = sites.iter().map(|bucket| bucket.name.as_str()).collect();
         status.diagnose_websites(&sites, &key_reports);
         if with_feeds {
+            let buckets = admin.select_buckets(BucketFilter::Related, BucketDetail::Only(vec![Document::Replication]));
+            let buckets = timeout_at(deadline, buckets).await.ok()?.ok()?;
             site::add_to(&mut status, &admin).await;
             feeds::add_to(&mut status, &admin, &buckets).await;
             history::add_to(&mut status, &admin, &buckets).await;
@@ -184,7 +187,7 @@ pub async fn status(admin: Arc<Admin>, request: RouteRequest) -> Result<ClusterS
                 status.diagnose_ldap(&identities, admin.ldap.is_some(), admin.seams.clock.unix_millis());
             }
         }
-        if with_clusters { timeout_at(deadline, review::reminder(&admin, &buckets)).await.ok()? } else { None }
+        if with_clusters { timeout_at(deadline, review::reminder(&admin)).await.ok()? } else { None }
     };
     let (clusters, reminder) = tokio::join!(clusters, reminder);
     status.todo.extend(reminder);

@@ -7,6 +7,7 @@ use holdfast_gateway_store::KmsKeyMap;
 use holdfast_gateway_store::encryption::rewrap::newest_key;
 use holdfast_gateway_store::encryption::{KeyProviderError, key_name};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::encryption::KmsChoice;
 use holdfast_wire::encryption::key_report::UNLISTED_TTL;
@@ -79,7 +80,7 @@ impl StatusQuery {
         if wait {
             provider(admin)?;
         }
-        Ok(Self { bucket, buckets: admin.buckets().await?, kms_keys: wait.then_some(names) })
+        Ok(Self { bucket, buckets: default_encryption(admin).await?, kms_keys: wait.then_some(names) })
     }
 
     /// The order is what makes the verdict hold: first no gateway wraps with a key any more, then no record has it.
@@ -113,8 +114,9 @@ impl StatusQuery {
             }
         }
         // A default key or a migration may have been added during the wait.
-        let buckets =
-            admin.buckets().await.map_err(|error| unknown.push(format!("failed to list the buckets: {error}")));
+        let buckets = default_encryption(admin)
+            .await
+            .map_err(|error| unknown.push(format!("failed to list the buckets: {error}")));
         let buckets = buckets.unwrap_or_default();
         let buckets = || self.buckets.iter().chain(&buckets);
         let migrating = buckets().filter(|it| matches!(ShardBucketState::of(it), ShardBucketState::Migrating(_)));
@@ -207,4 +209,9 @@ fn default_key(bucket: &Bucket) -> Option<String> {
     let document = roxmltree::Document::parse(bucket.document(Document::Encryption)?).ok()?;
     let id = document.descendants().find(|node| node.tag_name().name() == "KMSMasterKeyID")?.text()?;
     key_name(id).ok().map(str::to_owned)
+}
+
+/// All buckets, with only their default encryption among the documents.
+async fn default_encryption(admin: &Admin) -> Result<Vec<Bucket>, AdminError> {
+    admin.select_buckets(BucketFilter::All, BucketDetail::Only(vec![Document::Encryption])).await
 }

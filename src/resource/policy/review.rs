@@ -8,6 +8,7 @@ use holdfast_gateway_iam::policy::{Policy, PolicyKind, value};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::details::Details;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketQuery};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::identity::{EntityKind, Identities, RecordName, RecordSubject};
 use schemars::JsonSchema;
@@ -16,7 +17,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::document;
-use crate::admin::{Admin, AdminError};
+use crate::admin::{Admin, AdminError, PossibleFinding};
 use crate::resource::identity;
 
 /// How many policies the status names.
@@ -42,8 +43,12 @@ pub struct PolicyFinding {
 impl PolicyFinding {
     /// Identifies the statement, and changes only when the statement does.
     fn fingerprint(&self) -> String {
-        hex::encode(&Sha256::digest(format!("{}\n{}", self.policy, self.statement))[..8])
+        fingerprint(&self.policy, &self.statement)
     }
+}
+
+fn fingerprint(policy: &str, statement: &Value) -> String {
+    hex::encode(&Sha256::digest(format!("{policy}\n{statement}"))[..8])
 }
 
 /// Reviews the policies of users, keys, roles and buckets.
@@ -133,21 +138,21 @@ fn of_policy(now: &Identities, policy: String, text: &str, kind: PolicyKind, buc
     issues.into_iter().map(finding).collect()
 }
 
+/// The ARN of the existing entity that `written` names under another path.
+fn real_arn(now: &Identities, written: &str) -> Option<String> {
+    let [.., resource] = value::arn(written)?;
+    let (noun, rest) = resource.split_once('/')?;
+    let kind = [EntityKind::Group, EntityKind::Role, EntityKind::User].into_iter().find(|it| it.as_str() == noun)?;
+    let name = rest.rsplit('/').next().filter(|name| now.has(kind, name))?;
+    let path = Details::of(now, kind, name).ok()?.path;
+    (format!("/{rest}") != format!("{path}{name}")).then(|| entity_arn(kind, &path, name))
+}
+
 /// Finds the ARNs that name an existing entity under another path than it has.
 fn wrong_paths(now: &Identities, policy: &Policy) -> Vec<(usize, String, String)> {
-    let real_arn = |written: &str| {
-        let [.., resource] = value::arn(written)?;
-        let (noun, rest) = resource.split_once('/')?;
-        let kind =
-            [EntityKind::Group, EntityKind::Role, EntityKind::User].into_iter().find(|it| it.as_str() == noun)?;
-        let name = rest.rsplit('/').next().filter(|name| now.has(kind, name))?;
-        let path = Details::of(now, kind, name).ok()?.path;
-        (format!("/{rest}") != format!("{path}{name}")).then(|| entity_arn(kind, &path, name))
-    };
-
     let mut found = Vec::new();
     for (index, statement) in policy.statements.iter().enumerate() {
-        for (written, real) in statement.with_path.iter().filter_map(|arn| Some((arn, real_arn(arn)?))) {
+        for (written, real) in statement.with_path.iter().filter_map(|arn| Some((arn, real_arn(now, arn)?))) {
             let issue = format!("{written} matches nobody, because that name has another path");
             found.push((index, issue, format!("Write {real} if that is who you mean.")));
         }
@@ -191,7 +196,9 @@ fn dropped_denial(policy: String, text: &str, original: Option<String>) -> Optio
 
 /// The findings in all stored policies and records.
 pub async fn check(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
-    let (now, buckets) = tokio::try_join!(admin.identities(), admin.buckets())?;
+    let buckets =
+        admin.select_buckets(BucketFilter::Having(Document::Policy), BucketDetail::Only(vec![Document::Policy]));
+    let (now, buckets) = tokio::try_join!(admin.identities(), buckets)?;
     Ok([findings(&now, &buckets), unreadable_records(&now)].concat())
 }
 
@@ -205,17 +212,61 @@ pub async fn accept(admin: &Admin) -> Result<Vec<PolicyFinding>, AdminError> {
     Ok(found)
 }
 
+/// Reviews a bucket's policy as far as that does not depend on the identities.
+fn possible_findings(bucket: &Bucket) -> Vec<PossibleFinding> {
+    let Some(text) = bucket.document(Document::Policy) else { return Vec::new() };
+    let name = bucket.name.as_str();
+    let label = format!("bucket {name}");
+    let certain = of_policy(&Identities::default(), label.clone(), text, PolicyKind::Bucket, name);
+    let mut found: Vec<_> =
+        certain.iter().map(|it| PossibleFinding { fingerprint: it.fingerprint(), arn_with_path: None }).collect();
+
+    let statements = Policy::parse(text, PolicyKind::Bucket, name).map(|policy| policy.statements).unwrap_or_default();
+    for (index, statement) in statements.into_iter().enumerate().filter(|(_, it)| !it.with_path.is_empty()) {
+        let written = document::statement(&document::from_text(text), index).unwrap_or_default();
+        let fingerprint = fingerprint(&label, &written);
+        let possible = |arn| PossibleFinding { fingerprint: fingerprint.clone(), arn_with_path: Some(arn) };
+        found.extend(statement.with_path.into_iter().map(possible));
+    }
+    found
+}
+
+/// Names the policies of buckets that have findings which are not accepted. It reads only those that have changed.
+async fn open_bucket_policies(admin: &Admin, now: &Identities) -> Option<Vec<String>> {
+    let accepted = records::accepted(now).unwrap_or_default();
+    let mut query = BucketQuery::from(BucketFilter::Having(Document::Policy));
+    let mut open = Vec::new();
+    loop {
+        let router = admin.cluster.router();
+        let page = admin.policy_reviews.page(router, &query, &[Document::Policy], possible_findings).await.ok()?;
+        for (bucket, possible) in &page.buckets {
+            let is_open = |it: &PossibleFinding| {
+                !accepted.contains(&it.fingerprint)
+                    && it.arn_with_path.as_ref().is_none_or(|arn| real_arn(now, arn).is_some())
+            };
+            open.extend(possible.iter().any(is_open).then(|| format!("bucket {}", bucket.name)));
+        }
+
+        query.after = page.next;
+        if query.after.is_none() {
+            return Some(open);
+        }
+    }
+}
+
 /// What `cluster status` says while findings are neither fixed nor accepted.
-pub async fn reminder(admin: &Admin, buckets: &[Bucket]) -> Option<String> {
-    let mut open = findings(&admin.identities().await.ok()?, buckets);
-    open.retain(|it| !it.accepted);
-    open.dedup_by(|one, other| one.policy == other.policy);
+pub async fn reminder(admin: &Admin) -> Option<String> {
+    let now = admin.identities().await.ok()?;
+    let mut open: Vec<String> = findings(&now, &[]).into_iter().filter(|it| !it.accepted).map(|it| it.policy).collect();
+    open.dedup();
+    open.extend(open_bucket_policies(admin, &now).await?);
+
     let count = match open.len() {
         0 => return None,
         1 => "1 stored policy has".to_owned(),
         count => format!("{count} stored policies have"),
     };
-    let names: Vec<&str> = open.iter().take(NAMED_IN_STATUS).map(|finding| finding.policy.as_str()).collect();
+    let names: Vec<&str> = open.iter().take(NAMED_IN_STATUS).map(String::as_str).collect();
     let more = if open.len() > names.len() { ", and others" } else { "" };
     Some(format!(
         "run `holdfast policy check`: {count} statements that have no effect or whose meaning has changed ({}{more})",

@@ -14,6 +14,7 @@ use holdfast_gateway_store::remote::endpoint::Endpoint;
 use holdfast_gateway_store::remote::response::is_region;
 use holdfast_gateway_store::remote::{RemoteSecret, RemoteStore};
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::id::RequestId;
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal, RemoteSetting, Remotes};
 use holdfast_wire::replication::ReplicationLink;
@@ -120,7 +121,8 @@ pub async fn all(admin: &Admin) -> Result<Remotes, AdminError> {
 
 /// All remotes with their buckets, without secrets.
 pub async fn list(admin: &Admin) -> Result<Vec<RemoteView>, AdminError> {
-    let (remotes, buckets) = (all(admin).await?, admin.buckets().await?);
+    let remotes = all(admin).await?;
+    let buckets = admin.select_buckets(BucketFilter::Related, BucketDetail::BARE).await?;
     let view = |(name, remote): (String, Remote)| RemoteView {
         buckets: buckets.iter().filter(|bucket| uses(bucket, &name)).map(|bucket| bucket.name.to_string()).collect(),
         target: target::view(admin, &name, &remote),
@@ -152,7 +154,7 @@ pub fn sends_to(bucket: &Bucket, name: &str) -> bool {
 /// Waits until every shard follows the `strict` setting of a remote. It takes the place of a change that the remote
 /// already shows, because an earlier attempt may have been interrupted.
 async fn confirm(admin: &Admin, name: &str) -> Result<(), AdminError> {
-    for bucket in admin.buckets().await? {
+    for bucket in admin.select_buckets(BucketFilter::Related, BucketDetail::BARE).await? {
         if sends_to(&bucket, name) {
             admin.confirm_bucket(&bucket).await?;
         }
@@ -308,7 +310,7 @@ pub async fn check(admin: &Admin, name: &str) -> Result<RemoteCheckView, AdminEr
     let took_ms = began.elapsed().as_millis() as u64;
     let works = probed.is_ok();
     let mut buckets = BTreeMap::new();
-    for bucket in admin.buckets().await?.into_iter().filter(|_| works) {
+    for bucket in admin.select_buckets(BucketFilter::Related, BucketDetail::BARE).await?.into_iter().filter(|_| works) {
         let Some(at) = RemoteBucket::needed_by(&bucket).filter(|at| at.remote == name) else { continue };
         let state = match has_bucket(&store, &at.bucket).await {
             Ok(true) => Ok(()),

@@ -36,6 +36,8 @@ impl RecordedRequests {
                 RootRequest::Bucket { .. }
                 | RootRequest::KnownBucket { .. }
                 | RootRequest::Buckets
+                | RootRequest::BucketSummaries(_)
+                | RootRequest::BucketPage(..)
                 | RootRequest::Identities { .. }
                 | RootRequest::Remotes { .. }
                 | RootRequest::Migrations(_)

@@ -14,6 +14,7 @@ pub use write::*;
 
 use crate::backup::BackupRequest;
 use crate::bucket::{AckMode, Bucket};
+use crate::bucket_query::{BucketPage, BucketSummary};
 use crate::deleted::DeletedPage;
 use crate::due::DuePage;
 use crate::encryption::rewrap::SealPage;
@@ -160,7 +161,7 @@ pub enum Response {
         /// The log index of the snapshot.
         index: u64,
     },
-    /// To [`Read::Usage`].
+    /// To [`Read::Usage`] and [`Read::UsagePage`].
     Usage(Vec<BucketUsage>),
     /// To [`Read::Due`].
     Due(Box<DuePage>),
@@ -202,4 +203,8 @@ pub enum Response {
     IdentityUpdate(Box<IdentityUpdate>, Option<Box<SiteLink>>),
     /// To [`Read::History`].
     History(Box<HistoryResponse>),
+    /// To [`RootRequest::BucketSummaries`].
+    BucketSummaries(BucketPage<BucketSummary>),
+    /// To [`RootRequest::BucketPage`].
+    BucketPage(BucketPage<Bucket>),
 }

@@ -89,6 +89,9 @@ pub enum Read {
     },
     /// A query on the histories of buckets. It may only be sent once a bucket has one, which requires format 5.
     History(HistoryQuery),
+    /// The shard's usage for at most [`PAGE_BUCKETS`](crate::bucket_query::PAGE_BUCKETS) buckets, by ID from `first` on.
+    /// Release 0.2.0 cannot read it.
+    UsagePage { first: BucketId },
 }
 
 /// Reads an object.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::balance::FailureDomain;
 use crate::bucket::Bucket;
+use crate::bucket_query::{BucketDetail, BucketQuery};
 use crate::configuration::{BucketChange, Document};
 use crate::erasure::ErasureRefusal;
 use crate::feed::FeedRefusal;
@@ -70,7 +71,7 @@ pub enum RootRequest {
     },
     /// One bucket (linearizable).
     Bucket { name: BucketName },
-    /// All buckets, by name (linearizable).
+    /// All buckets, by name (linearizable). It is only sent while the cluster may have a node of release 0.2.0.
     Buckets,
     /// Reads all identities if they are newer than the caller's version, and the link to another site (linearizable).
     Identities {
@@ -209,6 +210,10 @@ pub enum RootRequest {
         /// The nodes that have confirmed that they read it. The request is refused if the cluster has any other.
         checked: Vec<NodeId>,
     },
+    /// One page of buckets without their settings (linearizable). Release 0.2.0 cannot read it.
+    BucketSummaries(BucketQuery),
+    /// One page of buckets (linearizable). Release 0.2.0 cannot read it.
+    BucketPage(BucketQuery, BucketDetail),
 }
 
 /// The reason why the root group rejects a request.

@@ -19,6 +19,7 @@ pub mod evaluate;
 mod json;
 pub mod keys;
 pub mod kms;
+pub mod listing;
 pub mod minio;
 mod parse;
 pub mod pattern;

@@ -1,5 +1,6 @@
 //! Tests operations as HTTP requests through s3s, against a real node in memory.
 
+mod bucket_pages;
 mod cached;
 mod forms;
 mod kms;

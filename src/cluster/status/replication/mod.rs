@@ -12,6 +12,8 @@ use std::time::Duration;
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::configuration::Document;
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::{
@@ -46,7 +48,7 @@ pub async fn observe(
 ) -> Result<Vec<ObservedReplication>, RouteError> {
     let buckets = match only {
         Some(name) => vec![Bucket::clone(&*router.bucket_now(name).await?)],
-        None => router.buckets().await?,
+        None => router.select_buckets(BucketFilter::Related, BucketDetail::Only(vec![Document::Replication])).await?,
     };
     let progress = progress_of(router, &buckets).await?;
     let asked_ms = clock.unix_millis();

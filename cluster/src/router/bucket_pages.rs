@@ -1,0 +1,171 @@
+//! Lists buckets and their usage in [pages](holdfast_wire::bucket_query). A node of release 0.2.0 can only send all of
+//! them at once, so the router selects from that response while the cluster may have such a node.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary, PAGE_BUCKETS};
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BucketId, GroupId};
+use holdfast_wire::request::{Read, Request, Response, RootRequest};
+use holdfast_wire::usage::{BucketUsage, Usage};
+
+use super::buckets::has_map;
+use super::core::LatencyClass;
+use super::query::ReplicaQuery;
+use super::{RouteError, Router};
+use crate::membership::MembershipView;
+
+/// The first format whose release reads pages.
+const PAGES_FORMAT: u8 = 5;
+
+impl Router {
+    /// All buckets with all their documents, sorted by name. Routine work asks for less.
+    pub async fn buckets(&self) -> Result<Vec<Bucket>, RouteError> {
+        self.select_buckets(BucketFilter::All, BucketDetail::Whole).await
+    }
+
+    /// The buckets that pass the filter, sorted by name.
+    pub async fn select_buckets(&self, filter: BucketFilter, detail: BucketDetail) -> Result<Vec<Bucket>, RouteError> {
+        let mut query = BucketQuery::from(filter);
+        let mut buckets = Vec::new();
+        loop {
+            let page = self.bucket_page(&query, &detail).await?;
+            buckets.extend(page.buckets);
+            query.after = page.next;
+            if query.after.is_none() {
+                return Ok(buckets);
+            }
+        }
+    }
+
+    /// Like [`select_buckets`](Self::select_buckets), without any setting.
+    pub async fn select_summaries(&self, filter: BucketFilter) -> Result<Vec<BucketSummary>, RouteError> {
+        let mut query = BucketQuery::from(filter);
+        let mut buckets = Vec::new();
+        loop {
+            let page = self.summary_page(&query).await?;
+            buckets.extend(page.buckets);
+            query.after = page.next;
+            if query.after.is_none() {
+                return Ok(buckets);
+            }
+        }
+    }
+
+    pub async fn bucket_page(
+        &self,
+        query: &BucketQuery,
+        detail: &BucketDetail,
+    ) -> Result<BucketPage<Bucket>, RouteError> {
+        match Box::pin(self.ask_for_page(RootRequest::BucketPage(query.clone(), detail.clone()))).await? {
+            Response::BucketPage(page) => Ok(page),
+            Response::Buckets(all) => Ok(only_page(query, &all, |bucket| detail.of(bucket))),
+            other => Err(self.core.unexpected_response(&other)),
+        }
+    }
+
+    pub async fn summary_page(&self, query: &BucketQuery) -> Result<BucketPage<BucketSummary>, RouteError> {
+        match Box::pin(self.ask_for_page(RootRequest::BucketSummaries(query.clone()))).await? {
+            Response::BucketSummaries(page) => Ok(page),
+            Response::Buckets(all) => Ok(only_page(query, &all, BucketSummary::of)),
+            other => Err(self.core.unexpected_response(&other)),
+        }
+    }
+
+    /// Each attempt chooses its request, because a node may be rolled back in between.
+    async fn ask_for_page(&self, paged: RootRequest) -> Result<Response, RouteError> {
+        let core = &self.core;
+        let request =
+            |_, _| Request::Root(if reads_pages(&core.view()) { paged.clone() } else { RootRequest::Buckets });
+        let query = ReplicaQuery {
+            group: &|view| has_map(view),
+            request: &request,
+            pace: LatencyClass::Root,
+            avoid: &[],
+            deadline: core.deadline(),
+        };
+        Ok(core.ask(query).await?.response)
+    }
+
+    /// The usage of every bucket that has any, summed over the shards. Each page of them has `within`.
+    pub async fn usages(&self, within: Duration) -> Result<BTreeMap<BucketId, Usage>, (GroupId, CallError)> {
+        let mut sums = BTreeMap::new();
+        if !reads_pages(&self.core.view()) {
+            add_usages(&mut sums, &self.usage_lists(&Read::Usage { bucket: None }, within).await?, None);
+            return Ok(sums);
+        }
+
+        let mut next = Some(BucketId(0));
+        while let Some(first) = next {
+            let lists = self.usage_lists(&Read::UsagePage { first }, within).await?;
+            next = first_unreported(&lists);
+            add_usages(&mut sums, &lists, next);
+        }
+        Ok(sums)
+    }
+
+    async fn usage_lists(&self, read: &Read, within: Duration) -> Result<Vec<Vec<BucketUsage>>, (GroupId, CallError)> {
+        let mut lists = Vec::new();
+        for response in self.every_shard(read, within).await? {
+            let Response::Usage(usages) = response else {
+                let reason = "a shard returned an unexpected response type".to_owned();
+                return Err((GroupId::ROOT, CallError::Malformed { reason }));
+            };
+            lists.push(usages);
+        }
+        Ok(lists)
+    }
+}
+
+/// Whether no node runs release 0.2.0, which reports no format.
+fn reads_pages(view: &MembershipView) -> bool {
+    let formats = || view.nodes().map(|node| node.heard.as_ref().and_then(|heard| heard.heartbeat.cluster_format));
+    formats().any(|format| format >= Some(PAGES_FORMAT))
+        || formats().next().is_some() && formats().all(|format| format.is_some())
+}
+
+fn only_page<T>(query: &BucketQuery, all: &[Bucket], convert: impl Fn(&Bucket) -> T) -> BucketPage<T> {
+    BucketPage { buckets: all.iter().filter(|bucket| query.selects(bucket)).map(convert).collect(), next: None }
+}
+
+/// The lowest ID that some shard may have left out of its page.
+fn first_unreported(lists: &[Vec<BucketUsage>]) -> Option<BucketId> {
+    let full = lists.iter().filter(|list| list.len() >= PAGE_BUCKETS);
+    full.filter_map(|list| Some(BucketId(list.last()?.bucket.0 + 1))).min()
+}
+
+/// Adds the buckets below `end`. The next page has the others again.
+fn add_usages(sums: &mut BTreeMap<BucketId, Usage>, lists: &[Vec<BucketUsage>], end: Option<BucketId>) {
+    for one in lists.iter().flatten().filter(|one| end.is_none_or(|end| one.bucket < end)) {
+        let sum = sums.entry(one.bucket).or_default();
+        *sum = sum.plus(one.usage);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_whose_pages_end_at_different_buckets_count_once_for_each() {
+        let count = 2 * PAGE_BUCKETS as u64 + 2;
+        // The first shard has an object of every bucket, and the second of every other one.
+        let page = |first: BucketId, step: u64| -> Vec<BucketUsage> {
+            let ids = (first.0..count).filter(|id| id.is_multiple_of(step)).take(PAGE_BUCKETS);
+            ids.map(|id| BucketUsage { bucket: BucketId(id), usage: Usage { objects: 1, ..Usage::default() } })
+                .collect()
+        };
+
+        let mut sums = BTreeMap::new();
+        let mut next = Some(BucketId(0));
+        while let Some(first) = next {
+            let lists = [page(first, 1), page(first, 2)];
+            next = first_unreported(&lists);
+            add_usages(&mut sums, &lists, next);
+        }
+        assert_eq!(sums.len() as u64, count);
+        assert!(sums.iter().all(|(id, usage)| usage.objects == 2 - id.0 % 2));
+    }
+}
