@@ -7,14 +7,13 @@ use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use holdfast_cluster::worker::{Activity, Next, Worker, Workers};
-use holdfast_gateway_sync::site::GatewayRoster;
+use holdfast_gateway_sync::site::{GatewayRoster, SiteGateways};
 use holdfast_wire::encryption::key_report::{
     FoundReports, KEYS_FIND, KEYS_PUBLISH, KeyReport, KeyReports, REPORT_INTERVAL, REPORT_LEASE,
 };
 use holdfast_wire::error::CallError;
 use holdfast_wire::format::NEWEST;
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::site::GatewayProfile;
 use holdfast_wire::transport::encode;
 use holdfast_wire::worker::GATEWAY_WORKERS;
 use tokio::time::{Instant, timeout_at};
@@ -94,8 +93,9 @@ where
 
 #[async_trait::async_trait]
 impl GatewayRoster for Cluster {
-    async fn profiles(&self) -> Vec<Option<GatewayProfile>> {
-        self.gateway_keys().await.reports.into_iter().map(|report| report.profile).collect()
+    async fn gateways(&self) -> SiteGateways {
+        let GatewayKeys { reports, complete } = self.gateway_keys().await;
+        SiteGateways::new(reports.into_iter().map(|report| report.profile).collect(), complete)
     }
 }
 

@@ -91,7 +91,8 @@ pub fn profile(config: &Config) -> GatewayProfile {
         profile.oidc.extend(provider.audiences.iter().map(|audience| (provider.issuer.clone(), audience.clone())));
     }
     if let Some(ldap) = &config.ldap {
-        profile.ldap_bases.extend(ldap.user_bases.iter().chain(&ldap.group_bases).map(ToString::to_string));
+        profile.ldap_user_bases = ldap.user_bases.iter().map(ToString::to_string).collect();
+        profile.ldap_group_bases = ldap.group_bases.iter().map(ToString::to_string).collect();
     }
     profile
 }

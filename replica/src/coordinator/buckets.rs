@@ -130,7 +130,8 @@ pub async fn finish_delete(
 }
 
 /// Freezes a bucket in every shard, and returns the reason why it cannot be removed. Clients delete a bucket right after
-/// its last object, so a member of a pair of sites waits briefly until the other site has those deletes.
+/// its last object, so a member of a pair of sites waits briefly until the other site has those deletes. It does not
+/// wait during a planned switch, for which every other bucket would wait in turn.
 async fn freeze(
     coordinator: &Coordinator,
     bucket: &Bucket,
@@ -142,7 +143,7 @@ async fn freeze(
         if refusal != Some(RootRefusal::Feed(FeedRefusal::Undelivered)) || SiteMember::of(bucket).is_none() {
             return Ok(refusal);
         }
-        if Instant::now() >= give_up {
+        if Instant::now() >= give_up || coordinator.is_site_paused() {
             let has_targets = FeedSettings::of(bucket).is_some_and(|feed| feed.readers.len() > 1);
             return Ok(refusal.filter(|_| has_targets).or(Some(RootRefusal::Site(SiteRefusal::Undelivered))));
         }

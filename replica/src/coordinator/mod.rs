@@ -26,6 +26,7 @@ use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId, RequestId};
+use holdfast_wire::replication::SiteRole;
 use holdfast_wire::request::Response;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -82,6 +83,12 @@ impl Coordinator {
     /// Whether every shard is known to have the bucket's current settings.
     pub fn is_installed(&self, bucket: &Bucket) -> bool {
         self.installed.lock().get(&bucket.id).is_some_and(|revision| *revision >= bucket.revision)
+    }
+
+    /// Whether the site's writes are paused for a planned switch, which waits for every creation and deletion.
+    pub fn is_site_paused(&self) -> bool {
+        let site = self.member.group(GroupId::ROOT).ok().and_then(|root| root.index().site());
+        site.is_some_and(|link| link.role == SiteRole::Demoting)
     }
 
     fn note_installed(&self, bucket: &Bucket) {

@@ -134,7 +134,8 @@ impl RootWorker {
                 continue;
             }
             let (_, since) = state.unfinished.entry(bucket.id).or_insert_with(|| (bucket.revision, Instant::now()));
-            if since.elapsed() < INTERRUPTED_AFTER {
+            let is_urgent = bucket.state == BucketState::Deleting && coordinator.is_site_paused();
+            if since.elapsed() < INTERRUPTED_AFTER && !is_urgent {
                 continue;
             }
             tracing::info!(bucket = %bucket.name, state = ?bucket.state, "finishing an interrupted operation");

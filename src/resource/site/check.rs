@@ -47,7 +47,7 @@ pub struct SiteCheckView {
     pub bytes_compared: u64,
     /// Whether the master keys of all the standby's objects were tried.
     pub all_keys_tried: bool,
-    /// Whether the settings of all gateways of both sites were known. Those of older releases are not.
+    /// Whether the settings of all gateways of both sites were known. They are not with an older release, or just after a start.
     #[serde(default)]
     pub gateways_compared: bool,
 }

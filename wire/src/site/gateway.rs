@@ -18,8 +18,9 @@ pub struct GatewayProfile {
     pub signature_v2: bool,
     /// Each issuer of OIDC tokens, with each of its audiences.
     pub oidc: BTreeSet<(String, String)>,
-    /// The bases under which it searches an LDAP directory for users and groups.
-    pub ldap_bases: BTreeSet<String>,
+    /// The normalized names under which it searches an LDAP directory for users.
+    pub ldap_user_bases: BTreeSet<String>,
+    pub ldap_group_bases: BTreeSet<String>,
     /// Whether it runs replication, event delivery and migrations.
     pub background: bool,
 }

@@ -49,7 +49,7 @@ impl SiteReplicator {
         for batch in users.chunks(KEYS_PER_CALL) {
             let keys: Vec<DefaultKey> = batch.iter().map(|(key, _)| key.clone()).collect();
             let call = partner.call_if_known(SiteCall::TryKeys(keys.clone()));
-            let (local_errors, answer) = join(self.try_default_keys(&keys), call).await;
+            let (local_errors, answer) = join(self.errors_at_primary(partner, &keys), call).await;
             let standby_errors = match answer? {
                 Some(SiteAnswer::KeysTried(errors)) if errors.len() == keys.len() => Some(errors),
                 Some(_) => return Err(SiteError::unexpected_response()),
@@ -65,6 +65,29 @@ impl SiteReplicator {
             }
         }
         Ok(())
+    }
+
+    /// A storage node has no keys, so it has the standby ask a gateway of this site. If that fails, the keys count as
+    /// working here, so that no failure at the standby is taken for a shared one.
+    async fn errors_at_primary(&self, partner: &SitePartner, keys: &[DefaultKey]) -> Vec<Option<String>> {
+        // Only a process with a gateway knows the root key.
+        if !self.root_key.is_empty() {
+            return self.try_default_keys(keys).await;
+        }
+
+        match partner.call(SiteCall::TryKeysAtCaller(keys.to_vec())).await {
+            Ok((_, SiteAnswer::KeysTried(errors))) if errors.len() == keys.len() => errors,
+            Ok(_) | Err(_) => vec![None; keys.len()],
+        }
+    }
+
+    /// The standby's part in that.
+    pub(super) async fn try_keys_at_partner(
+        &self,
+        remote: &str,
+        keys: Vec<DefaultKey>,
+    ) -> Result<SiteAnswer, SiteError> {
+        self.partner(remote).await?.call(SiteCall::TryKeys(keys)).await.map(|(_, answer)| answer)
     }
 
     /// For each key, why this site cannot encrypt with it.

@@ -48,7 +48,7 @@ use parking_lot::Mutex;
 pub use self::check::{SiteCheckDepth, SiteCheckJob, SiteCheckReport, is_known_ready};
 pub use self::demote::SiteDemotion;
 pub use self::error::SiteError;
-pub use self::gateways::GatewayRoster;
+pub use self::gateways::{GatewayRoster, SiteGateways};
 pub use self::job::SiteJob;
 pub use self::promote::{SitePromotion, SitePromotionFacts};
 pub use self::rejoin::keep_name;

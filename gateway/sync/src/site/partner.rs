@@ -76,7 +76,7 @@ impl SitePartner {
         let (has_secrets, limit) = match call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) => (false, CONTACT_TIMEOUT),
             SiteCall::Rehearse | SiteCall::Survey | SiteCall::Grant(_) => (false, WORK_TIMEOUT),
-            SiteCall::Describe | SiteCall::TryKeys(_) => (false, WORK_TIMEOUT),
+            SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => (false, WORK_TIMEOUT),
             SiteCall::Preview(_) | SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => (true, WORK_TIMEOUT),
             SiteCall::Pull(_) => (true, WORK_TIMEOUT + transfer_time(SITE_BYTES)),
         };

@@ -64,6 +64,8 @@ pub enum SiteCall {
     Describe,
     /// Has the site encrypt with each of these keys. Release 0.2.0 cannot read it.
     TryKeys(Vec<DefaultKey>),
+    /// Has the site send [`TryKeys`](Self::TryKeys) back, and return the answer. Release 0.2.0 cannot read it.
+    TryKeysAtCaller(Vec<DefaultKey>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -138,8 +140,10 @@ impl SiteRequest {
     pub fn validate(&self) -> Result<(), InvalidSiteMessage> {
         match &self.call {
             SiteCall::Probe | SiteCall::Rehearse | SiteCall::Survey | SiteCall::Release(_) => Ok(()),
-            SiteCall::TryKeys(keys) if keys.len() > KEYS_PER_CALL => Err(InvalidSiteMessage::TooManyKeys),
-            SiteCall::Describe | SiteCall::TryKeys(_) => Ok(()),
+            SiteCall::TryKeys(keys) | SiteCall::TryKeysAtCaller(keys) if keys.len() > KEYS_PER_CALL => {
+                Err(InvalidSiteMessage::TooManyKeys)
+            }
+            SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => Ok(()),
             SiteCall::Heartbeat { version, read_ms } => in_range(version.era, *read_ms),
             SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
             SiteCall::AdoptChanges(changes) => validate_snapshot(&changes.bare, self.from),

@@ -37,7 +37,7 @@ impl SiteReplicator {
         })?;
         let audited = match request.call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Rehearse | SiteCall::Survey => None,
-            SiteCall::Describe | SiteCall::TryKeys(_) => None,
+            SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => None,
             SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
             SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => Some("adopt"),
@@ -80,7 +80,11 @@ impl SiteReplicator {
             SiteCall::Preview(snapshot) => return self.preview(&snapshot, &root_key).await,
             SiteCall::Adopt(snapshot) => return self.adopt(&snapshot, &root_key).await,
             SiteCall::AdoptChanges(changes) => return self.adopt_changes(&changes).await,
-            SiteCall::Rehearse | SiteCall::Survey | SiteCall::Describe | SiteCall::TryKeys(_)
+            SiteCall::Rehearse
+            | SiteCall::Survey
+            | SiteCall::Describe
+            | SiteCall::TryKeys(_)
+            | SiteCall::TryKeysAtCaller(_)
                 if link.partner != Some(from) =>
             {
                 return Err(SiteRefusal::OtherPartner.into());
@@ -89,6 +93,7 @@ impl SiteReplicator {
             SiteCall::Survey => return Ok(SiteAnswer::Surveyed(self.survey().await)),
             SiteCall::Describe => return Ok(SiteAnswer::Described(self.gateways().await)),
             SiteCall::TryKeys(keys) => return Ok(SiteAnswer::KeysTried(self.try_default_keys(&keys).await)),
+            SiteCall::TryKeysAtCaller(keys) => return Box::pin(self.try_keys_at_partner(&link.remote, keys)).await,
             SiteCall::Pull(report) => {
                 // The caller is fenced, and may have been salvaged or rolled back.
                 Box::pin(self.record_gaps(link, report.cluster)).await?;

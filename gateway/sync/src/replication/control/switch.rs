@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{DEMOTE_TIMEOUT_MS, SiteRole};
 use tokio::time::timeout;
 
 use super::{DemotionOutcome, SwitchBlocker};
@@ -97,7 +97,7 @@ impl Replicator {
 
     /// Returns how long writes were paused, in milliseconds.
     async fn pause_and_switch<S: Switchable>(&self, subject: &S, role: SiteRole) -> Result<u64, S::Error> {
-        let began_ms = self.now_ms();
+        let mut began_ms = self.now_ms();
         // An empty backlog proves nothing while a shard still takes writes.
         let pause = if role == SiteRole::Primary { subject.pause() } else { subject.confirm() };
         let until_ms = match pause.await {
@@ -109,6 +109,8 @@ impl Replicator {
 
         let result = match until_ms {
             Ok(until_ms) => {
+                // The pause may have waited for its moment, while writes were taken.
+                began_ms = until_ms.saturating_sub(DEMOTE_TIMEOUT_MS).min(self.now_ms()).max(began_ms);
                 let left = Duration::from_millis(until_ms.saturating_sub(self.now_ms()));
                 let ended = timeout(left, subject.hand_over(until_ms)).await;
                 ended.unwrap_or_else(|_| Err(S::Error::blocked(SwitchBlocker::TimedOut)))

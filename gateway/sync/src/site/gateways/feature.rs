@@ -15,7 +15,8 @@ pub(super) enum Feature<'a> {
     WebsiteDomain(&'a str),
     SignatureV2,
     Oidc { issuer: &'a str, audience: &'a str },
-    LdapBase(&'a str),
+    LdapUsers(&'a str),
+    LdapGroups(&'a str),
 }
 
 impl<'a> Feature<'a> {
@@ -27,7 +28,8 @@ impl<'a> Feature<'a> {
         all.extend(profile.website_domains.iter().flatten().map(|domain| Self::WebsiteDomain(domain)));
         all.extend(profile.signature_v2.then_some(Self::SignatureV2));
         all.extend(profile.oidc.iter().map(|(issuer, audience)| Self::Oidc { issuer, audience }));
-        all.extend(profile.ldap_bases.iter().map(|base| Self::LdapBase(base)));
+        all.extend(profile.ldap_user_bases.iter().map(|base| Self::LdapUsers(base)));
+        all.extend(profile.ldap_group_bases.iter().map(|base| Self::LdapGroups(base)));
         all
     }
 
@@ -41,7 +43,8 @@ impl<'a> Feature<'a> {
             Self::WebsiteDomain(domain) => profile.website_domains.as_ref().is_some_and(|all| all.contains(domain)),
             Self::SignatureV2 => profile.signature_v2,
             Self::Oidc { issuer, audience } => profile.oidc.iter().any(|it| it.0 == issuer && it.1 == audience),
-            Self::LdapBase(base) => profile.ldap_bases.contains(base),
+            Self::LdapUsers(base) => profile.ldap_user_bases.iter().any(|outer| is_within(base, outer)),
+            Self::LdapGroups(base) => profile.ldap_group_bases.iter().any(|outer| is_within(base, outer)),
         }
     }
 
@@ -50,7 +53,8 @@ impl<'a> Feature<'a> {
         match self {
             Self::S3Domain(_) => !profile.s3_domains.is_empty(),
             Self::WebsiteDomain(_) => profile.website_domains.as_ref().is_some_and(|all| !all.is_empty()),
-            Self::Region(_) | Self::Websites | Self::SignatureV2 | Self::Oidc { .. } | Self::LdapBase(_) => false,
+            Self::Region(_) | Self::Websites | Self::SignatureV2 | Self::Oidc { .. } => false,
+            Self::LdapUsers(_) | Self::LdapGroups(_) => false,
         }
     }
 
@@ -63,7 +67,8 @@ impl<'a> Feature<'a> {
             Self::WebsiteDomain(_) => "website-domains",
             Self::SignatureV2 => "signature-v2",
             Self::Oidc { .. } => "oidc-issuer",
-            Self::LdapBase(_) => "ldap-url",
+            Self::LdapUsers(_) => "ldap-user-base",
+            Self::LdapGroups(_) => "ldap-group-base",
         }
     }
 }
@@ -80,7 +85,13 @@ impl fmt::Display for Feature<'_> {
             Self::Oidc { issuer, audience } => {
                 write!(f, "OIDC tokens of the identity provider {issuer:?} for the audience {audience:?}")
             }
-            Self::LdapBase(base) => write!(f, "users and groups of the LDAP identity provider under {base:?}"),
+            Self::LdapUsers(base) => write!(f, "users of the LDAP identity provider under {base:?}"),
+            Self::LdapGroups(base) => write!(f, "groups of the LDAP identity provider under {base:?}"),
         }
     }
+}
+
+/// Whether a search under `outer` covers everything under `base`. Both names are normalized.
+fn is_within(base: &str, outer: &str) -> bool {
+    base.strip_suffix(outer).is_some_and(|rest| rest.is_empty() || rest.ends_with(','))
 }

@@ -22,8 +22,7 @@ const COMPARED: &str = "regions, domains, signature versions, identity providers
 /// Lists the running gateways of this cluster.
 #[async_trait]
 pub trait GatewayRoster: Send + Sync {
-    /// One entry for each gateway; `None` for one that has not reported its settings.
-    async fn profiles(&self) -> Vec<Option<GatewayProfile>>;
+    async fn gateways(&self) -> SiteGateways;
 }
 
 /// What a site knows about its gateways.
@@ -33,13 +32,20 @@ pub struct SiteGateways {
     profiles: BTreeSet<GatewayProfile>,
     /// Whether there is a gateway whose settings are unknown.
     has_unknown: bool,
+    /// Whether every gateway is listed. After a start, the root group's voters need a few seconds to hear from all.
+    is_complete: bool,
 }
 
 impl SiteGateways {
-    /// A site has at least the gateway that its partner calls, so an empty list is incomplete.
-    fn of(reported: Vec<Option<GatewayProfile>>) -> Self {
-        let has_unknown = reported.is_empty() || reported.contains(&None);
-        Self { profiles: reported.into_iter().flatten().collect(), has_unknown }
+    /// `reported` has one entry for each listed gateway; `None` for one of an older release.
+    pub fn new(reported: Vec<Option<GatewayProfile>>, is_complete: bool) -> Self {
+        let has_unknown = reported.contains(&None);
+        Self { profiles: reported.into_iter().flatten().collect(), has_unknown, is_complete }
+    }
+
+    /// Those of a site that cannot report them.
+    fn unknown() -> Self {
+        Self::new(vec![None], true)
     }
 
     fn runs_background_work(&self) -> bool {
@@ -60,8 +66,8 @@ pub(super) struct GatewayComparison {
 impl SiteReplicator {
     pub(super) async fn gateways(&self) -> SiteGateways {
         match &self.roster {
-            Some(roster) => SiteGateways::of(roster.profiles().await),
-            None => SiteGateways::of(Vec::new()),
+            Some(roster) => roster.gateways().await,
+            None => SiteGateways::unknown(),
         }
     }
 
@@ -70,20 +76,25 @@ impl SiteReplicator {
         let standby = match partner.call_if_known(SiteCall::Describe).await? {
             Some(SiteAnswer::Described(standby)) => standby,
             Some(_) => return Err(SiteError::unexpected_response()),
-            None => SiteGateways::of(Vec::new()),
+            None => SiteGateways::unknown(),
         };
         Ok(compare(&self.gateways().await, &standby))
     }
 }
 
 fn compare(primary: &SiteGateways, standby: &SiteGateways) -> GatewayComparison {
-    let is_complete = !primary.has_unknown && !standby.has_unknown;
+    let is_complete = [primary, standby].iter().all(|site| site.is_complete && !site.has_unknown);
     let mut found = GatewayComparison { is_complete, ..GatewayComparison::default() };
     for (site, gateways) in [("this site", primary), ("the standby", standby)] {
         if gateways.has_unknown {
-            found.warnings.push(format!(
-                "the {COMPARED} of {site} are unknown, because a gateway runs an older release or has not reported yet"
-            ));
+            found.warnings.push(format!("the {COMPARED} of {site} are unknown, because it runs an older release"));
+        } else if gateways.profiles.is_empty() {
+            // A site has at least the gateway that its partner calls.
+            found
+                .problems
+                .push(format!("the {COMPARED} were not compared, because {site} could not list its gateways"));
+        } else if !gateways.is_complete {
+            found.warnings.push(format!("not every gateway of {site} may have reported yet; repeat the check"));
         }
     }
     if standby.profiles.is_empty() {

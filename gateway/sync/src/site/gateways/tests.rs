@@ -11,7 +11,7 @@ fn plain() -> GatewayProfile {
 }
 
 fn site(profiles: &[GatewayProfile]) -> SiteGateways {
-    SiteGateways::of(profiles.iter().cloned().map(Some).collect())
+    SiteGateways::new(profiles.iter().cloned().map(Some).collect(), true)
 }
 
 fn has_only(texts: &[String], part: &str) -> bool {
@@ -28,7 +28,7 @@ fn whatever_only_the_primary_offers_is_a_problem() {
         (GatewayProfile { website_domains: Some(BTreeSet::new()), ..plain() }, "website-listen"),
         (GatewayProfile { signature_v2: true, ..plain() }, "signature-v2"),
         (GatewayProfile { oidc, ..plain() }, "idp.example"),
-        (GatewayProfile { ldap_bases: names("dc=example"), ..plain() }, "dc=example"),
+        (GatewayProfile { ldap_user_bases: names("dc=example"), ..plain() }, "dc=example"),
     ] {
         let richer = site(&[richer]);
         let found = compare(&richer, &site(&[plain()]));
@@ -78,9 +78,25 @@ fn one_gateway_must_run_background_work_unless_none_does_at_the_primary() {
 fn what_an_older_release_cannot_report_is_unknown() {
     let primary = site(&[GatewayProfile { signature_v2: true, ..plain() }]);
     let mixed = vec![None, Some(GatewayProfile { background: false, ..plain() })];
-    for reported in [Vec::new(), vec![None], mixed] {
-        let found = compare(&primary, &SiteGateways::of(reported));
+    for reported in [vec![None], mixed] {
+        let found = compare(&primary, &SiteGateways::new(reported, true));
         assert!(!found.is_complete && found.problems.is_empty(), "{found:?}");
         assert!(found.warnings[0].contains("the standby are unknown"), "{found:?}");
     }
+}
+
+#[test]
+fn a_list_that_is_incomplete_proves_nothing_and_one_that_is_missing_is_a_problem() {
+    let found = compare(&SiteGateways::new(vec![Some(plain())], false), &site(&[plain()]));
+    assert!(!found.is_complete && found.problems.is_empty() && has_only(&found.warnings, "this site"), "{found:?}");
+
+    let found = compare(&site(&[plain()]), &SiteGateways::new(Vec::new(), false));
+    assert!(has_only(&found.problems, "the standby could not list"), "{found:?}");
+}
+
+#[test]
+fn a_wider_search_of_the_directory_covers_a_narrower_one() {
+    let searching = |base| site(&[GatewayProfile { ldap_user_bases: names(base), ..plain() }]);
+    assert!(compare(&searching("ou=people,dc=corp"), &searching("dc=corp")).problems.is_empty());
+    assert!(has_only(&compare(&searching("dc=corp"), &searching("ou=people,dc=corp")).problems, "ldap-user-base"));
 }
