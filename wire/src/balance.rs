@@ -240,7 +240,7 @@ pub struct Balance {
     pub nodes: Vec<NodeUsage>,
     /// The moves that the last planning pass proposed.
     pub moves: Vec<BalanceMove>,
-    /// The shard that is being split.
+    /// The oldest split that is under way.
     pub split: Option<SplitProgress>,
     /// The next shard to be split automatically.
     pub next_split: Option<(GroupId, SplitReason)>,
@@ -254,6 +254,8 @@ pub struct Balance {
     pub rebuilds: TrailingField<Vec<RebuildProgress>>,
     /// The proposed moves whose reason is [`MoveReason::Paired`].
     pub scattering: TrailingField<Vec<BalanceMove>>,
+    /// The other splits that are under way. Earlier releases run only one.
+    pub further_splits: TrailingField<Vec<SplitProgress>>,
 }
 
 impl Balance {

@@ -78,3 +78,5 @@ pub const BUSY_DEMOTION_FORMAT: u8 = 5;
 pub const REWIND_FORMAT: u8 = 5;
 /// One log entry indexes the lifecycle rules of several buckets, or expires objects ahead of another bucket's backlog.
 pub const LIFECYCLE_TURNS_FORMAT: u8 = 5;
+/// Several splits are prepared at once, shards are split early, and a bucket records that its clients rename objects.
+pub const EARLY_SPLIT_FORMAT: u8 = 5;

@@ -53,7 +53,7 @@ pub mod shared_list;
 pub mod site;
 pub mod split;
 pub mod traffic;
-mod trailing;
+pub mod trailing;
 pub mod transport;
 pub mod usage;
 pub mod worker;

@@ -12,6 +12,9 @@ pub const PREPARED: &str = "/split/prepared";
 /// The path for sending a [`GroupId`] to a member of the shard. The response is an `Option<SplitPoint>`.
 pub const MIDDLE: &str = "/split/middle";
 
+/// The most splits that are under way at once, in a finalized cluster.
+pub const SPLITS_MAX: usize = 8;
+
 /// A request to split a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SplitRequest {
@@ -80,8 +83,8 @@ pub enum SplitRefusal {
     /// The map has no such shard.
     #[error("there is no shard {0}")]
     NoSuchShard(GroupId),
-    /// Only one shard can be split at a time.
-    #[error("shard {0} is being split, and only one split can run at a time")]
+    /// This shard is being split, and is either the requested one or one of too many.
+    #[error("shard {0} is being split: try again when that has finished")]
     UnderWay(GroupId),
     /// All of the shard's data hashes to one point.
     #[error("shard {0} cannot be split: it needs at least two keys, or two directories of an older bucket")]

@@ -33,6 +33,7 @@ use tokio::sync::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::format::Format;
+use crate::index::ActiveSplit;
 use crate::index::command::{Command, CommandOutcome, RootCommand};
 use crate::member::Member;
 
@@ -108,7 +109,7 @@ impl Coordinator {
         loop {
             let guard = timeout_at(deadline, self.shards.read()).await.map_err(|_| late())?;
             // A split that an earlier leader has begun must end first.
-            if self.member.group(GroupId::ROOT)?.index().split_under_way().is_none_or(|split| split.round == 0) {
+            if !self.member.group(GroupId::ROOT)?.index().splits_under_way().iter().any(ActiveSplit::is_committed) {
                 return Ok(guard);
             }
             drop(guard);

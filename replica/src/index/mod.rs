@@ -380,9 +380,9 @@ impl Index {
         self.0.state.read().resident.split
     }
 
-    /// The shard split that is in progress (root).
-    pub fn split_under_way(&self) -> Option<ActiveSplit> {
-        self.0.state.read().resident.splits.under_way
+    /// The shard splits that are in progress, oldest first (root).
+    pub fn splits_under_way(&self) -> Vec<ActiveSplit> {
+        self.0.state.read().resident.splits.under_way()
     }
 
     /// Whether all of these hashes currently belong to this shard.

@@ -25,6 +25,7 @@ use holdfast_wire::id::{BucketId, ClusterId, Epoch, GroupId, NodeId, ObjectKey, 
 use holdfast_wire::object::{Checksum, Detail, Object, Summary};
 use holdfast_wire::placement::{self, HashRange, ShardMap};
 use holdfast_wire::split::Split;
+use holdfast_wire::trailing::OmittedField;
 use holdfast_wire::usage::QuotaShare;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -115,15 +116,27 @@ impl Lineage {
     }
 }
 
-/// The root group's record of shard splits. Only one split runs at a time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The root group's record of shard splits. Several may be prepared at once, but only one of them is committed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Splits {
     /// No shard has ever had this ID or a higher one.
     pub next: GroupId,
-    pub under_way: Option<ActiveSplit>,
+    oldest: Option<ActiveSplit>,
+    /// Omitted while there are none, as always before format 5.
+    further: OmittedField<Vec<ActiveSplit>>,
 }
 
 impl Splits {
+    pub fn new(next: GroupId, mut under_way: Vec<ActiveSplit>) -> Self {
+        let oldest = (!under_way.is_empty()).then(|| under_way.remove(0));
+        Self { next, oldest, further: OmittedField((!under_way.is_empty()).then_some(under_way)) }
+    }
+
+    /// The splits that are under way, oldest first.
+    pub fn under_way(&self) -> Vec<ActiveSplit> {
+        self.oldest.iter().chain(self.further.0.iter().flatten()).copied().collect()
+    }
+
     /// The ID of the next new shard. It is higher than that of any shard that has existed or was planned.
     pub fn next_child(&self, map: &ShardMap) -> GroupId {
         self.next.max(GroupId(map.groups.last().map_or(0, |place| place.group.0) + 1))
@@ -136,6 +149,13 @@ pub struct ActiveSplit {
     pub split: Split,
     /// The root log index at which the split was committed, or 0 while it is being prepared.
     pub round: u64,
+}
+
+impl ActiveSplit {
+    /// Whether the split can no longer be cancelled.
+    pub fn is_committed(&self) -> bool {
+        self.round > 0
+    }
 }
 
 /// A request that was applied.

@@ -160,7 +160,9 @@ impl Resident {
         self.format = changes.format.unwrap_or(self.format);
         self.split = changes.split.unwrap_or(self.split);
         self.lineage = changes.lineage.unwrap_or(self.lineage);
-        self.splits = changes.splits.unwrap_or(self.splits);
+        if let Some(splits) = changes.splits {
+            self.splits = splits;
+        }
         self.erasure = changes.erasure.unwrap_or(self.erasure);
         if let Some(coding) = changes.coding {
             self.coding = Arc::new(coding);

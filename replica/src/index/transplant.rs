@@ -145,8 +145,8 @@ impl Transplant {
                 change(&mut root);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&root));
             } else if is(Table::Splits) {
-                let splits = Splits { under_way: None, ..read(&suffix, record::decode(&value))? };
-                chunk::put_row(&mut kept, space, &suffix, &record::encode(&splits));
+                let splits: Splits = read(&suffix, record::decode(&value))?;
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&Splits::new(splits.next, Vec::new())));
             } else if is(Table::Site) {
                 let link = replication::suspend_site(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&link));

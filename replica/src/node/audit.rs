@@ -31,17 +31,23 @@ pub enum SplitStep {
 }
 
 impl Node {
-    /// The progress of the current split on this node, if the node is a member of the root group.
+    /// The progress of the most advanced split on this node, if the node is a member of the root group.
     pub fn split_step(&self) -> Option<SplitStep> {
-        let host = self.inner.host().ok()?;
-        let ActiveSplit { split, round } = host.group(GroupId::ROOT).ok()?.index().split_under_way()?;
-        Some(match host.group(split.parent) {
+        self.split_steps().into_iter().max()
+    }
+
+    /// The progress of each split that is under way.
+    pub fn split_steps(&self) -> Vec<SplitStep> {
+        let Ok(host) = self.inner.host() else { return Vec::new() };
+        let Ok(root) = host.group(GroupId::ROOT) else { return Vec::new() };
+        let step = |ActiveSplit { split, round }| match host.group(split.parent) {
             _ if host.group(split.child).is_ok() => SplitStep::Started,
             Ok(parent) if parent.index().last_split() == Some(split) => SplitStep::Applied,
             _ if round > 0 => SplitStep::Decided,
             Ok(parent) if parent.index().planned() == Some(split) => SplitStep::Preparing,
             _ => SplitStep::Ordered,
-        })
+        };
+        root.index().splits_under_way().into_iter().map(step).collect()
     }
 
     /// The hash range of this node's copy of a shard.

@@ -57,7 +57,7 @@ fn further_voters(
     wanted: usize,
 ) -> Result<Vec<NodeId>, PlacementObstacle> {
     let report = input.report(place.group).ok_or(PlacementObstacle::NoQuorum)?;
-    if input.splitting == Some(place.group) || !place.voters.iter().all(|voter| report.whole.contains(voter)) {
+    if input.splitting.contains(&place.group) || !place.voters.iter().all(|voter| report.whole.contains(voter)) {
         return Err(PlacementObstacle::Unsettled);
     }
     // The command has asked before zones are shared. But a node that is down may be the one that avoids it.

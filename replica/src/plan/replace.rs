@@ -148,7 +148,7 @@ fn size_if_ready(
     }
     // A change that is under way finishes first, unless it waits for this very node.
     let changing = report.voters != place.voters && report.voters.contains(&node);
-    if changing || input.splitting == Some(place.group) {
+    if changing || input.splitting.contains(&place.group) {
         return Err(PlacementObstacle::Unsettled);
     }
     Ok(report.takes.disk)
@@ -161,7 +161,7 @@ fn size_if_ready(
 /// elsewhere as soon as a node in a less crowded place has joined.
 pub fn redirect(input: PlanInput<'_>) -> VoterChanges {
     let (mut targets, mut changes) = (CopyTargets::new(input), VoterChanges::new());
-    for place in input.layout.map.groups.iter().filter(|place| input.splitting != Some(place.group)) {
+    for place in input.layout.map.groups.iter().filter(|place| !input.splitting.contains(&place.group)) {
         let Some(report) = input.report(place.group).filter(|report| report.takes.disk > 0.0) else { continue };
         let is_drained = |voter: &NodeId| input.layout.draining.contains(voter) && !place.voters.contains(voter);
         let hold = if report.voters.iter().any(is_drained) { input.hold_on_drains() } else { input.hold };

@@ -37,15 +37,15 @@ pub struct PlanInput<'a> {
     pub domains: &'a BTreeMap<NodeId, FailureDomain>,
     /// The reason why no group may get a new copy.
     pub hold: Option<PlacementObstacle>,
-    /// The shard that is being split.
-    pub splitting: Option<GroupId>,
+    /// The shards that are being split.
+    pub splitting: &'a [GroupId],
 }
 
 impl<'a> PlanInput<'a> {
     /// A cluster in which nothing is on hold, and nothing is known about the nodes that are down.
     pub fn new(layout: &'a Layout, nodes: &'a [NodeReport], groups: &'a [GroupReport]) -> Self {
         static UNKNOWN: BTreeMap<NodeId, FailureDomain> = BTreeMap::new();
-        Self { layout, nodes, groups, domains: &UNKNOWN, hold: None, splitting: None }
+        Self { layout, nodes, groups, domains: &UNKNOWN, hold: None, splitting: &[] }
     }
 
     /// `None` while the group has no live leader.

@@ -90,7 +90,10 @@ impl Balancing {
         };
         let last = self.last.lock().clone().unwrap_or_else(unplanned);
         let domains = TrailingField(Some(self.domains.all()));
-        Ok(Balance { paused: self.is_paused(), split: self.splitting.progress(), domains, ..last })
+        let mut splits = self.splitting.progress().into_iter();
+        let split = splits.next();
+        let further_splits = TrailingField(Some(splits.collect()));
+        Ok(Balance { paused: self.is_paused(), split, further_splits, domains, ..last })
     }
 
     /// Asks the root leader for the failure domains, if this node lacks some. A member of the root group also keeps them

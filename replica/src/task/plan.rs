@@ -163,7 +163,8 @@ impl PlannerHistory {
         let layout = root.index().layout();
         let nodes = planner.balancing.collect_figures(&layout).await?;
         let (reports, groups) = self.reports(&planner.blobs, &layout, &nodes);
-        let splitting = root.index().split_under_way().map(|under_way| under_way.split.parent);
+        let splitting = Vec::from_iter(root.index().splits_under_way().iter().map(|active| active.split.parent));
+        let splitting = splitting.as_slice();
         let hold = planner.balancing.is_paused().then_some(PlacementObstacle::Paused);
         let domains = planner.balancing.domains.all();
         let input = PlanInput { layout: &layout, nodes: &reports, groups: &groups, domains: &domains, hold, splitting };
@@ -193,9 +194,9 @@ impl PlannerHistory {
         let input = PlanInput { layout: &layout, ..input };
         let rebuilds = self.rebuilds.observe(input, &fetched_bytes(&nodes), &replacing.nodes, now_ms);
         let BalancePlan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
-        moves.retain(|step| Some(step.group) != splitting);
+        moves.retain(|step| !splitting.contains(&step.group));
         self.refused.retain(|_, at| at.elapsed() < SPLIT_RETRY_DELAY);
-        self.sizes.retain(|size| Some(size.group) != splitting && !self.refused.contains_key(&size.group));
+        self.sizes.retain(|size| !splitting.contains(&size.group) && !self.refused.contains_key(&size.group));
         let hot = split::hot(&reports, &groups);
         let next_split = split::due(&layout, &self.sizes, &hot, planner.split_rows);
         // A pause does not stop a drain, so it must not stop the moves that replace a drain's cancelled ones.
@@ -209,7 +210,7 @@ impl PlannerHistory {
         };
         futures::future::join(replicas, carry_out_all(MoveKind::Leader)).await;
         let cooling_down = self.split.is_some_and(|at| at.elapsed() < SPLIT_COOLDOWN);
-        if let Some(due) = next_split.filter(|_| !is_paused && !cooling_down && splitting.is_none()) {
+        if let Some(due) = next_split.filter(|_| !is_paused && !cooling_down && splitting.is_empty()) {
             self.split(&planner.splitting, due).await;
         }
         let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));

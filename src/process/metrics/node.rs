@@ -74,11 +74,11 @@ const GAUGES: &[Metric<NodeMetrics>] = &[
     ("holdfast_scrub_last_bytes", "Bytes that the last scrub read.", |m| m.scrub.last.map_or(0, |last| last.bytes)),
     ("holdfast_index_disk_bytes", "Bytes of the index on disk.", |m| m.engine.disk_bytes),
     ("holdfast_index_memory_bytes", "Bytes of the index buffered in memory.", |m| m.engine.memory_bytes),
-    ("holdfast_split_running", "1 on the root leader while a shard is being split.", |m| {
-        m.splits.running.is_some().into()
+    ("holdfast_split_running", "1 on the root leader while shards are being split.", |m| {
+        (!m.splits.running.is_empty()).into()
     }),
-    ("holdfast_split_rows", "Rows that the slowest replica has prepared for that split.", |m| {
-        m.splits.running.as_ref().map_or(0, |split| split.rows)
+    ("holdfast_split_rows", "Rows that the slowest replicas have prepared for those splits.", |m| {
+        m.splits.running.iter().map(|split| split.rows).sum()
     }),
 ];
 

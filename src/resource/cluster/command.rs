@@ -160,7 +160,7 @@ async fn wait_for_split(client: &AdminClient, begun: &ShardSplit) -> Result<(), 
     let (mut said, mut over) = (None, None);
     loop {
         let plan: ClusterPlan = client.get("/v1/cluster/plan").await?;
-        match plan.split.filter(|split| split.new == begun.new) {
+        match plan.split.into_iter().chain(plan.further_splits).find(|split| split.new == begun.new) {
             Some(split) if said.as_ref() != Some(&split) => {
                 Stderr.line(&split);
                 said = Some(split);

@@ -88,9 +88,12 @@ pub struct ClusterPlan {
     pub nodes: Vec<NodeUtilization>,
     /// The next moves.
     pub moves: Vec<PlannedMove>,
-    /// The shard that is being split.
+    /// The oldest split that is under way.
     #[serde(default)]
     pub split: Option<ShardSplit>,
+    /// The other splits that are under way.
+    #[serde(default)]
+    pub further_splits: Vec<ShardSplit>,
     /// The next automatic split.
     #[serde(default)]
     pub next_split: Option<PlannedSplit>,
@@ -132,6 +135,7 @@ impl ClusterPlan {
             nodes: balance.nodes.iter().map(used).collect(),
             moves: balance.moves.iter().chain(balance.scattering.0.iter().flatten()).map(planned).collect(),
             split: balance.split.as_ref().map(|split| ShardSplit::of(split, view)),
+            further_splits: balance.further_splits.0.iter().flatten().map(|it| ShardSplit::of(it, view)).collect(),
             next_split: balance.next_split.map(PlannedSplit::of),
             replacements: replacements.map(PlacementNote::into_text).collect(),
             growth: balance.growth.0.map(|growth| growth_note(view.layout.copies, growth).into_text()),
@@ -173,7 +177,7 @@ impl fmt::Display for ClusterPlan {
         if self.paused {
             writeln!(f, "rebalancing is paused: resume it with `holdfast cluster rebalance resume`")?;
         }
-        if let Some(split) = &self.split {
+        for split in self.split.iter().chain(&self.further_splits) {
             writeln!(f, "{split}")?;
         }
         if let Some(PlannedSplit { shard, why }) = &self.next_split {
@@ -367,6 +371,11 @@ mod tests {
                 rows: 70,
                 waits_for: vec![NodeId(3)],
             }),
+            further_splits: TrailingField(Some(vec![SplitProgress {
+                split: Split { parent: GroupId(3), child: GroupId(6), at: 99 },
+                rows: 0,
+                waits_for: Vec::new(),
+            }])),
             replacements: TrailingField(Some(vec![Replacement {
                 node: NodeId(2),
                 copies: 2,
@@ -382,6 +391,7 @@ mod tests {
             "2 of the 2 copies of n2 cannot be rebuilt automatically: rebalancing is paused",
             "shard 1 will be split next  (at 12 GiB, it is too large to move at once)",
             "shard 2 is being split, and half of it moves to shard 5: 70 rows are ready (waiting for n3)",
+            "shard 3 is being split, and half of it moves to shard 6: 0 rows are ready",
             "replica of shard 1: n1 -> n3  (disk: n1 71 %, n3 3 %)",
             "leader of shard 1: n1 -> n3  (n1 is being drained)",
             "n3    b     100     1 %  2 %     3 %   0 %     40 %",

@@ -284,7 +284,7 @@ impl<'a> Draft<'a> {
 
     /// The root group's record of shard splits.
     pub fn splits(&self) -> Splits {
-        self.resident.splits
+        self.resident.splits.clone()
     }
 
     pub fn put_splits(&mut self, splits: Splits) {

@@ -45,6 +45,7 @@ use holdfast_wire::request::{Refusal, Write, WriteOutcome};
 pub use lifecycle::due as due_of;
 pub use multipart::PART_MIN;
 pub use root::add_node;
+pub use split::split_obstacle;
 pub use undelete::{BATCH_SIZE, len as kept_len};
 
 use super::IndexError;

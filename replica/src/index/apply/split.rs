@@ -1,8 +1,9 @@
 //! Shard splits: the commands of the root group, and those in the shard's own log.
 
+use holdfast_wire::format::EARLY_SPLIT_FORMAT;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::request::RootRefusal;
-use holdfast_wire::split::{Split, SplitRefusal};
+use holdfast_wire::split::{SPLITS_MAX, Split, SplitRefusal};
 
 use super::draft::Draft;
 use super::layout::change_layout;
@@ -52,56 +53,71 @@ pub fn begin(draft: &mut Draft<'_>, group: GroupId, at: u64) -> Result<CommandOu
     let Some(range) = map.group(group).and_then(|place| place.range) else {
         return refuse(SplitRefusal::NoSuchShard(group));
     };
-    if let Some(ActiveSplit { split, .. }) = splits.under_way {
-        return refuse(SplitRefusal::UnderWay(split.parent));
+    let mut under_way = splits.under_way();
+    if let Some(shard) = split_obstacle(&under_way, group, draft.format()) {
+        return refuse(SplitRefusal::UnderWay(shard));
     }
     if range.cut(at).is_none() {
         return refuse(SplitRefusal::Indivisible(group));
     }
+
     let child = splits.next_child(&map);
-    let under_way = Some(ActiveSplit { split: Split { parent: group, child, at }, round: 0 });
-    draft.put_splits(Splits { next: GroupId(child.0 + 1), under_way });
+    under_way.push(ActiveSplit { split: Split { parent: group, child, at }, round: 0 });
+    draft.put_splits(Splits::new(GroupId(child.0 + 1), under_way));
     Ok(CommandOutcome::Done)
 }
 
-/// Root: commits to the split once every member is ready.
+/// The shard whose split has to end before that of `group` can begin, if the root group has this `format`.
+pub fn split_obstacle(under_way: &[ActiveSplit], group: GroupId, format: u8) -> Option<GroupId> {
+    let limit = if format >= EARLY_SPLIT_FORMAT { SPLITS_MAX } else { 1 };
+    let own = under_way.iter().find(|active| active.split.parent == group);
+    own.or(under_way.first().filter(|_| under_way.len() >= limit)).map(|active| active.split.parent)
+}
+
+/// Root: commits to the split once every member is ready, unless another split is committed. So the map never lacks more
+/// than one shard.
 pub fn cut(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
-    let (splits, round) = (draft.splits(), draft.place.position.index);
-    match splits.under_way {
-        Some(under_way) if under_way.split.child == child => {
-            if under_way.round == 0 {
-                draft.put_splits(Splits { under_way: Some(ActiveSplit { round, ..under_way }), ..splits });
-            }
-            CommandOutcome::Done
-        }
-        _ => CommandOutcome::None,
+    let splits = draft.splits();
+    let mut under_way = splits.under_way();
+    if let Some(committed) = under_way.iter().find(|active| active.is_committed()) {
+        return if committed.split.child == child { CommandOutcome::Done } else { CommandOutcome::None };
     }
+
+    let Some(active) = under_way.iter_mut().find(|active| active.split.child == child) else {
+        return CommandOutcome::None;
+    };
+    active.round = draft.place.position.index;
+    draft.put_splits(Splits::new(splits.next, under_way));
+    CommandOutcome::Done
 }
 
 /// Root: cancels a split that is not yet committed.
 pub fn give_up(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
     let splits = draft.splits();
-    match splits.under_way {
-        Some(ActiveSplit { split, round: 0 }) if split.child == child => {
-            draft.put_splits(Splits { under_way: None, ..splits });
-            CommandOutcome::Done
-        }
-        _ => CommandOutcome::None,
-    }
+    let mut under_way = splits.under_way();
+    let Some(at) = under_way.iter().position(|active| active.split.child == child && !active.is_committed()) else {
+        return CommandOutcome::None;
+    };
+
+    under_way.remove(at);
+    draft.put_splits(Splits::new(splits.next, under_way));
+    CommandOutcome::Done
 }
 
 /// Root: updates the shard map once both halves are serving.
 pub fn end(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
     let splits = draft.splits();
-    let Some(ActiveSplit { split, round: 1.. }) = splits.under_way.filter(|under_way| under_way.split.child == child)
-    else {
+    let mut under_way = splits.under_way();
+    let Some(at) = under_way.iter().position(|active| active.split.child == child && active.is_committed()) else {
         return CommandOutcome::None;
     };
+
+    let split = under_way.remove(at).split;
     let mut root = draft.root();
     if !root.layout.map.divide(split) {
         return CommandOutcome::None;
     }
     change_layout(draft, root, |place| place.group == split.parent);
-    draft.put_splits(Splits { under_way: None, ..splits });
+    draft.put_splits(Splits::new(splits.next, under_way));
     CommandOutcome::Done
 }

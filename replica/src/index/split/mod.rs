@@ -22,7 +22,7 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::{Prepared, Split};
 use holdfast_wire::usage::QuotaShare;
 
-use super::apply::EntryChanges;
+use super::apply::{EntryChanges, split_obstacle};
 use super::engine::{Durability, Engine, KeySpace, Mutation};
 use super::key::{self, Suffix, Table};
 use super::leftover::Leftovers;
@@ -307,8 +307,13 @@ impl Index {
 
     /// Root: the ID that the next new shard gets.
     pub fn next_shard(&self) -> GroupId {
-        let splits = self.0.state.read().resident.splits;
+        let splits = self.0.state.read().resident.splits.clone();
         splits.next_child(&self.layout().map)
+    }
+
+    /// Root: the shard whose split has to end before that of `group` can begin.
+    pub fn split_obstacle(&self, group: GroupId) -> Option<GroupId> {
+        split_obstacle(&self.splits_under_way(), group, self.format())
     }
 
     /// Returns the blobs that the new shard has gained since the last call. It needs them stored under its own group.

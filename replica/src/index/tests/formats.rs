@@ -299,3 +299,22 @@ proptest! {
         prop_assert_eq!(Envelope::decode(&envelope.encode()).unwrap(), envelope);
     }
 }
+
+#[test]
+fn further_splits_follow_the_record_of_one_split() {
+    let active = |parent: u32, child: u32| ActiveSplit {
+        split: holdfast_wire::split::Split { parent: GroupId(parent), child: GroupId(child), at: 9 },
+        round: 0,
+    };
+    let rows = [
+        (vec![], "010700"),
+        (vec![active(1, 5)], "01070101050900"),
+        (vec![active(1, 5), active(2, 6)], "01070101050900010102060900"),
+    ];
+
+    for (under_way, bytes) in rows {
+        let encoded = encode(&Splits::new(GroupId(7), under_way.clone()));
+        assert_eq!(hex(&encoded), bytes);
+        assert_eq!(decode::<Splits>(&encoded).unwrap().under_way(), under_way);
+    }
+}

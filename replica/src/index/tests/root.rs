@@ -10,6 +10,7 @@ use holdfast_wire::lock::BucketLock;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
 use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::request::{RootRefusal, StateConflict};
+use holdfast_wire::split::{SPLITS_MAX, SplitRefusal};
 
 use super::command::RootCommand;
 use super::support::*;
@@ -432,4 +433,63 @@ fn a_store_is_there_as_long_as_a_bucket_is_in_it() {
         root.apply(change(root.index.remotes().version, "old", None)),
         refused(RemoteRefusal::NoSuch("old".to_owned()))
     );
+}
+
+impl Cluster {
+    fn plan_split(&mut self, shard: u32) -> CommandOutcome {
+        let group = GroupId(shard);
+        let range = self.index.layout().map.group(group).unwrap().range.unwrap();
+        self.apply(RootCommand::PlanSplit { group, at: range.first + (range.last - range.first) / 2 })
+    }
+
+    fn finish_split(&mut self, child: GroupId) {
+        assert_eq!(self.apply(RootCommand::CutSplit { child }), CommandOutcome::Done);
+        assert_eq!(self.apply(RootCommand::EndSplit { child }), CommandOutcome::Done);
+    }
+}
+
+fn waits_for_split_of(shard: u32) -> CommandOutcome {
+    CommandOutcome::RootRefused(RootRefusal::Split(SplitRefusal::UnderWay(GroupId(shard))))
+}
+
+#[test]
+fn a_finalized_cluster_prepares_several_splits_and_commits_one_at_a_time() {
+    let mut cluster = Cluster::new(3, &[1, 2, 3]);
+    assert_eq!(cluster.plan_split(1), CommandOutcome::Done);
+    assert_eq!(cluster.plan_split(2), waits_for_split_of(1), "release 0.2.0 would refuse it");
+
+    cluster.log.apply(&cluster.index, 10, Command::Finalize { format: 5 });
+    assert_eq!(cluster.plan_split(2), CommandOutcome::Done);
+    assert_eq!(cluster.plan_split(2), waits_for_split_of(2));
+
+    let [older, younger] = [GroupId(3), GroupId(4)];
+    assert_eq!(cluster.apply(RootCommand::CutSplit { child: younger }), CommandOutcome::Done);
+    assert_eq!(cluster.apply(RootCommand::CutSplit { child: older }), CommandOutcome::None);
+    assert_eq!(cluster.apply(RootCommand::EndSplit { child: older }), CommandOutcome::None);
+    assert_eq!(cluster.apply(RootCommand::DropSplit { child: younger }), CommandOutcome::None);
+    cluster.finish_split(younger);
+    cluster.finish_split(older);
+
+    let ids = Vec::from_iter(cluster.index.layout().map.shards().map(|place| place.group.0));
+    assert_eq!(ids, [1, 2, 3, 4]);
+    assert_eq!(cluster.index.splits_under_way(), []);
+}
+
+#[test]
+fn the_splits_under_way_are_limited() {
+    let mut cluster = Cluster::new(3, &[1, 2, 3]);
+    for shard in 1..=SPLITS_MAX as u32 {
+        let child = cluster.index.next_shard();
+        cluster.plan_split(shard);
+        cluster.finish_split(child);
+    }
+
+    cluster.log.apply(&cluster.index, 10, Command::Finalize { format: 5 });
+    let first_child = cluster.index.next_shard();
+    for shard in 1..=SPLITS_MAX as u32 {
+        assert_eq!(cluster.plan_split(shard), CommandOutcome::Done);
+    }
+    assert_eq!(cluster.plan_split(SPLITS_MAX as u32 + 1), waits_for_split_of(1));
+    assert_eq!(cluster.apply(RootCommand::DropSplit { child: first_child }), CommandOutcome::Done);
+    assert_eq!(cluster.plan_split(SPLITS_MAX as u32 + 1), CommandOutcome::Done);
 }

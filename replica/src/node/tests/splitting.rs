@@ -298,3 +298,19 @@ async fn a_salvage_keeps_both_halves_whichever_log_is_further() {
         cluster.has_both(0, &bucket, 1).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_next_root_leader_finishes_all_splits_that_are_under_way() {
+    let (mut cluster, bucket) = filled(NodeConfig::default()).await;
+    cluster.begin_held(3).await;
+    cluster.order_split(GroupId(2)).await.unwrap();
+    let leader = cluster.leading(GroupId::ROOT).await;
+    assert_eq!(cluster.running_node(leader).split_steps().len(), 2);
+
+    cluster.cut_power(leader);
+    let other = cluster.host((leader + 1) % 3);
+    cluster.until("the map has four shards", || other.member().layout().map.shards().count() == 4).await;
+    cluster.start_node(leader).await;
+    cluster.until("it has all groups", || cluster.running_node(leader).statuses().len() == 5).await;
+    cluster.has_both(leader, &bucket, 3).await;
+}

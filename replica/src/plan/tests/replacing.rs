@@ -21,7 +21,7 @@ pub fn ids(nodes: &[u64]) -> Vec<NodeId> {
 impl World {
     pub fn input(&self) -> PlanInput<'_> {
         let (layout, nodes, groups) = (&self.layout, &self.nodes[..], &self.groups[..]);
-        PlanInput { layout, nodes, groups, domains: &NO_DOMAINS, hold: None, splitting: None }
+        PlanInput { layout, nodes, groups, domains: &NO_DOMAINS, hold: None, splitting: &[] }
     }
 
     /// Gives each node the zone of its letter, and returns the zones.
@@ -155,7 +155,7 @@ fn every_obstacle_is_named() {
         assert_eq!(watched(world.input(), 0, AFTER).nodes[0].blocked, Some((1, expected)), "it is told in advance");
     }
     let (world, paused) = (world(), PlacementObstacle::Paused);
-    assert_eq!(outcome(PlanInput { splitting: Some(GroupId::ROOT), ..world.input() }), Err(Unsettled));
+    assert_eq!(outcome(PlanInput { splitting: &[GroupId::ROOT], ..world.input() }), Err(Unsettled));
     assert_eq!(outcome(PlanInput { hold: Some(paused), ..world.input() }), Err(paused));
     let off = watched(world.input(), 600, Duration::ZERO);
     assert_eq!((off.changes.len(), off.nodes[0].blocked), (0, Some((1, PlacementObstacle::TurnedOff))));

@@ -1,6 +1,7 @@
-//! Drives the split that the root group has planned: waits until the replicas are prepared, splits the shard, and adds
+//! Drives the splits that the root group has planned: waits until the replicas are prepared, splits the shard, and adds
 //! the new shard to the map.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,13 +25,42 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 8 } else { 6
 /// Drives splits while this node leads the root group.
 pub struct SplitDriver {
     splitting: Arc<Splitting>,
-    /// The current split's progress, and when that last changed.
-    last_progress: Option<(SplitProgress, Instant)>,
+    /// The progress towards each new shard, and when that last changed.
+    last_progress: BTreeMap<GroupId, (SplitProgress, Instant)>,
 }
 
 impl SplitDriver {
     pub fn new(splitting: Arc<Splitting>) -> Self {
-        Self { splitting, last_progress: None }
+        Self { splitting, last_progress: BTreeMap::new() }
+    }
+
+    /// Records the progress of the splits that are under way, and forgets all others.
+    fn note_progress(&mut self, under_way: &[ActiveSplit]) {
+        let mut earlier = std::mem::take(&mut self.last_progress);
+        for active in under_way {
+            let progress = self.splitting.progress_of(active.split);
+            let unchanged = earlier.remove(&active.split.child).filter(|(known, _)| *known == progress);
+            self.last_progress.insert(active.split.child, unchanged.unwrap_or_else(|| (progress, Instant::now())));
+        }
+        self.splitting.progress.lock().retain(|child, _| self.last_progress.contains_key(child));
+    }
+
+    async fn step(&self, active: ActiveSplit, activity: &Activity) {
+        let Split { parent, child, .. } = active.split;
+        activity.progress(format!("splitting shard {child} off shard {parent}"));
+
+        let stalled = self.last_progress.get(&child).is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT);
+        match timeout(TIMEOUT, advance(&self.splitting, active, stalled)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::debug!(%child, %error, "a step of a split failed; will retry");
+                activity.failed_in(parent, error);
+            }
+            Err(_) => {
+                tracing::info!(%child, "a step of a split timed out; will retry");
+                activity.failed_in(parent, "a step of the split timed out");
+            }
+        }
     }
 }
 
@@ -44,28 +74,17 @@ impl Worker for SplitDriver {
 
     async fn work(&mut self, activity: &Activity) -> Next {
         let root = self.splitting.coordinator.member.group(GroupId::ROOT).ok().filter(|root| root.leads());
-        let active = root.and_then(|root| root.index().split_under_way());
-        let Some((active, progress)) = active.zip(self.splitting.progress()) else {
-            self.last_progress = None;
+        let mut under_way = root.map(|root| root.index().splits_under_way()).unwrap_or_default();
+        self.note_progress(&under_way);
+        if under_way.is_empty() {
             return Next::Interval;
-        };
-        let Split { parent, child, .. } = active.split;
-        activity.progress(format!("splitting shard {child} off shard {parent}"));
-        if self.last_progress.as_ref().is_none_or(|(known, _)| *known != progress) {
-            self.last_progress = Some((progress, Instant::now()));
         }
-        let stalled = self.last_progress.as_ref().is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT);
-        match timeout(TIMEOUT, advance(&self.splitting, active, stalled)).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => {
-                tracing::debug!(%child, %error, "a step of a split failed; will retry");
-                activity.failed_in(parent, error);
-            }
-            Err(_) => {
-                tracing::info!(%child, "a step of a split timed out; will retry");
-                activity.failed_in(parent, "a step of the split timed out");
-            }
+
+        // Bucket operations wait for a committed split, and no other split can be committed before it has ended.
+        if under_way.iter().any(ActiveSplit::is_committed) {
+            under_way.retain(ActiveSplit::is_committed);
         }
+        join_all(under_way.into_iter().map(|active| self.step(active, activity))).await;
         sleep(ACTIVE_INTERVAL).await;
         Next::Now
     }
@@ -105,7 +124,7 @@ async fn advance(
     let ready: Vec<NodeId> = answers.iter().filter(|(_, how)| how.ready && !how.held).map(|(node, _)| *node).collect();
     let rows = answers.iter().map(|(_, how)| how.rows).min().unwrap_or_default();
     let waits_for = answers.iter().filter(|(node, _)| !ready.contains(node)).map(|(node, _)| *node).collect();
-    *splitting.progress.lock() = Some(SplitProgress { split, rows, waits_for });
+    splitting.progress.lock().insert(child, SplitProgress { split, rows, waits_for });
     if ready.len() < answers.len() || !is_majority(&voters, &ready) {
         return Ok(());
     }
@@ -132,7 +151,8 @@ async fn cut(splitting: &Splitting, split: Split, deadline: Instant) -> Result<(
     let member = &*splitting.coordinator.member;
     let Split { parent, child, .. } = split;
     let root = member.group(GroupId::ROOT)?;
-    let Some(ActiveSplit { round: round @ 1.., .. }) = root.index().split_under_way() else { return Ok(()) };
+    let active = root.index().splits_under_way().into_iter().find(|active| active.split == split);
+    let Some(ActiveSplit { round: round @ 1.., .. }) = active else { return Ok(()) };
     let began = Instant::now();
     if push(member, parent, &Command::Split { child, round }, deadline).await? != CommandOutcome::Done {
         return Err(CallError::Unavailable { reason: format!("shard {parent} has no planned split") });

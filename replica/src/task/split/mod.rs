@@ -1,6 +1,6 @@
 //! Splits shards. Every replica prepares its rows and blobs ([`SplitPreparer`]). The root leader then decides when to
 //! split, and publishes the new shard ([`SplitDriver`]). The state of a split is in the root group's log, so a new
-//! leader continues it.
+//! leader continues it. Several shards prepare at once, and their halves are activated one shard after the other.
 
 mod driver;
 mod prepare;
@@ -42,8 +42,8 @@ pub struct Splitting {
     /// Runs long scans of the index.
     lane: Lane,
     prepared: Mutex<BTreeMap<GroupId, (Split, Prepared)>>,
-    /// What the replicas last reported, on the root leader.
-    progress: Mutex<Option<SplitProgress>>,
+    /// What the replicas last reported for each new shard, on the root leader.
+    progress: Mutex<BTreeMap<GroupId, SplitProgress>>,
     finished: AtomicU64,
     cancelled: AtomicU64,
 }
@@ -51,7 +51,7 @@ pub struct Splitting {
 /// The splits that a node drives or drove as the root leader.
 #[derive(Clone, Debug)]
 pub struct SplitMetrics {
-    pub running: Option<SplitProgress>,
+    pub running: Vec<SplitProgress>,
     pub finished: u64,
     pub cancelled: u64,
 }
@@ -65,7 +65,7 @@ impl Splitting {
     pub fn metrics(&self) -> SplitMetrics {
         let leads = self.coordinator.member.group(GroupId::ROOT).is_ok_and(|root| root.leads());
         SplitMetrics {
-            running: self.progress().filter(|_| leads),
+            running: if leads { self.progress() } else { Vec::new() },
             finished: self.finished.load(Ordering::Relaxed),
             cancelled: self.cancelled.load(Ordering::Relaxed),
         }
@@ -78,11 +78,15 @@ impl Splitting {
         Prepared { held: self.holds.is_active(), ..prepared }
     }
 
-    /// The progress of the current split. Only the root leader knows it.
-    pub fn progress(&self) -> Option<SplitProgress> {
-        let ActiveSplit { split, .. } = self.coordinator.member.group(GroupId::ROOT).ok()?.index().split_under_way()?;
-        let reported = self.progress.lock().clone().filter(|progress| progress.split == split);
-        Some(reported.unwrap_or(SplitProgress { split, rows: 0, waits_for: Vec::new() }))
+    /// The progress of the splits that are under way, oldest first. Only the root leader knows it.
+    pub fn progress(&self) -> Vec<SplitProgress> {
+        let Ok(root) = self.coordinator.member.group(GroupId::ROOT) else { return Vec::new() };
+        root.index().splits_under_way().iter().map(|active| self.progress_of(active.split)).collect()
+    }
+
+    fn progress_of(&self, split: Split) -> SplitProgress {
+        let reported = self.progress.lock().get(&split.child).cloned();
+        reported.unwrap_or(SplitProgress { split, rows: 0, waits_for: Vec::new() })
     }
 
     /// Finds the point that divides a shard on this node most evenly.
@@ -102,8 +106,8 @@ impl Splitting {
         if member.layout().map.group(group).is_none_or(|place| place.range.is_none()) {
             return Ok(Err(SplitRefusal::NoSuchShard(group)));
         }
-        if let Some(ActiveSplit { split, .. }) = root.index().split_under_way() {
-            return Ok(Err(SplitRefusal::UnderWay(split.parent)));
+        if let Some(shard) = root.index().split_obstacle(group) {
+            return Ok(Err(SplitRefusal::UnderWay(shard)));
         }
         // Ask the leader, because another replica may still be empty or may not have applied the last split.
         let find = |leader: Arc<NodeLink>, within| async move {
@@ -121,9 +125,9 @@ impl Splitting {
         }
         match propose(member, None, RootCommand::PlanSplit { group, at }, Instant::now() + TIMEOUT).await? {
             CommandOutcome::RootRefused(RootRefusal::Split(refusal)) => Ok(Err(refusal)),
-            _ => match root.index().split_under_way() {
-                Some(ActiveSplit { split, .. }) if split.parent == group => Ok(Ok((split, middle))),
-                _ => Err(CallError::Unknown { reason: "the planned split has already ended".to_owned() }),
+            _ => match root.index().splits_under_way().into_iter().find(|active| active.split.parent == group) {
+                Some(ActiveSplit { split, .. }) => Ok(Ok((split, middle))),
+                None => Err(CallError::Unknown { reason: "the planned split has already ended".to_owned() }),
             },
         }
     }
