@@ -60,6 +60,17 @@ pub struct NodeFigures {
     /// The bytes by which the fragments of one parity seat exceed a `k`-th of a shard's coded blobs, for the shards in
     /// which the node has counted any. Earlier releases do not report them.
     pub padding: TrailingField<Vec<(GroupId, u64)>>,
+    /// Earlier releases do not report it.
+    pub work: TrailingField<DiskWork>,
+}
+
+/// Counters of a node's work since it started.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskWork {
+    /// For how long a call has been waiting for one of its disks, in milliseconds.
+    pub busy_ms: u64,
+    /// The bytes of the bodies that it has accepted as the leader of each group, if there are any. Sorted by group.
+    pub written: Vec<(GroupId, u64)>,
 }
 
 impl NodeFigures {
@@ -120,6 +131,8 @@ pub enum MoveReason {
     /// The source shares so many groups with one other node that a rebuild of either would wait for the other's disk.
     /// Earlier releases cannot decode it, so it is sent only in [`Balance::scattering`].
     Paired,
+    /// The source's disk is busy with much more than its share of the writes. Only a finalized cluster has this reason.
+    Writes,
 }
 
 /// Whether a move transfers a replica or leadership.

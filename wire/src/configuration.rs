@@ -103,6 +103,8 @@ pub enum Document {
     KeptMarkers,
     /// The bucket's [`HistoryWindow`](crate::history::HistoryWindow). Requires format 5.
     History,
+    /// Present once a client has sent RenameObject, which works only within a shard. Requires format 5.
+    Renames,
 }
 
 /// A change of one bucket.

@@ -3,13 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use crate::id::{GroupId, NodeId};
+use crate::trailing::TrailingField;
 
 /// The path for sending a [`SplitRequest`] to the root leader. The response is a
 /// `Result<(Split, SplitPoint), SplitRefusal>`.
 pub const SPLIT: &str = "/split";
 /// The path for sending a [`Split`] to a member of the shard. The response is its [`Prepared`].
 pub const PREPARED: &str = "/split/prepared";
-/// The path for sending a [`GroupId`] to a member of the shard. The response is an `Option<SplitPoint>`.
+/// The path for sending a [`SplitPointQuery`] to a member of the shard. The response is an `Option<SplitPoint>`.
 pub const MIDDLE: &str = "/split/middle";
 
 /// The most splits that are under way at once, in a finalized cluster.
@@ -21,6 +22,28 @@ pub struct SplitRequest {
     pub shard: GroupId,
     /// Whether to only report the expected result.
     pub dry_run: bool,
+}
+
+/// What the two halves of a split are to share evenly.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum SplitGoal {
+    /// The objects and versions.
+    #[default]
+    Rows,
+    /// Their bytes. Directories in which clients may rename objects stay whole.
+    Bytes,
+    /// The bytes that were written in the last minutes. Such directories stay whole here too.
+    Writes,
+    /// The bytes, whichever directory that divides.
+    Room,
+}
+
+/// A request for the best point at which to split a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SplitPointQuery {
+    pub shard: GroupId,
+    /// Earlier releases know only [`SplitGoal::Rows`].
+    pub goal: TrailingField<SplitGoal>,
 }
 
 /// The best point at which to split a shard.
@@ -43,6 +66,24 @@ pub enum SplitReason {
     Cpu(u32),
     /// The cluster has too few shards for its nodes, and this one is the largest.
     FewShards,
+    /// The shard takes this percentage of a disk that is much fuller than others. Like the reasons below, it occurs only
+    /// in a finalized cluster.
+    Share(u32),
+    /// The same, and that disk is nearly full.
+    FullDisk(u32),
+    /// Clients write this many bytes per second to the shard, and its disks are much busier than others.
+    Writes(u64),
+}
+
+impl SplitReason {
+    pub fn goal(self) -> SplitGoal {
+        match self {
+            Self::Rows(_) | Self::Bytes(_) | Self::Cpu(_) | Self::FewShards => SplitGoal::Rows,
+            Self::Share(_) => SplitGoal::Bytes,
+            Self::FullDisk(_) => SplitGoal::Room,
+            Self::Writes(_) => SplitGoal::Writes,
+        }
+    }
 }
 
 /// Which shard is split, and where.

@@ -121,6 +121,11 @@ impl MembershipView {
         nodes.filter(|node| !node.link.local).filter_map(|node| node.heard.as_ref())
     }
 
+    /// Whether any node has reported that the cluster has at least this [format](holdfast_wire::format).
+    pub fn has_format(&self, format: u8) -> bool {
+        self.nodes().filter_map(|node| node.heard.as_ref()).any(|heard| heard.heartbeat.cluster_format >= Some(format))
+    }
+
     /// See [`Layout::removed_voters`].
     pub fn removed_voters(&self, now: Instant) -> BTreeMap<NodeId, BTreeSet<GroupId>> {
         let live = self.nodes().filter(|node| node.alive(now)).filter_map(|node| node.heard.as_ref());

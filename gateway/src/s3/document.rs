@@ -50,9 +50,7 @@ impl S3Service {
             return Ok(());
         }
 
-        let is_finalized = self.router.view().is_some_and(|view| {
-            view.heartbeats.iter().any(|(heartbeat, _)| heartbeat.cluster_format >= Some(STATED_DEFAULTS_FORMAT))
-        });
+        let is_finalized = self.router.membership().view().has_format(STATED_DEFAULTS_FORMAT);
         if is_finalized { self.store_document(bucket, kind, text).await } else { Ok(()) }
     }
 

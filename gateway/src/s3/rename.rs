@@ -1,11 +1,17 @@
-//! RenameObject: a single log entry that moves no data. The source and destination keys must be in the same shard.
+//! RenameObject: a single log entry that moves no data. The source and destination keys must be in the same shard, so
+//! the first rename marks its bucket, whose directories early splits then leave whole.
+
+use std::time::Duration;
 
 use holdfast_cluster::router::{RequestModes, RouteError};
 use holdfast_gateway_protocol::error::{custom, of_route};
 use holdfast_gateway_store::local::{KeyUser, authorize_decrypt, unexpected};
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::condition::{ETags, ReadCondition};
+use holdfast_wire::configuration::{BucketChange, Document};
+use holdfast_wire::format::EARLY_SPLIT_FORMAT;
 use holdfast_wire::id::ObjectKey;
+use holdfast_wire::placement::Placement;
 use holdfast_wire::request::{GetObject, RangeSpec, Refusal, RenameObject, Write, WriteOutcome};
 use s3s::dto::{ETagCondition, RenameObjectInput, RenameObjectOutput};
 use s3s::{S3Request, S3Response, S3Result, s3_error};
@@ -20,6 +26,8 @@ use crate::guard::copied;
 
 /// How often a rename is tried if its source may have been replaced after the access check.
 const ATTEMPTS: u8 = 3;
+/// How long a rename waits for the mark on its bucket.
+const MARK_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn source(text: &str, bucket: &Bucket) -> S3Result<ObjectKey> {
     let source = copied::renamed(text, bucket.name.as_str());
@@ -63,9 +71,10 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
     );
     input.client_token.as_deref().map(check_token).transpose()?;
     let once = Invocation::request_id_in(&req.extensions);
+    mark_bucket(s3, &bucket).await;
     // With a request ID, this may be a retry of a rename from before a shard split, so the shard must decide.
     if once.is_none() && !s3.router.same_shard((&bucket, &from_key), (&bucket, &key)) {
-        return Err(across_shards());
+        return Err(across_shards(bucket.placement, &from_key, &key));
     }
     let user = key_user(&req.extensions, bucket.name.as_str(), from_key.as_str());
     let checks_key = s3.config.keys.is_some() && !user.is_root();
@@ -76,19 +85,41 @@ pub async fn object(s3: &S3Service, mut req: S3Request<RenameObjectInput>) -> S3
         if checks_key {
             from_condition = authorized_source(s3, (&bucket, &from_key), user, from_condition).await?;
         }
-        let (key, from_key, condition) = (key.clone(), from_key.clone(), target.clone());
-        let rename = RenameObject { bucket: bucket.id, key: key.clone(), from_key, condition, from_condition };
+        let rename = RenameObject {
+            bucket: bucket.id,
+            key: key.clone(),
+            from_key: from_key.clone(),
+            condition: target.clone(),
+            from_condition,
+        };
         // A client's retry goes through the same IDs, and so arrives at the same outcome.
         let request = once.map(|once| once.derive(&[attempt]));
         attempt += 1;
         match s3.router.write_pinned((request, pin.as_ref()), &bucket, &key, modes, Write::Rename(rename)).await {
             Err(RouteError::Refused(Refusal::Condition(_))) if checks_key && attempt < ATTEMPTS => {}
-            Err(RouteError::Refused(Refusal::WrongShard)) => return Err(across_shards()),
+            Err(RouteError::Refused(Refusal::WrongShard)) => {
+                return Err(across_shards(bucket.placement, &from_key, &key));
+            }
             answer => break answer.map_err(of_route)?,
         }
     };
     let WriteOutcome::Stored { seq, .. } = answer.outcome else { return Err(unexpected(&answer)) };
     Ok(written(RenameObjectOutput {}, seq, answer.ack))
+}
+
+/// Records that the bucket's clients rename objects. A rename needs only its own shard, so it goes on if that fails.
+async fn mark_bucket(s3: &S3Service, bucket: &Bucket) {
+    let is_needed =
+        matches!(bucket.placement, Placement::Nested { .. }) && bucket.document(Document::Renames).is_none();
+    if !is_needed || !s3.router.membership().view().has_format(EARLY_SPLIT_FORMAT) {
+        return;
+    }
+
+    let mark = BucketChange::Document(Document::Renames, Some(String::new()));
+    let marking = Box::pin(s3.router.change_bucket(bucket.name.clone(), mark));
+    if !matches!(tokio::time::timeout(MARK_TIMEOUT, marking).await, Ok(Ok(_))) {
+        tracing::debug!(bucket = %bucket.name, "failed to record that the bucket has renames; the next one will retry");
+    }
 }
 
 /// Requires `kms:Decrypt` for an SSE-KMS source, because a policy may allow that under the new name only. Returns
@@ -120,20 +151,25 @@ async fn authorized_source(
     Ok(ReadCondition { if_match, ..condition })
 }
 
-fn across_shards() -> s3s::S3Error {
-    custom(
-        "NotImplemented",
-        http::StatusCode::NOT_IMPLEMENTED,
-        "The source and destination keys are in different shards, so the rename cannot be atomic. This bucket \
-         supports renames only within one top-level directory. Copy and delete instead.",
-    )
+fn across_shards(placement: Placement, from: &ObjectKey, to: &ObjectKey) -> s3s::S3Error {
+    let cause = if placement == Placement::WholeKey {
+        "The bucket has `key` placement, which spreads the keys of every directory."
+    } else if from.root_directory() == to.root_directory() {
+        "Their top-level directory has been split over several shards, which cannot be undone."
+    } else {
+        "They are in different top-level directories."
+    };
+    let message = format!(
+        "The source and destination keys are in different shards, so the rename cannot be atomic. {cause} Copy and \
+         delete instead."
+    );
+    custom("NotImplemented", http::StatusCode::NOT_IMPLEMENTED, message)
 }
 
 #[cfg(test)]
 mod tests {
     use holdfast_wire::bucket::BucketState;
     use holdfast_wire::id::BucketId;
-    use holdfast_wire::placement::Placement;
 
     use super::*;
 
@@ -148,6 +184,20 @@ mod tests {
             placement: Placement::RootDirectory,
             tags: Vec::new(),
             configuration: Default::default(),
+        }
+    }
+
+    #[test]
+    fn the_refusal_names_the_cause_that_applies() {
+        let nested = Placement::Nested { arc: 0 };
+        for (placement, to, cause) in [
+            (nested, "a/new", "has been split"),
+            (nested, "b/new", "different top-level directories"),
+            (Placement::RootDirectory, "b/new", "different top-level directories"),
+            (Placement::WholeKey, "a/new", "`key` placement"),
+        ] {
+            let error = across_shards(placement, &"a/old".parse().unwrap(), &to.parse().unwrap());
+            assert!(error.message().unwrap().contains(cause), "{placement:?} {to}: {error:?}");
         }
     }
 

@@ -227,6 +227,11 @@ impl BlobStore {
         self.0.check_space()
     }
 
+    /// Returns [`BlobError::NoSpace`] if less than half of the reserve is free. This is the limit for work that makes room.
+    pub fn check_space_within_reserve(&self) -> Result<(), BlobError> {
+        self.0.check_space_within_reserve()
+    }
+
     /// Whether less than the reserve is known to be free. An I/O error is no evidence of that.
     pub fn is_full(&self) -> bool {
         matches!(self.check_space(), Err(BlobError::NoSpace))

@@ -91,6 +91,7 @@ pub struct RaftGroup {
     format: Arc<Format>,
     clock: Arc<dyn Clock>,
     reads: AtomicU64,
+    written_bytes: AtomicU64,
     fetched_bytes: AtomicU64,
     stopping: AtomicBool,
 }
@@ -249,6 +250,7 @@ impl RaftGroup {
             format,
             clock,
             reads: AtomicU64::new(0),
+            written_bytes: AtomicU64::new(0),
             fetched_bytes: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
         }))
@@ -394,6 +396,16 @@ impl RaftGroup {
     /// The number of reads that this member has served since it started.
     pub(crate) fn reads(&self) -> u64 {
         self.reads.load(Ordering::Relaxed)
+    }
+
+    /// Counts a body that this member has accepted as the leader.
+    pub(crate) fn count_written(&self, bytes: u64) {
+        self.written_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// The bytes of those bodies since it started.
+    pub(crate) fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
     }
 
     /// Counts a blob file that this member has fetched or rebuilt.

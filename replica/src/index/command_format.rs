@@ -9,8 +9,9 @@ use holdfast_wire::configuration::{BucketChange, Document};
 use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
-    EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT, LOCKED_MOVE_FORMAT,
-    NEWEST, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
+    EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT,
+    LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT,
+    VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
@@ -195,6 +196,7 @@ fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
         Document::Site => [SITE_FORMAT; 3],
         Document::MfaDelete | Document::KeptMarkers => [STATED_DEFAULTS_FORMAT; 3],
         Document::History => [REWIND_FORMAT; 3],
+        Document::Renames => [EARLY_SPLIT_FORMAT; 3],
     };
     DocumentFormats { created, changed, installed }
 }

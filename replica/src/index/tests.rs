@@ -31,6 +31,7 @@ mod replication;
 mod rewrap;
 mod root;
 mod split;
+mod split_points;
 mod support;
 mod undelete;
 mod versions;

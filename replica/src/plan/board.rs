@@ -1,5 +1,9 @@
 //! A model of the cluster after all running and planned moves have finished, and the rules for a single move.
 
+mod indexes;
+mod relief;
+mod resources;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -7,6 +11,9 @@ use holdfast_wire::balance::{BalanceMove, MoveKind, MoveReason, NodeUsage};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 
+use self::indexes::NodeIndexes;
+use self::relief::WriteLoads;
+use self::resources::{DISK, LEADERS, PerResource, REPLICAS, add, amounts, concerned, percent};
 use super::domains::{Crowding, Location, MisplacedVoter, OpenNodes};
 use super::pairs::SharedGroups;
 use super::targets::{CopyTargets, FULL, PlanInput, SharedZones};
@@ -29,15 +36,6 @@ const LACKING_EACH: f64 = 8.0;
 const ENTERING_MAX: u32 = 4;
 /// The minimum time between leadership moves of a group. It is longer than an operator's change takes to be observed.
 const SETTLE_MS: u64 = 10_000;
-
-const CPU: usize = 0;
-const MEMORY: usize = 1;
-const DISK: usize = 2;
-const REPLICAS: usize = 3;
-const LEADERS: usize = 4;
-
-/// An amount of each resource, in the order of [`RESOURCES`].
-type PerResource = [f64; RESOURCES.len()];
 
 struct BoardNode<'a> {
     id: NodeId,
@@ -98,6 +96,7 @@ pub struct Board<'a> {
     targets: CopyTargets<'a>,
     open: OpenNodes,
     shared: SharedGroups,
+    writes: WriteLoads,
     /// A voter of some group is down.
     degraded: bool,
     /// The mean and the maximum utilization of each resource.
@@ -145,6 +144,7 @@ impl<'a> Board<'a> {
             numbers: NodeIndexes::of(nodes.iter().map(|node| node.id)),
             open: OpenNodes::new(nodes.iter().filter(|node| node.open).map(|node| (node.id, node.location))),
             shared: SharedGroups::new(nodes.len(), layout.map.groups.len()),
+            writes: WriteLoads::default(),
             degraded: false,
             targets,
             nodes,
@@ -157,6 +157,7 @@ impl<'a> Board<'a> {
         };
         board.fill(layout, groups);
         board.share_out();
+        board.writes = WriteLoads::of(&board);
         board
     }
 
@@ -357,6 +358,7 @@ impl<'a> Board<'a> {
             && self.gives_more(from)
             && !moved.voters.contains(&to)
             && (rested || target.used[REPLICAS] < LEAN || required())
+            && (!self.hinders_relief(group, from, to) || self.is_full(from) || required())
             && self.targets.has_room(target.id, report.takes.disk)
     }
 
@@ -439,6 +441,7 @@ impl<'a> Board<'a> {
         match what {
             MoveKind::Replica => {
                 self.targets.assign(self.nodes[to].id, report.map_or(0.0, |report| report.takes.disk));
+                self.writes.shift(from, to, report.map_or(0.0, |report| report.writes));
                 self.nodes[from].leaving += 1;
                 self.nodes[to].entering += 1;
                 self.nodes[from].held.retain(|held| *held != group);
@@ -462,54 +465,5 @@ impl<'a> Board<'a> {
         let node = &mut self.nodes[node];
         add(&mut node.taken, &amounts(what, report), times);
         node.recount();
-    }
-}
-
-/// Maps node IDs to their indexes in the layout.
-struct NodeIndexes {
-    first: u64,
-    at: Vec<Option<u32>>,
-}
-
-impl NodeIndexes {
-    /// IDs are assigned sequentially, so a table from the lowest to the highest is small.
-    fn of(nodes: impl Iterator<Item = NodeId> + Clone) -> Self {
-        let first = nodes.clone().min().map_or(0, |node| node.0);
-        let last = nodes.clone().max().map_or(0, |node| node.0);
-        let mut at = vec![None; (last - first + 1) as usize];
-        nodes.enumerate().for_each(|(place, node)| at[(node.0 - first) as usize] = Some(place as u32));
-        Self { first, at }
-    }
-
-    fn get(&self, node: NodeId) -> Option<usize> {
-        let at = node.0.checked_sub(self.first)?;
-        self.at.get(at as usize).copied().flatten().map(|at| at as usize)
-    }
-}
-
-/// The resources that a replica or a leadership uses.
-fn concerned(what: MoveKind) -> &'static [usize] {
-    match what {
-        MoveKind::Replica => &[CPU, MEMORY, DISK, REPLICAS],
-        MoveKind::Leader => &[CPU, LEADERS],
-    }
-}
-
-fn percent(part: f64) -> u32 {
-    (part * 100.0).round() as u32
-}
-
-fn add(taken: &mut PerResource, amounts: &PerResource, times: f64) {
-    for (taken, amount) in taken.iter_mut().zip(amounts) {
-        *taken += times * amount;
-    }
-}
-
-/// How much of each resource a replica or a leadership uses.
-fn amounts(what: MoveKind, report: Option<&GroupReport>) -> PerResource {
-    let (takes, leading) = report.map_or_else(Default::default, |report| (report.takes, report.leading));
-    match what {
-        MoveKind::Replica => [takes.cpu, takes.memory, takes.disk, 1.0, 0.0],
-        MoveKind::Leader => [leading, 0.0, 0.0, 0.0, 1.0],
     }
 }

@@ -1,7 +1,8 @@
 //! Plans the placement of replicas and leaders, as a pure function of the layout and the nodes' reports.
 //!
 //! [`board`] has the rules for a single move, and this file the order in which nodes choose. The least loaded node
-//! chooses first and pulls work from the busiest. [`demand`] turns measurements into reports.
+//! chooses first and pulls work from the busiest. [`demand`] and [`writes`] turn measurements into reports. Before that,
+//! the board relieves the disks that one application is filling or keeping busy, and names the shards to [`split`] for it.
 //!
 //! [`replace`] restores the copies of nodes that are down, and comes before all of that. [`silence`] has its timers,
 //! and [`targets`] chooses the nodes. [`grow`] adds voters to the groups that are below the replication factor.
@@ -25,12 +26,14 @@ pub mod replace;
 pub mod silence;
 pub mod split;
 pub mod targets;
+pub mod writes;
 
 use holdfast_wire::balance::{BalanceMove, FailureDomain, MoveKind, MoveReason, NodeUsage, Resource};
 use holdfast_wire::heartbeat::Layout;
 use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::placement::GroupPlacement;
 use holdfast_wire::request::JoinReport;
+use holdfast_wire::split::SplitReason;
 
 use board::Board;
 
@@ -70,6 +73,8 @@ pub struct NodeReport {
     pub index_room: f64,
     /// Whether the node would keep a leadership instead of handing it off.
     pub may_lead: bool,
+    /// The part of the time in which its disk is busy, from 0 to 1.
+    pub busy: f64,
 }
 
 impl NodeReport {
@@ -84,6 +89,7 @@ impl NodeReport {
             free: report.disk_free as f64,
             index_room: f64::INFINITY,
             may_lead: false,
+            busy: 0.0,
         }
     }
 }
@@ -101,6 +107,8 @@ pub struct GroupReport {
     pub takes: Amounts,
     /// The additional CPU usage of the leader.
     pub leading: f64,
+    /// The bytes per second that clients write to it.
+    pub writes: f64,
     /// When a replica was last moved.
     pub moved_ms: u64,
     /// When the leader last changed.
@@ -136,6 +144,8 @@ pub struct BalancePlan {
     pub nodes: Vec<NodeUsage>,
     /// The next moves: at most one leadership into each node, and one replica unless it lacks many.
     pub moves: Vec<BalanceMove>,
+    /// The shards that overload their disks and are too large or too busy for any other, the most urgent first.
+    pub splits: Vec<(GroupId, SplitReason)>,
 }
 
 /// Plans the next moves. `groups` must be sorted by ID. Groups without a report are not moved, and nodes without a
@@ -153,9 +163,11 @@ pub fn plan(
     // Move leaderships first, because they balance load without copying data.
     let leaders = pull(&mut board, MoveKind::Leader);
     moves.extend(if leaders.is_empty() { relay(&mut board) } else { leaders });
+    let relief = board.relieve();
+    moves.extend(relief.moves);
     moves.extend(pull(&mut board, MoveKind::Replica));
     moves.extend(scatter(&mut board));
-    BalancePlan { nodes, moves }
+    BalancePlan { nodes, moves, splits: relief.splits }
 }
 
 /// Whether a group is moving to a node that is down, while all of its current voters are still cluster members. Such a

@@ -1,10 +1,11 @@
-//! Decides which shard to split: one that is too large to move to another node at once, or too busy for one leader.
+//! Decides which shard to split: one that is too large to move to another node at once, or too busy for one leader. It
+//! also limits the early splits that the [plan](super::BalancePlan::splits) asks for.
 
 use std::collections::BTreeMap;
 
 use holdfast_wire::heartbeat::Layout;
-use holdfast_wire::id::GroupId;
-use holdfast_wire::split::SplitReason;
+use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire::split::{SPLITS_MAX, SplitGoal, SplitReason};
 
 use super::{GroupReport, NodeReport};
 
@@ -22,6 +23,10 @@ const HOT: f64 = 0.7;
 const SPLIT_ROWS_MIN: u64 = 50_000;
 /// A generous estimate of an object's size in the index, in bytes, without its inline body.
 const ROW_BYTES: u64 = 1024;
+/// The most early splits that one node prepares at once.
+const SPLITS_PER_NODE: usize = 4;
+/// Shards cannot be merged, so none is split for its writes once there are this many below [`BYTES`] for each node.
+const SMALL_PER_NODE: usize = 16;
 
 /// The size of a shard, and the space on its voters' disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,10 +97,40 @@ pub fn due(
     few.then_some((largest.group, SplitReason::FewShards))
 }
 
+/// Those of the `wanted` early splits that may begin beside the splits of the `running` shards.
+pub fn early(
+    layout: &Layout,
+    sizes: &[ShardSize],
+    wanted: &[(GroupId, SplitReason)],
+    running: &[GroupId],
+) -> Vec<(GroupId, SplitReason)> {
+    let small_shards =
+        layout.map.shards().count().saturating_sub(sizes.iter().filter(|size| size.bytes > BYTES).count());
+    let voters = |group: GroupId| layout.map.group(group).map_or(&[][..], |place| &place.voters[..]);
+    let size_of = |group: GroupId| sizes.iter().find(|size| size.group == group);
+    let mut splitting = running.to_vec();
+    let mut chosen = Vec::new();
+
+    for &(group, reason) in wanted {
+        let Some(size) = size_of(group).filter(|size| size.rows > 1 && !splitting.contains(&group)) else { continue };
+        let has_capacity = |voter: &NodeId| {
+            let beside = splitting.iter().filter(|other| voters(**other).contains(voter));
+            let copied: u64 = beside.clone().filter_map(|other| size_of(*other)).map(ShardSize::copied).sum();
+            beside.count() < SPLITS_PER_NODE && copied + size.copied() < size.free
+        };
+        let has_enough_shards = small_shards + splitting.len() >= SMALL_PER_NODE * layout.nodes.len();
+        let is_wanted = reason.goal() != SplitGoal::Writes || !has_enough_shards;
+        if is_wanted && splitting.len() < SPLITS_MAX && voters(group).iter().all(has_capacity) {
+            splitting.push(group);
+            chosen.push((group, reason));
+        }
+    }
+    chosen
+}
+
 #[cfg(test)]
 mod tests {
     use holdfast_wire::heartbeat::NodeInfo;
-    use holdfast_wire::id::NodeId;
     use holdfast_wire::placement::{GroupPlacement, HashRange, ShardMap};
 
     use super::*;
@@ -159,6 +194,7 @@ mod tests {
             free: 0.0,
             index_room: f64::INFINITY,
             may_lead: true,
+            busy: 0.0,
         }];
         let group = |id, leading| GroupReport {
             group: GroupId(id),
@@ -167,6 +203,7 @@ mod tests {
             leader: Some(NodeId(1)),
             takes: cpu(50.0),
             leading,
+            writes: 0.0,
             moved_ms: 0,
             led_ms: 0,
         };
@@ -178,6 +215,25 @@ mod tests {
         assert_eq!(due(400.0, 0.0, SPLIT_ROWS_MIN), None, "the node has time left");
         assert_eq!(due(300.0, 300.0, SPLIT_ROWS_MIN), None, "one of the two can move");
         assert_eq!(due(600.0, 0.0, SPLIT_ROWS_MIN - 1), None);
+    }
+
+    #[test]
+    fn early_splits_are_limited_on_a_node_and_by_room_and_by_the_number_of_shards() {
+        let sizes = Vec::from_iter((1..=6).map(|group| size(group, 100, 1)));
+        let count = |layout: &Layout, sizes: &[ShardSize], reason: SplitReason, running: &[GroupId]| {
+            let wanted = Vec::from_iter(sizes.iter().map(|size| (size.group, reason)));
+            early(layout, sizes, &wanted, running).len()
+        };
+        let writes = SplitReason::Writes(1);
+        assert_eq!(count(&layout(6, 6), &sizes, writes, &[]), SPLITS_PER_NODE);
+        assert_eq!(count(&layout(6, 6), &sizes, writes, &[GroupId(1)]), SPLITS_PER_NODE - 1);
+
+        let tight = Vec::from_iter(sizes.iter().map(|size| ShardSize { free: 3 << 30, ..*size }));
+        assert_eq!(count(&layout(6, 6), &tight, writes, &[]), 2, "each copies a little more than 1 GiB");
+
+        assert_eq!(count(&layout(6, 95), &sizes, writes, &[]), 1);
+        assert_eq!(count(&layout(6, 96), &sizes, writes, &[]), 0);
+        assert_eq!(count(&layout(6, 96), &sizes, SplitReason::FullDisk(50), &[]), SPLITS_PER_NODE);
     }
 
     #[test]

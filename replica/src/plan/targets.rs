@@ -98,7 +98,7 @@ impl<'a> PlanInput<'a> {
 pub type VoterChanges = BTreeMap<GroupId, Vec<NodeId>>;
 
 /// Puts `to` in the place of `from`, and keeps the voters sorted.
-pub(super) fn exchange(voters: &mut [NodeId], from: NodeId, to: NodeId) {
+pub fn exchange(voters: &mut [NodeId], from: NodeId, to: NodeId) {
     voters.iter_mut().filter(|voter| **voter == from).for_each(|voter| *voter = to);
     voters.sort_unstable();
 }

@@ -10,6 +10,7 @@ mod joining;
 mod machines;
 mod rebuilding;
 mod replacing;
+mod spreading;
 mod thousand;
 
 const RESTS: Cooldowns = Cooldowns { replica_ms: 600_000, leader_ms: 60_000 };
@@ -40,6 +41,7 @@ impl World {
             leader: Some(NodeId(voters[at % voters.len()])),
             takes: Amounts { disk: GIB, ..Amounts::default() },
             leading: 0.0,
+            writes: 0.0,
             moved_ms: 0,
             led_ms: 0,
         });
@@ -58,6 +60,7 @@ impl World {
             free: 100.0 * GIB,
             index_room: f64::INFINITY,
             may_lead: true,
+            busy: 0.0,
         };
         Self {
             layout: Layout {

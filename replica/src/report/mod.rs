@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use holdfast_cluster::worker::Grid;
-use holdfast_wire::balance::{FailureDomain, GroupFigures, NodeFigures, Pause};
+use holdfast_wire::balance::{DiskWork, FailureDomain, GroupFigures, NodeFigures, Pause};
 use holdfast_wire::heartbeat::{
     CLOCK_UNKNOWN, ClusterView, FileFindings, GroupStatus, Heartbeat, LEADERLESS, Layout, NodeBuild, STOPPING,
     UnreadableBlobs,
@@ -212,6 +212,8 @@ impl Reporter {
         let fetched = groups.iter().map(|group| (group.id(), group.fetched_bytes())).filter(|(_, bytes)| *bytes > 0);
         let shared = groups.iter().filter_map(|group| Some((group.id(), group.index().blob_totals()?.shared)));
         let padding = groups.iter().filter_map(|group| Some((group.id(), group.index().padding()?)));
+        let written = groups.iter().map(|group| (group.id(), group.written_bytes())).filter(|(_, bytes)| *bytes > 0);
+        let work = DiskWork { busy_ms: self.watchdog.busy_time().as_millis() as u64, written: written.collect() };
         NodeFigures {
             pause,
             zone: self.settings.domain.zone.clone(),
@@ -227,6 +229,7 @@ impl Reporter {
             machine: TrailingField(Some(self.settings.domain.machine.clone())),
             fetched: TrailingField(Some(fetched.collect())),
             padding: TrailingField(Some(padding.filter(|(_, bytes)| *bytes > 0).collect())),
+            work: TrailingField(Some(work)),
         }
     }
 

@@ -74,7 +74,9 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         }
     }
     let request = (!PlantedBug::AppliedTwice.is_planted()).then_some(id);
+    let body_len = write.new_body().map_or(0, NewBody::len);
     let (mut outcome, ack) = propose(handler, &group, &bucket, request, (write, actor, pin), ack, deadline).await?;
+    group.count_written(body_len);
     if feed.is_some() {
         handler.feeds.written(&group, bucket.id);
     }

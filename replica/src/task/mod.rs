@@ -43,6 +43,7 @@ pub(crate) mod leader_transfer;
 pub(crate) mod leases;
 pub(crate) mod lifecycle;
 pub(crate) mod members;
+mod moves;
 pub(crate) mod orphans;
 pub(crate) mod padding;
 pub(crate) mod peers;

@@ -6,25 +6,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::balance::{
-    Balance, BalanceMove, FailureDomain, GroupFigures, MoveKind, MoveReason, NodeFigures, PlacementObstacle,
+    Balance, FailureDomain, GroupFigures, MoveKind, MoveReason, NodeFigures, PlacementObstacle,
 };
 use holdfast_wire::erasure::ShardStorage;
-use holdfast_wire::error::CallError;
+use holdfast_wire::format::EARLY_SPLIT_FORMAT;
 use holdfast_wire::heartbeat::{GroupStatus, Heartbeat, IndexDisk, Layout, Load, RaftRole};
 use holdfast_wire::id::{GroupId, NodeId};
-use holdfast_wire::request::{Request, TrailingField};
-use holdfast_wire::service::Body;
-use holdfast_wire::split::{SplitReason, SplitRequest};
+use holdfast_wire::request::TrailingField;
 use tokio::time::Instant;
 
 use super::balancing::Balancing;
 use super::leader_transfer::is_full;
 use super::members::is_whole;
+use super::moves::{carry_out, is_unchanged};
 use super::slow_disk::SLOW_MEAN_US;
-use super::split::Splitting;
+use super::split::{SplitCandidates, SplitSchedule, Splitting};
 use crate::blob::BlobStore;
 use crate::coordinator::{Coordinator, propose, voters};
 use crate::index::command::RootCommand;
@@ -37,6 +35,7 @@ use crate::plan::replace::{ReplacementPlan, redirect, replace, too_many_down};
 use crate::plan::silence::{SilenceTimers, TARGET_TIMEOUT};
 use crate::plan::split::{self, ShardSize};
 use crate::plan::targets::{PlanInput, VoterChanges};
+use crate::plan::writes::WriteRates;
 use crate::plan::{Amounts, BalancePlan, Cooldowns, GroupReport, NodeReport, is_stranded, plan};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -44,10 +43,6 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// doubles with each round that orders none, so that small shards do not leave the disks idle between rounds.
 const REBUILD_INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The minimum time between two automatic splits.
-const SPLIT_COOLDOWN: Duration = Duration::from_secs(600);
-/// The delay before a shard that could not be split is tried again.
-const SPLIT_RETRY_DELAY: Duration = Duration::from_secs(6 * 3600);
 
 /// The heartbeat and the figures of each live node.
 pub type NodeSamples = [(Arc<Heartbeat>, NodeFigures)];
@@ -100,6 +95,7 @@ pub struct PlannerHistory {
     began: Instant,
     last: Instant,
     demand: ResourceDemand,
+    writes: WriteRates,
     groups: BTreeMap<GroupId, GroupSample>,
     silences: SilenceTimers,
     /// The root group's term when `silences` was last updated, and the time.
@@ -108,10 +104,7 @@ pub struct PlannerHistory {
     /// The time until the next round, if that is less than [`INTERVAL`].
     next_round: Option<Duration>,
     sizes: Vec<ShardSize>,
-    /// When the last automatic split was requested.
-    split: Option<Instant>,
-    /// The shards that could not be split, and when. They are skipped, so that they do not block other splits.
-    refused: BTreeMap<GroupId, Instant>,
+    splits: SplitSchedule,
 }
 
 /// A group's state in the previous round.
@@ -143,14 +136,14 @@ impl PlannerHistory {
             began: now,
             last: now,
             demand: ResourceDemand::default(),
+            writes: WriteRates::default(),
             groups: BTreeMap::new(),
             silences: SilenceTimers::default(),
             watched: (0, now),
             rebuilds: RebuildTracker::default(),
             next_round: None,
             sizes: Vec::new(),
-            split: None,
-            refused: BTreeMap::new(),
+            splits: SplitSchedule::default(),
         }
     }
 
@@ -162,6 +155,13 @@ impl PlannerHistory {
         root.confirm(deadline).await.map_err(|error| error.to_string())?;
         let layout = root.index().layout();
         let nodes = planner.balancing.collect_figures(&layout).await?;
+        // The previous release neither counts writes nor keeps directories with renames whole.
+        let is_finalized = root.index().format() >= EARLY_SPLIT_FORMAT;
+        if is_finalized {
+            let work =
+                nodes.iter().filter_map(|(heartbeat, figures)| Some((heartbeat.node.id, figures.work.0.clone()?)));
+            self.writes.observe(self.last.elapsed(), &layout.map, work);
+        }
         let (reports, groups) = self.reports(&planner.blobs, &layout, &nodes);
         let splitting = Vec::from_iter(root.index().splits_under_way().iter().map(|active| active.split.parent));
         let splitting = splitting.as_slice();
@@ -193,25 +193,30 @@ impl PlannerHistory {
         let now_ms = self.began.elapsed().as_millis() as u64;
         let input = PlanInput { layout: &layout, ..input };
         let rebuilds = self.rebuilds.observe(input, &fetched_bytes(&nodes), &replacing.nodes, now_ms);
-        let BalancePlan { nodes, mut moves } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
+        let BalancePlan { nodes, mut moves, splits } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
         moves.retain(|step| !splitting.contains(&step.group));
-        self.refused.retain(|_, at| at.elapsed() < SPLIT_RETRY_DELAY);
-        self.sizes.retain(|size| !splitting.contains(&size.group) && !self.refused.contains_key(&size.group));
-        let hot = split::hot(&reports, &groups);
-        let next_split = split::due(&layout, &self.sizes, &hot, planner.split_rows);
+        let next_splits = self.splits.next(SplitCandidates {
+            layout: &layout,
+            sizes: &self.sizes,
+            hot: split::hot(&reports, &groups),
+            wanted: if is_finalized { splits } else { Vec::new() },
+            running: splitting,
+            rows: planner.split_rows,
+        });
         // A pause does not stop a drain, so it must not stop the moves that replace a drain's cancelled ones.
         let is_paused = planner.balancing.is_paused();
         let allowed = || moves.iter().filter(move |step| !is_paused || step.why == MoveReason::Draining);
-        let of_kind = |kind| allowed().filter(move |step| step.what == kind);
-        let carry_out_all = |kind| join_all(of_kind(kind).map(|step| carry_out(member, &layout, step)));
+        let carry_out_all = |kind| {
+            let steps = allowed().filter(|step| step.what == kind).copied().collect();
+            carry_out(member, &layout, steps)
+        };
         let replicas = async {
             carry_out_all(MoveKind::Replica).await;
             drop(placing);
         };
         futures::future::join(replicas, carry_out_all(MoveKind::Leader)).await;
-        let cooling_down = self.split.is_some_and(|at| at.elapsed() < SPLIT_COOLDOWN);
-        if let Some(due) = next_split.filter(|_| !is_paused && !cooling_down && splitting.is_empty()) {
-            self.split(&planner.splitting, due).await;
+        if !is_paused {
+            self.splits.start(&planner.splitting, &next_splits, &self.sizes, splitting).await;
         }
         let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));
         let (scattering, moves) = moves.into_iter().partition(|step| step.why == MoveReason::Paired);
@@ -219,7 +224,7 @@ impl PlannerHistory {
         Ok(Balance {
             nodes,
             moves,
-            next_split,
+            next_split: next_splits.first().copied(),
             waits: None,
             replacements,
             growth,
@@ -240,18 +245,6 @@ impl PlannerHistory {
         let down = input.layout.nodes.iter().filter(|node| !live.contains(&node.id));
         let down: Vec<_> = down.map(|node| (node.id, age(node.id))).collect();
         self.silences.observe(last.elapsed(), &down, !down.is_empty() && too_many_down(input).is_some());
-    }
-
-    async fn split(&mut self, splitting: &Splitting, (group, why): (GroupId, SplitReason)) {
-        self.split = Some(Instant::now());
-        match splitting.start(SplitRequest { shard: group, dry_run: false }).await {
-            Ok(Ok((split, _))) => tracing::info!(%group, child = %split.child, ?why, "splitting a shard automatically"),
-            Ok(Err(refusal)) => {
-                tracing::info!(%group, %refusal, "an automatic split was refused");
-                self.refused.insert(group, Instant::now());
-            }
-            Err(error) => tracing::info!(%group, %error, "failed to start an automatic split; will retry"),
-        }
     }
 
     /// Cancels moves whose target node stays down, so that those groups can move elsewhere.
@@ -335,7 +328,18 @@ impl PlannerHistory {
         let groups = groups.into_iter().map(|(seen, bytes, GroupSample { moved_ms, led_ms, .. })| {
             let (takes, leading) = self.demand.of_group(seen.group, bytes);
             let (voters, leader) = (seen.led.voters.clone(), Some(seen.leader));
-            GroupReport { group: seen.group, voters, whole: seen.whole, leader, takes, leading, moved_ms, led_ms }
+            let writes = self.writes.of_shard(seen.group);
+            GroupReport {
+                group: seen.group,
+                voters,
+                whole: seen.whole,
+                leader,
+                takes,
+                leading,
+                writes,
+                moved_ms,
+                led_ms,
+            }
         });
         let density = index_density(nodes);
         let reports = nodes.iter().map(|(heartbeat, figures)| {
@@ -355,6 +359,7 @@ impl PlannerHistory {
                 free: if full { 0.0 } else { load.disk_free as f64 },
                 index_room: density.room(load.index_disk, index_sharers(nodes, load.index_disk, &figures.domain())),
                 may_lead: heartbeat.not_ready.is_none() && !full && !slow,
+                busy: self.writes.busy(heartbeat.node.id),
             }
         });
         (reports.collect(), groups.collect())
@@ -442,12 +447,6 @@ fn observe<'a>(members: &GroupMembers<'a>) -> Option<ObservedGroup<'a>> {
     Some(ObservedGroup { group: led.group, led, leader: leader.node.id, whole })
 }
 
-/// Whether the map still places a group as in `planned`. A join, removal or drain since then takes precedence.
-fn is_unchanged(member: &Member, planned: &Layout, group: GroupId) -> bool {
-    let root = member.group(GroupId::ROOT).ok().and_then(|root| root.index().root());
-    root.is_some_and(|root| root.layout.map.group(group) == planned.map.group(group))
-}
-
 /// Writes the voters into the shard map, and logs `what` for each group. A pause that has begun since they were
 /// `planned` discards them.
 async fn set_voters(planner: &Planner, planned: PlanInput<'_>, changes: &VoterChanges, what: &str) {
@@ -459,30 +458,6 @@ async fn set_voters(planner: &Planner, planned: PlanInput<'_>, changes: &VoterCh
     if let Err(error) = voters::set_voters(&planner.coordinator, changes, what, Instant::now() + TIMEOUT).await {
         tracing::info!(%error, "{what} failed; will plan again");
     }
-}
-
-async fn carry_out(member: &Member, layout: &Layout, step: &BalanceMove) {
-    let BalanceMove { group, what, from, to, why } = *step;
-    let done = match what {
-        MoveKind::Replica => {
-            let Some(place) = layout.map.group(group).filter(|_| is_unchanged(member, layout, group)) else { return };
-            let mut voters: Vec<NodeId> = place.voters.iter().copied().filter(|voter| *voter != from).collect();
-            voters.push(to);
-            let command = RootCommand::SetVoters { group, voters };
-            propose(member, None, command, Instant::now() + TIMEOUT).await.map(drop)
-        }
-        MoveKind::Leader => transfer(member, group, from, to).await,
-    };
-    match done {
-        Ok(()) => tracing::info!(%group, ?what, %from, %to, ?why, "rebalancing a group"),
-        Err(error) => tracing::info!(%group, ?what, %from, %to, %error, "failed to rebalance a group; will retry"),
-    }
-}
-
-async fn transfer(member: &Member, group: GroupId, from: NodeId, to: NodeId) -> Result<(), CallError> {
-    let leader = member.view().link(from).cloned().ok_or(CallError::NotHosted)?;
-    let (answer, _open) = leader.call(Request::TransferLeader { group, to }, Body::empty());
-    answer.await.map(drop)
 }
 
 #[cfg(test)]

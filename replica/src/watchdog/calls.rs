@@ -59,6 +59,10 @@ impl PendingCalls {
         }
     }
 
+    pub fn is_busy(&self) -> bool {
+        self.generations.iter().any(|calls| calls.load(SeqCst) > 0)
+    }
+
     pub fn stalled_ticks(&self) -> Option<u32> {
         Some(self.age_ticks.load(SeqCst)).filter(|ticks| *ticks >= STALLED_TICKS)
     }

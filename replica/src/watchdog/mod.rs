@@ -17,6 +17,7 @@ mod workers;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use holdfast_wire::heartbeat::DISK_HUNG;
@@ -60,13 +61,21 @@ pub struct DiskWatchdog {
     index_reads: PendingCalls,
     workers: WorkerReserve,
     hung_after: Duration,
+    /// The ticks that have found a pending call.
+    busy_ticks: AtomicU32,
 }
 
 impl DiskWatchdog {
     /// Nothing is noticed without [`run`](Self::run) or [`run_on_thread`](Self::run_on_thread).
     pub fn new(data: WatchedDisk, blobs: Option<WatchedDisk>, hung_after: Duration) -> Arc<Self> {
         let disks = [data].into_iter().chain(blobs).map(Arc::new).collect();
-        Arc::new(Self { disks, index_reads: PendingCalls::default(), workers: WorkerReserve::default(), hung_after })
+        Arc::new(Self {
+            disks,
+            index_reads: PendingCalls::default(),
+            workers: WorkerReserve::default(),
+            hung_after,
+            busy_ticks: AtomicU32::new(0),
+        })
     }
 
     /// Watches the calls that go through the result.
@@ -147,6 +156,11 @@ impl DiskWatchdog {
         self.all_calls().find_map(|(name, calls)| Some((name, self.tick_interval() * calls.stalled_ticks()?)))
     }
 
+    /// For how long any call has been pending since the start, estimated from one sample in each tick.
+    pub fn busy_time(&self) -> Duration {
+        self.tick_interval() * self.busy_ticks.load(Ordering::Relaxed)
+    }
+
     fn all_calls(&self) -> impl Iterator<Item = (&str, &PendingCalls)> {
         let files = self.disks.iter().map(|disk| (&disk.name[..], &disk.calls));
         [(&self.disks[0].name[..], &self.index_reads)].into_iter().chain(files)
@@ -163,6 +177,10 @@ impl DiskWatchdog {
 
     fn tick(&self) {
         let was_hung = self.is_hung();
+        // The sample precedes the test writes, which it would otherwise always find.
+        let is_busy = self.all_calls().any(|(_, calls)| calls.is_busy());
+        self.busy_ticks.fetch_add(is_busy.into(), Ordering::Relaxed);
+
         self.workers.wake_one();
         self.disks.iter().for_each(probe::start_if_due);
         self.all_calls().for_each(|(_, calls)| calls.tick());

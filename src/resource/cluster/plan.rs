@@ -227,6 +227,13 @@ impl PlannedSplit {
                 format!("its leader's node uses {percent} % of its CPU, mostly for this shard")
             }
             SplitReason::FewShards => "there are fewer than two shards per node, and this is the largest".to_owned(),
+            SplitReason::Share(percent) => {
+                format!("it takes {percent} % of a disk, while other disks are much emptier")
+            }
+            SplitReason::FullDisk(percent) => format!("it takes {percent} % of a disk that is nearly full"),
+            SplitReason::Writes(bytes) => {
+                format!("its writes of {} KiB/s keep its disks busy, while other disks have far fewer", bytes >> 10)
+            }
         };
         Self { shard: shard.0, why }
     }
@@ -307,6 +314,7 @@ fn why(why: MoveReason, from: &str, to: &str) -> String {
         MoveReason::Draining => format!("{from} is being drained"),
         MoveReason::Zones => format!("{from} shares its zone or machine with another copy"),
         MoveReason::Paired => format!("{from} shares too many groups with one other node for a fast rebuild"),
+        MoveReason::Writes => format!("the disk of {from} is busy with far more than its share of the writes"),
         MoveReason::Busier { with, from: much, to: less } => {
             let with = match with {
                 Resource::Cpu => "CPU",

@@ -7,6 +7,7 @@ mod kms;
 mod lists;
 mod notification;
 mod operations;
+mod renames;
 mod replication;
 mod sse;
 mod stated_defaults;

@@ -5,7 +5,7 @@ use holdfast_wire::format::STATED_DEFAULTS_FORMAT;
 use super::*;
 
 /// Starts a gateway, and waits until a heartbeat has told it the cluster's format.
-async fn start() -> Gateway {
+pub(super) async fn start() -> Gateway {
     let gateway = Gateway::start().await;
     let router = gateway.node.router();
     let format = || router.view()?.heartbeats.first()?.0.cluster_format;

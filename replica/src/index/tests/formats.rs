@@ -303,7 +303,7 @@ proptest! {
 #[test]
 fn further_splits_follow_the_record_of_one_split() {
     let active = |parent: u32, child: u32| ActiveSplit {
-        split: holdfast_wire::split::Split { parent: GroupId(parent), child: GroupId(child), at: 9 },
+        split: Split { parent: GroupId(parent), child: GroupId(child), at: 9 },
         round: 0,
     };
     let rows = [

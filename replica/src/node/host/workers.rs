@@ -92,6 +92,7 @@ impl Host {
         });
         workers.spawn(OrphanCollector {
             custody: custody(),
+            health: health(),
             holds: handler.holds.clone(),
             stats: self.gc_stats.clone(),
             files: self.files.clone(),

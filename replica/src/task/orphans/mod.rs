@@ -22,11 +22,15 @@ use super::hold::BackupHolds;
 use crate::custody::Custody;
 use crate::file::{self, Files, Lane};
 use crate::group::RaftGroup;
+use crate::member::NodeHealth;
 
 /// While a node has this many suspects, only the shards that have none are searched further.
 const SUSPECTS_MAX: usize = 50_000;
 /// A disk that clients keep busy takes longer for each step, and so gets longer pauses.
 const THROTTLE: Throttle = Throttle::Proportional(3);
+/// The grace period after a split while the disk is nearly full. Until the parent's links are gone, moving the new shard
+/// away frees no space. An upload is still protected by its pin.
+const GRACE_WHEN_FULL: Duration = Duration::from_secs(5);
 /// The least time between two checkpoints.
 const SAVE_GAP: Duration = Duration::from_secs(60);
 /// The first byte of the checkpoint file. A postcard record follows.
@@ -48,6 +52,7 @@ pub struct OrphanSettings {
 /// The worker that searches for orphans.
 pub struct OrphanCollector {
     pub custody: Arc<Custody>,
+    pub health: Arc<NodeHealth>,
     pub holds: Arc<BackupHolds>,
     pub stats: Arc<GcStats>,
     pub files: Arc<dyn Files>,
@@ -124,7 +129,9 @@ impl OrphanCollector {
         }
         let before = search.suspects();
         let listed = (*suspects < SUSPECTS_MAX || before == 0) && search.list(custody, group, settings).await?;
-        let deleted = search.delete(custody, group).await?;
+        let haste =
+            if self.health.is_disk_full() { settings.grace.saturating_sub(GRACE_WHEN_FULL) } else { Duration::ZERO };
+        let deleted = search.delete(custody, group, haste).await?;
         self.stats.count_orphans(deleted.unwrap_or(0));
         *suspects = *suspects + search.suspects() - before;
         Ok(listed || deleted.is_some())

@@ -125,10 +125,17 @@ impl OrphanSearch {
         Ok(is_listing)
     }
 
-    /// Deletes some of the suspects that are due. Returns their number, or `None` if no suspect was resolved.
-    pub async fn delete(&mut self, custody: &Custody, group: &RaftGroup) -> Result<Option<u64>, String> {
+    /// Deletes some of the suspects that are due, which after a split they are sooner by `haste`. Returns their number, or
+    /// `None` if no suspect was resolved.
+    pub async fn delete(
+        &mut self,
+        custody: &Custody,
+        group: &RaftGroup,
+        haste: Duration,
+    ) -> Result<Option<u64>, String> {
         let (now, before) = (Instant::now(), self.suspects.len());
-        let due = self.suspects.iter().filter(|(_, due)| **due <= now).map(|(blob, _)| *blob);
+        let until = if self.progress.after_split { now + haste } else { now };
+        let due = self.suspects.iter().filter(|(_, due)| **due <= until).map(|(blob, _)| *blob);
         let due: Vec<BlobId> = due.take(DELETIONS_PER_STEP).collect();
         if due.is_empty() {
             return Ok(None);

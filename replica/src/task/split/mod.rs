@@ -4,6 +4,7 @@
 
 mod driver;
 mod prepare;
+mod schedule;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +14,10 @@ use std::time::Duration;
 use holdfast_cluster::membership::NodeLink;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::request::RootRefusal;
-use holdfast_wire::split::{MIDDLE, Prepared, Split, SplitPoint, SplitProgress, SplitRefusal, SplitRequest};
+use holdfast_wire::request::{RootRefusal, TrailingField};
+use holdfast_wire::split::{
+    MIDDLE, Prepared, Split, SplitGoal, SplitPoint, SplitPointQuery, SplitProgress, SplitRefusal, SplitRequest,
+};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -26,6 +29,7 @@ use crate::index::{self, ActiveSplit};
 
 pub use driver::SplitDriver;
 pub use prepare::SplitPreparer;
+pub use schedule::{SplitCandidates, SplitSchedule};
 
 /// The interval between checks for a planned split.
 const IDLE_INTERVAL: Duration = Duration::from_millis(400);
@@ -90,14 +94,23 @@ impl Splitting {
     }
 
     /// Finds the point that divides a shard on this node most evenly.
-    pub async fn split_point(&self, group: GroupId) -> Result<Option<SplitPoint>, CallError> {
-        let reader = self.coordinator.member.group(group)?.index().reader();
-        let found = self.lane.run(move || index::middle(&reader)).await;
+    pub async fn split_point(&self, query: SplitPointQuery) -> Result<Option<SplitPoint>, CallError> {
+        let reader = self.coordinator.member.group(query.shard)?.index().reader();
+        let now_ms = self.coordinator.member.now_ms();
+        let found = self.lane.run(move || index::middle(&reader, query.goal.0.unwrap_or_default(), now_ms)).await;
         found.map_err(|error| CallError::Unavailable { reason: error.to_string() })
     }
 
     /// Plans the split of a shard, or only computes it in a dry run. This node must lead the root group.
     pub async fn start(&self, request: SplitRequest) -> Result<Result<(Split, SplitPoint), SplitRefusal>, CallError> {
+        self.start_for(request, SplitGoal::Rows).await
+    }
+
+    async fn start_for(
+        &self,
+        request: SplitRequest,
+        goal: SplitGoal,
+    ) -> Result<Result<(Split, SplitPoint), SplitRefusal>, CallError> {
         let member = &*self.coordinator.member;
         let (root, group) = (member.group(GroupId::ROOT)?, request.shard);
         if !root.leads() {
@@ -109,11 +122,12 @@ impl Splitting {
         if let Some(shard) = root.index().split_obstacle(group) {
             return Ok(Err(SplitRefusal::UnderWay(shard)));
         }
+        let query = SplitPointQuery { shard: group, goal: TrailingField(Some(goal)) };
         // Ask the leader, because another replica may still be empty or may not have applied the last split.
         let find = |leader: Arc<NodeLink>, within| async move {
             match leader.local {
-                true => self.split_point(group).await,
-                false => member.ask_peer(leader.node, MIDDLE, &group, within).await,
+                true => self.split_point(query).await,
+                false => member.ask_peer(leader.node, MIDDLE, &query, within).await,
             }
         };
         let found =

@@ -49,7 +49,8 @@ impl SplitPreparer {
         self.custody.blobs.note_parent(split.child, split.parent);
         let (mut blobs, mut flushed) = (Vec::new(), false);
         while group.index().planned() == Some(split) {
-            self.custody.blobs.check_space().map_err(|error| error.to_string())?;
+            // A full disk can get relief only after a split.
+            self.custody.blobs.check_space_within_reserve().map_err(|error| error.to_string())?;
             let began = Instant::now();
             // This may read rows and bodies from the disk.
             let index = group.index().clone();

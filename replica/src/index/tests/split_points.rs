@@ -1,0 +1,60 @@
+//! The point of an early split follows the bytes or the recent writes, and spares the buckets that have renames.
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::id::Epoch;
+use holdfast_wire::placement::{self, HashRange, Placement};
+use holdfast_wire::split::SplitGoal;
+
+use super::support::*;
+use super::*;
+
+const HOUR_MS: u64 = 3_600_000;
+const OBJECTS: u128 = 40;
+
+/// A shard with many small, old objects in many directories, and large, new ones in `hot/`.
+fn filled(has_renames: bool) -> (Index, Bucket) {
+    let index = shard(Arc::new(MemoryEngine::new()));
+    let mut log = Log::default();
+    let mut bucket = Bucket { placement: Placement::Nested { arc: 0 }, ..bucket(1) };
+    bucket.configuration.documents.extend(has_renames.then(|| (Document::Renames, String::new())));
+    log.apply(&index, 0, Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) });
+    log.apply(&index, 0, Command::InstallBucket(bucket.clone()));
+
+    for number in 0..10 * OBJECTS {
+        log.apply(&index, 0, put(&format!("cold{number}/key"), inline("x")));
+    }
+    for number in 0..OBJECTS {
+        log.apply(&index, HOUR_MS, put(&format!("hot/{number}"), blob(number + 1, 1 << 20)));
+    }
+    (index, bucket)
+}
+
+/// How many objects of `hot/` a split would move, if there is a point for it.
+fn moved((index, bucket): &(Index, Bucket), goal: SplitGoal, now_ms: u64) -> Option<usize> {
+    let at = middle(&index.reader(), goal, now_ms).unwrap()?.at;
+    let point = |number: u128| placement::hash(bucket.id, bucket.placement, &key(&format!("hot/{number}")));
+    Some((0..OBJECTS).filter(|number| point(*number) >= at).count())
+}
+
+fn is_divided(moved: Option<usize>) -> bool {
+    moved.is_some_and(|count| (8..=32).contains(&count))
+}
+
+#[test]
+fn the_directory_with_the_bytes_and_the_writes_is_divided() {
+    let shard = filled(false);
+    assert!(!is_divided(moved(&shard, SplitGoal::Rows, HOUR_MS)));
+    for goal in [SplitGoal::Bytes, SplitGoal::Writes, SplitGoal::Room] {
+        assert!(is_divided(moved(&shard, goal, HOUR_MS)), "{goal:?}");
+    }
+    assert_eq!(moved(&shard, SplitGoal::Writes, 2 * HOUR_MS), None, "nothing was written lately");
+}
+
+#[test]
+fn a_directory_with_renames_is_divided_early_only_for_room() {
+    let shard = filled(true);
+    assert_eq!(moved(&shard, SplitGoal::Bytes, HOUR_MS), None);
+    assert_eq!(moved(&shard, SplitGoal::Writes, HOUR_MS), None);
+    assert!(is_divided(moved(&shard, SplitGoal::Room, HOUR_MS)));
+}
