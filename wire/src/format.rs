@@ -80,3 +80,5 @@ pub const REWIND_FORMAT: u8 = 5;
 pub const LIFECYCLE_TURNS_FORMAT: u8 = 5;
 /// Several splits are prepared at once, shards are split early, and a bucket records that its clients rename objects.
 pub const EARLY_SPLIT_FORMAT: u8 = 5;
+/// Every node knows [`Request::ListShards`](crate::request::Request::ListShards).
+pub const LIST_SHARDS_FORMAT: u8 = 5;

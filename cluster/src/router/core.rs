@@ -34,6 +34,8 @@ pub(super) enum LatencyClass {
     Page,
     /// Bucket lookups in the root group.
     Root,
+    /// Pages that one node merges from several shards.
+    NodePage,
 }
 
 pub(super) struct RouterCore {
@@ -43,7 +45,7 @@ pub(super) struct RouterCore {
     pub metrics: Arc<RouterMetrics>,
     pub buckets: BucketCache,
     pub budget: Mutex<HedgeBudget>,
-    paces: [AtomicU32; 3],
+    paces: [AtomicU32; 4],
     /// A counter whose mixed values are random enough for choosing replicas, without a system call for each.
     dice: AtomicU64,
     /// The upper half of this process's request ids is random and the lower half is a counter, which avoids a system

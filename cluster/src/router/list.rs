@@ -1,11 +1,13 @@
-//! Listings query every shard that can hold the prefix and merge their pages. If a shard fails, the whole listing
-//! fails, so a listing is never silently incomplete.
+//! Listings query every shard that can hold the prefix and merge their pages, with one request for
+//! [each node](super::node_list) where that is possible. If a shard fails, the whole listing fails, so a listing is never
+//! silently incomplete.
 
 use std::sync::Arc;
 
 use futures::future::try_join_all;
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::id::GroupId;
+use holdfast_wire::format::LIST_SHARDS_FORMAT;
+use holdfast_wire::id::{GroupId, NodeId};
 use holdfast_wire::object::Upload;
 use holdfast_wire::placement::{self, HashRange};
 use holdfast_wire::request::{
@@ -16,9 +18,9 @@ use tokio::time::Instant;
 
 use super::core::{LatencyClass, RouterCore};
 use super::leader::ATTEMPT_MIN;
-use super::merge::{self, MergeEntry, MergePage};
+use super::merge::merge_pages;
 use super::metrics::RetryCause;
-use super::query::{ReplicaQuery, ReplicaResponse};
+use super::query::ReplicaQuery;
 use super::read::{freshness, strong};
 use super::{RequestModes, RouteError, Router};
 use crate::membership::MembershipView;
@@ -49,12 +51,18 @@ impl RouterCore {
             } else {
                 // A shard responds only if it holds exactly the expected range, so the responses cover the request
                 // without gaps or overlaps. The first failure cancels the other requests.
-                let asked = try_join_all(shards.iter().map(|&shard| self.ask_shard(shard, modes, read, deadline)));
+                let asked = async {
+                    if shards.len() > 1 && read.page_limit().is_some() && self.view().has_format(LIST_SHARDS_FORMAT) {
+                        Box::pin(self.ask_nodes(&shards, modes, read, deadline)).await
+                    } else {
+                        self.ask_each_shard(&shards, modes, read, &[], deadline).await
+                    }
+                };
                 tokio::select! {
                     biased;
                     () = self.membership.until(outdated) => {}
                     answers = asked => {
-                        let answers: Vec<_> = answers?.into_iter().map(|asked| asked.response).collect();
+                        let answers = answers?;
                         let unknown = |answer: &Response| matches!(answer, Response::NotRead(NotRead::NoSuchBucket));
                         return Ok(if answers.iter().any(unknown) { None } else { Some(answers) });
                     }
@@ -66,13 +74,26 @@ impl RouterCore {
         }
     }
 
+    /// Sends a request for each shard, at first to other replicas than those in `avoid`.
+    pub(super) async fn ask_each_shard(
+        self: &Arc<Self>,
+        shards: &[(GroupId, HashRange)],
+        modes: RequestModes,
+        read: &Read,
+        avoid: &[NodeId],
+        deadline: Instant,
+    ) -> Result<Vec<Response>, RouteError> {
+        try_join_all(shards.iter().map(|&shard| self.ask_shard(shard, modes, read, avoid, deadline))).await
+    }
+
     async fn ask_shard(
         self: &Arc<Self>,
         (shard, range): (GroupId, HashRange),
         modes: RequestModes,
         read: &Read,
+        avoid: &[NodeId],
         deadline: Instant,
-    ) -> Result<ReplicaResponse, RouteError> {
+    ) -> Result<Response, RouteError> {
         let ask = ReplicaQuery {
             group: &|_| Some(shard),
             request: &|group, deadline_ms| {
@@ -81,10 +102,10 @@ impl RouterCore {
                 Request::Read(ReadRequest { group, freshness, deadline_ms, read: read.clone(), range })
             },
             pace: LatencyClass::Page,
-            avoid: &[],
+            avoid,
             deadline,
         };
-        self.ask(ask).await
+        Ok(self.ask(ask).await?.response)
     }
 
     /// Like [`ask_shards`](Self::ask_shards). If a shard does not know the bucket, resolves its name again and retries
@@ -105,18 +126,12 @@ impl RouterCore {
         answers.ok_or(RouteError::NoSuchBucket)
     }
 
-    fn merged<E: MergeEntry>(
-        &self,
-        answers: Vec<Response>,
-        limit: u32,
-        page: impl Fn(Response) -> Result<MergePage<E>, Response>,
-    ) -> Result<MergePage<E>, RouteError> {
-        let pages: Result<Vec<_>, _> = answers.into_iter().map(page).collect();
-        let pages = pages.map_err(|other| match other {
-            Response::NotRead(not) => RouteError::NotRead(not),
-            other => self.unexpected_response(&other),
-        })?;
-        merge::merge(pages, limit as usize).map_err(|error| self.slow_down(RetryCause::Malformed, error))
+    /// The merged page, or a response of an unexpected type.
+    fn merged(&self, read: &Read, answers: Vec<Response>) -> Result<Response, RouteError> {
+        match merge_pages(read, answers).map_err(|error| self.slow_down(RetryCause::Malformed, error))? {
+            Response::NotRead(not) => Err(RouteError::NotRead(not)),
+            page => Ok(page),
+        }
     }
 }
 
@@ -128,11 +143,10 @@ impl Router {
         }
         let read = |bucket: &Bucket| Read::List(ListObjects { bucket: bucket.id, ..list.clone() });
         let answers = self.core.ask_shards_again(bucket, &list.prefix, modes, read).await?;
-        let page = self.core.merged(answers, list.limit, |answer| match answer {
-            Response::Listed(page) => Ok(MergePage::from(page)),
-            other => Err(other),
-        })?;
-        Ok(ListPage { objects: page.entries, prefixes: page.prefixes, more: page.more })
+        match self.core.merged(&read(bucket), answers)? {
+            Response::Listed(page) => Ok(page),
+            other => Err(self.core.unexpected_response(&other)),
+        }
     }
 
     /// A page of versions, merged over every shard that can hold the prefix.
@@ -147,13 +161,10 @@ impl Router {
         }
         let read = |bucket: &Bucket| Read::ListVersions(ListVersions { bucket: bucket.id, ..list.clone() });
         let answers = self.core.ask_shards_again(bucket, &list.prefix, modes, read).await?;
-        let page = self.core.merged(answers, list.limit, |answer| match answer {
-            Response::ListedVersions(page) => {
-                Ok(MergePage { entries: page.versions, prefixes: page.prefixes, more: page.more })
-            }
-            other => Err(other),
-        })?;
-        Ok(VersionPage { versions: page.entries, prefixes: page.prefixes, more: page.more })
+        match self.core.merged(&read(bucket), answers)? {
+            Response::ListedVersions(page) => Ok(page),
+            other => Err(self.core.unexpected_response(&other)),
+        }
     }
 
     /// A merged page of open multipart uploads: the uploads and common prefixes in order, and whether the page is
@@ -169,10 +180,9 @@ impl Router {
         let read = |bucket: &Bucket| Read::ListUploads(ListUploads { bucket: bucket.id, ..list.clone() });
         let modes = strong(RequestModes::default());
         let answers = self.core.ask_shards_again(bucket, &list.prefix, modes, read).await?;
-        let page = self.core.merged(answers, list.limit, |answer| match answer {
-            Response::Uploads { uploads, prefixes, more } => Ok(MergePage { entries: uploads, prefixes, more }),
-            other => Err(other),
-        })?;
-        Ok((page.entries, page.prefixes, page.more))
+        match self.core.merged(&read(bucket), answers)? {
+            Response::Uploads { uploads, prefixes, more } => Ok((uploads, prefixes, more)),
+            other => Err(self.core.unexpected_response(&other)),
+        }
     }
 }

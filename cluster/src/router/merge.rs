@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::vec::IntoIter;
 
 use holdfast_wire::object::{Summary, Upload};
-use holdfast_wire::request::{ListPage, ListedVersion};
+use holdfast_wire::request::{ListPage, ListedVersion, Read, Response, VersionPage};
 
 /// An entry of a listing.
 pub trait MergeEntry {
@@ -87,6 +87,38 @@ impl<E: MergeEntry> ShardCursor<E> {
     fn unknown(&self) -> bool {
         self.more && self.entry().is_none() && self.prefix().is_none()
     }
+}
+
+/// Merges the responses to `read`, which has a [`page_limit`](Read::page_limit). If any of them is not its kind of page,
+/// the first of those is returned. The result may be merged again with the pages of further shards.
+pub fn merge_pages(read: &Read, responses: Vec<Response>) -> Result<Response, EmptyPage> {
+    let mut objects = Vec::new();
+    let mut versions = Vec::new();
+    let mut uploads = Vec::new();
+    for response in responses {
+        match (read, response) {
+            (Read::List(_), Response::Listed(page)) => objects.push(MergePage::from(page)),
+            (Read::ListVersions(_), Response::ListedVersions(VersionPage { versions: entries, prefixes, more })) => {
+                versions.push(MergePage { entries, prefixes, more });
+            }
+            (Read::ListUploads(_), Response::Uploads { uploads: entries, prefixes, more }) => {
+                uploads.push(MergePage { entries, prefixes, more });
+            }
+            (_, other) => return Ok(other),
+        }
+    }
+
+    let limit = read.page_limit().unwrap_or_default() as usize;
+    Ok(if !versions.is_empty() {
+        let MergePage { entries, prefixes, more } = merge(versions, limit)?;
+        Response::ListedVersions(VersionPage { versions: entries, prefixes, more })
+    } else if !uploads.is_empty() {
+        let MergePage { entries, prefixes, more } = merge(uploads, limit)?;
+        Response::Uploads { uploads: entries, prefixes, more }
+    } else {
+        let MergePage { entries, prefixes, more } = merge(objects, limit)?;
+        Response::Listed(ListPage { objects: entries, prefixes, more })
+    })
 }
 
 /// Merges pages of different shards, at most `limit` entries and prefixes together. A prefix that several shards have

@@ -54,7 +54,7 @@ pub struct RouterMetrics {
     pub writes: AtomicU64,
     /// Uploads of large bodies.
     pub uploads: AtomicU64,
-    /// Reads of one replica: objects, records, pages of listings per shard, buckets.
+    /// Reads of one replica: objects, records, pages of listings per shard or node, buckets.
     pub reads: AtomicU64,
     /// Retries of any of these requests.
     pub retries: AtomicU64,

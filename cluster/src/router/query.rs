@@ -21,7 +21,7 @@ use crate::balance;
 use crate::membership::{MembershipView, NodeLink, OpenCall};
 
 /// How often to check that the replica being waited for is still alive.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// One logical read.
 pub(super) struct ReplicaQuery<'a> {

@@ -119,6 +119,11 @@ async fn answer(handler: Arc<Handler>, request: Request, body: Body) -> ServiceR
             handler.divergence.check(read.group)?;
             read::read(&handler, read, deadline).await
         }
+        Request::ListShards(list) => {
+            let deadline = deadline(list.deadline_ms);
+            list.shards.iter().try_for_each(|shard| handler.divergence.check(shard.group))?;
+            done(Box::pin(read::list_shards(&handler, list, deadline)).await?)
+        }
         Request::Root(request) | Request::AnonymousRoot(request) => {
             handler.divergence.check(GroupId::ROOT)?;
             done(Box::pin(place::handle_root(&handler, request, Instant::now() + DEFAULT_TIMEOUT)).await?)

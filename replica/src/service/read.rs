@@ -5,21 +5,26 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::try_join_all;
 use futures::stream::BoxStream;
+use holdfast_cluster::router::merge_pages;
 use holdfast_wire::bucket::{Bucket, ReadMode};
 use holdfast_wire::bucket_query::PAGE_BUCKETS;
 use holdfast_wire::due::DuePage;
 use holdfast_wire::encryption;
 use holdfast_wire::error::CallError;
-use holdfast_wire::id::{BucketId, Seq};
+use holdfast_wire::id::{BucketId, GroupId, Seq};
 use holdfast_wire::migration::{KeySelection, MigrationStage, ShardBucketState};
 use holdfast_wire::object::{Object, Piece, PieceSource};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteRole};
-use holdfast_wire::request::{Freshness, GetObject, NotRead, RangeSpec, Read, ReadRequest, Response, TrailingField};
+use holdfast_wire::request::{
+    Freshness, GetObject, ListShards, ListedShard, NotRead, RangeSpec, Read, ReadRequest, Response, TrailingField,
+};
 use holdfast_wire::service::{Body, ServiceResponse};
 use holdfast_wire::usage::BucketUsage;
+use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use super::readable::{self, ReadableBlob};
@@ -31,16 +36,52 @@ use crate::index::CensusScan;
 /// Handles a read request.
 pub async fn read(handler: &Handler, request: ReadRequest, deadline: Instant) -> ServiceResponse {
     let started = Instant::now();
-    let group = handler.member.running().get_soon(request.group).await?;
-    let bucket = bucket_of(&request.read);
-    let stale = PlantedBug::StaleList.is_planted() && matches!(request.read, Read::List(_))
-        || PlantedBug::LeaseUnchecked.is_planted() && group.leads();
-    let freshness = if stale { Freshness::Mode(ReadMode::Eventual) } else { request.freshness };
-    freshen(&group, bucket, freshness, deadline).await?;
+    let group = fresh_group(handler, request.group, &request.read, request.freshness, deadline).await?;
     let answer = answer(handler, &group, request.read, request.range.0).await;
     group.count_read();
     handler.reporter.load.read_took(started.elapsed().as_micros() as u64);
     answer
+}
+
+/// Reads a page from each shard as [`read`] does, and merges them.
+pub async fn list_shards(handler: &Handler, request: ListShards, deadline: Instant) -> Result<Response, CallError> {
+    let started = Instant::now();
+    let malformed = || CallError::Malformed { reason: "the request is not a listing of any shards".to_owned() };
+    request.read.page_limit().ok_or_else(malformed)?;
+
+    // The shards wait together, so that their read indexes share the requests to other nodes.
+    let fresh = |shard: &ListedShard| fresh_group(handler, shard.group, &request.read, shard.freshness, deadline);
+    let waits: Vec<_> = request.shards.iter().map(fresh).collect();
+    let groups = try_join_all(waits).await?;
+
+    let mut merged: Option<Response> = None;
+    for (group, shard) in groups.iter().zip(&request.shards) {
+        let (page, _) = answer(handler, group, request.read.clone(), Some(shard.range)).await?;
+        group.count_read();
+        let pages = merged.into_iter().chain([page]).collect();
+        merged = Some(merge_pages(&request.read, pages).map_err(CallError::unavailable)?);
+        // Hundreds of pages must not hold up the other requests of this thread.
+        yield_now().await;
+    }
+
+    handler.reporter.load.read_took(started.elapsed().as_micros() as u64 / groups.len().max(1) as u64);
+    merged.ok_or_else(malformed)
+}
+
+/// This node's replica of a shard, once it is fresh enough for `read`.
+async fn fresh_group(
+    handler: &Handler,
+    group: GroupId,
+    read: &Read,
+    freshness: Freshness,
+    deadline: Instant,
+) -> Result<Arc<RaftGroup>, CallError> {
+    let group = handler.member.running().get_soon(group).await?;
+    let stale = PlantedBug::StaleList.is_planted() && matches!(read, Read::List(_))
+        || PlantedBug::LeaseUnchecked.is_planted() && group.leads();
+    let freshness = if stale { Freshness::Mode(ReadMode::Eventual) } else { freshness };
+    freshen(&group, bucket_of(read), freshness, deadline).await?;
+    Ok(group)
 }
 
 /// The bucket that a read concerns; `None` for all buckets.

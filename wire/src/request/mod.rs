@@ -71,6 +71,9 @@ pub enum Request {
     Feed(FeedRequest),
     /// The same as [`Root`](Self::Root). Only release 0.2.0 sends it, for anonymous clients.
     AnonymousRoot(RootRequest),
+    /// A listing of several shards. The response is their merged page, and any shard's error fails the request. Only
+    /// for a cluster with [`LIST_SHARDS_FORMAT`](crate::format::LIST_SHARDS_FORMAT).
+    ListShards(ListShards),
 }
 
 impl Request {
@@ -80,7 +83,7 @@ impl Request {
             Self::Write(_) => "write",
             Self::UploadBlob { .. } => "upload-blob",
             Self::DropBlob { .. } => "drop-blob",
-            Self::Read(_) => "read",
+            Self::Read(_) | Self::ListShards(_) => "read",
             Self::Root(_) | Self::AnonymousRoot(_) => "root",
             Self::View => "view",
             Self::TransferLeader { .. } => "transfer-leader",

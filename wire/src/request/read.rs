@@ -25,6 +25,24 @@ pub struct ReadRequest {
     pub range: TrailingField<HashRange>,
 }
 
+/// The same page of a listing, from several shards of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListShards {
+    pub shards: Vec<ListedShard>,
+    /// Give up after this many milliseconds.
+    pub deadline_ms: u32,
+    /// A read that has a [`page_limit`](Read::page_limit).
+    pub read: Read,
+}
+
+/// One shard of [`ListShards`]. The fields are those of a [`ReadRequest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedShard {
+    pub group: GroupId,
+    pub freshness: Freshness,
+    pub range: HashRange,
+}
+
 /// How fresh a read must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Freshness {
@@ -92,6 +110,18 @@ pub enum Read {
     /// The shard's usage for at most [`PAGE_BUCKETS`](crate::bucket_query::PAGE_BUCKETS) buckets, by ID from `first` on.
     /// Release 0.2.0 cannot read it.
     UsagePage { first: BucketId },
+}
+
+impl Read {
+    /// The size of the page, if this is a client's listing of objects, versions or uploads.
+    pub fn page_limit(&self) -> Option<u32> {
+        match self {
+            Self::List(list) => Some(list.limit),
+            Self::ListVersions(list) => Some(list.limit),
+            Self::ListUploads(list) => Some(list.limit),
+            _ => None,
+        }
+    }
 }
 
 /// Reads an object.

@@ -47,6 +47,7 @@ impl Service for RemoteReplica {
             let within = match &request {
                 Request::Write(write) => Duration::from_millis(write.deadline_ms.into()) + SLACK,
                 Request::Read(read) => Duration::from_millis(read.deadline_ms.into()) + SLACK,
+                Request::ListShards(list) => Duration::from_millis(list.deadline_ms.into()) + SLACK,
                 // Bounded by the progress of the body, which both sides watch.
                 Request::UploadBlob { .. } => Duration::from_secs(24 * 3600),
                 Request::Root(RootRequest::DeleteBucket { .. } | RootRequest::CreateBucket { .. })

@@ -5,6 +5,7 @@ mod bucket;
 mod delete;
 mod list;
 mod loopback;
+mod node_list;
 mod read;
 mod upload;
 mod write;

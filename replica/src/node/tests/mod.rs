@@ -21,6 +21,7 @@ mod identities;
 mod joining;
 mod leaving;
 mod life;
+mod listing;
 mod modes;
 mod quiescing;
 mod reads;
