@@ -51,7 +51,8 @@ pub struct Options {
     pub shards: u32,
     /// How many copies of each blob there must be.
     pub demand: CopyRequirement,
-    /// Whether erasure coding is turned on, if the cluster has enough voters. [`Scenario::Recode`] always uses it.
+    /// Whether erasure coding is turned on, if the cluster has enough voters. [`Scenario::Recode`] and
+    /// [`Scenario::Surge`] always use it.
     pub erasure: bool,
 }
 
@@ -101,7 +102,7 @@ pub fn run(options: &Options) -> Run {
         return sites::run(options);
     }
     let setup = Setup::draw(options);
-    let erasure = options.erasure || options.scenario == Scenario::Recode;
+    let erasure = options.erasure || matches!(options.scenario, Scenario::Recode | Scenario::Surge);
     let cluster = Cluster::new(options.seed, setup, options.scenario, erasure);
     let mut simulation = Simulation {
         archive: Archive::new(
@@ -249,7 +250,7 @@ impl Simulation {
         let made: Slot<()> = Slot::default();
         // With an operator the CPU time goes to more nodes and longer runs instead.
         let (operated, migrates) = (options.scenario.has_operator(), options.scenario == Scenario::Migrate);
-        let feeds = options.scenario == Scenario::Feed;
+        let feeds = options.scenario.has_feed();
         let plan = Plan {
             clients: if operated || feeds { 2 } else { 5 },
             directories: if options.scenario == Scenario::Directory { 1 } else { 8 },
@@ -300,7 +301,8 @@ impl Simulation {
         }
         let feed: Arc<Mutex<FeedLog>> = Arc::default();
         if feeds {
-            let (admin, limit) = (admin_with_remotes(admin.clone(), seams.clone()), FeedLimit::of(options.seed));
+            let admin = admin_with_remotes(admin.clone(), seams.clone());
+            let limit = if options.scenario == Scenario::Feed { FeedLimit::of(options.seed) } else { FeedLimit::Ample };
             self.begin_feed(FeedOperator {
                 admin,
                 router: router.clone(),
@@ -320,7 +322,7 @@ impl Simulation {
         if options.scenario == Scenario::Undelete {
             self.cluster.clients.spawn(undelete::run_client(router, rng, undelete_state.clone()));
         } else if options.scenario == Scenario::Rewind {
-            let admin = admin_with_remotes(admin.clone(), seams);
+            let admin = admin_with_remotes(admin.clone(), seams.clone());
             self.cluster.clients.spawn(rewind::run_client(admin, router, rng, undelete_state.clone()));
         }
         let end = self.cluster.now_ms() + options.safety.as_millis() as u64 * options.scenario.length();

@@ -88,6 +88,8 @@ pub enum Scenario {
     Decay,
     /// A bucket with a history is changed and rewound to random times, while shards are split and disks fill up.
     Rewind,
+    /// Several shards are split at once, with erasure coding and a feed, while an operator drains nodes and makes backups.
+    Surge,
 }
 
 /// What [`Scenario::Mixed`] draws from.
@@ -105,7 +107,7 @@ const SIMPLE: [Scenario; 9] = [
 
 impl Scenario {
     /// All scenarios.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::Mixed,
         Self::Kill,
         Self::Power,
@@ -144,6 +146,7 @@ impl Scenario {
         Self::Disks,
         Self::Decay,
         Self::Rewind,
+        Self::Surge,
     ];
 
     /// Parses a scenario's name.
@@ -196,6 +199,7 @@ impl Scenario {
             Self::Zones => vec![Self::Calm, Self::Transfer],
             Self::Disks => vec![Self::Disks, Self::Disks, Self::Disks, Self::Kill, Self::Power, Self::Partition],
             Self::Decay => vec![Self::Calm, Self::Hang, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
+            Self::Surge => vec![Self::Feed, Self::Kill, Self::Power, Self::Partition, Self::Transfer],
             one => vec![one],
         };
         if matches!(self, Self::Members | Self::Split | Self::Spread | Self::Operator | Self::Turnover | Self::Recode) {
@@ -240,8 +244,20 @@ impl Scenario {
     pub fn has_operator(self) -> bool {
         matches!(
             self,
-            Self::Operator | Self::Turnover | Self::Volumes | Self::Absence | Self::Recode | Self::Zones | Self::Decay
+            Self::Operator
+                | Self::Turnover
+                | Self::Volumes
+                | Self::Absence
+                | Self::Recode
+                | Self::Zones
+                | Self::Decay
+                | Self::Surge
         )
+    }
+
+    /// Whether a bucket has a feed, which is delivered, pulled and checked.
+    pub fn has_feed(self) -> bool {
+        matches!(self, Self::Feed | Self::Surge)
     }
 
     /// Whether blob copies are corrupted.
@@ -253,7 +269,14 @@ impl Scenario {
     pub fn splits(self) -> bool {
         matches!(
             self,
-            Self::Split | Self::Cascade | Self::Directory | Self::Spread | Self::Feed | Self::Sites | Self::Rewind
+            Self::Split
+                | Self::Cascade
+                | Self::Directory
+                | Self::Spread
+                | Self::Feed
+                | Self::Sites
+                | Self::Rewind
+                | Self::Surge
         )
     }
 
@@ -265,13 +288,19 @@ impl Scenario {
             Self::Rewind => 2000,
             // Every shard costs CPU time for the rest of the run.
             Self::Sites => 10_000,
+            // Its few splits must meet the operator's jobs.
+            Self::Surge => 2500,
             _ => 50,
         }
     }
 
     /// The length of a tick in milliseconds. Idle ticks would dominate the cost of runs that mostly wait for timers.
     pub fn tick_ms(self) -> u64 {
-        if matches!(self, Self::Sites | Self::Recode | Self::Restore | Self::Zones | Self::Decay) { 4 } else { 1 }
+        if matches!(self, Self::Sites | Self::Recode | Self::Restore | Self::Zones | Self::Decay | Self::Surge) {
+            4
+        } else {
+            1
+        }
     }
 
     /// Whether a run waits for replicas to move, and therefore shortens the cooldowns between moves.

@@ -109,6 +109,10 @@ impl Setup {
             let nodes = 3 + rng.below(2) as usize;
             return Self { nodes, peers: 3, gateways: 1, shards: 1, settles: true, backlog: 20, ..fixed };
         }
+        if scenario == Scenario::Surge {
+            // A drained node needs a successor, and concurrent splits need two shards.
+            return Self { nodes: 4, peers: 4, shards: 2, settles: true, backlog: 12, slowest_ms: 5, ..fixed };
+        }
         if !scenario.has_operator() {
             return fixed;
         }

@@ -122,6 +122,20 @@ fn nodes_are_removed_while_files_vanish_and_rot() {
 }
 
 #[test]
+fn shards_split_at_once_beside_faults_a_drain_coding_a_feed_and_a_backup() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("trace");
+    let (sound, text) = sim(&["surge", "--seed", "1", "--safety", "3", "--trace", &path.display().to_string()]);
+    assert!(sound, "{text}");
+    assert!(!text.contains(" 0 faults") && !text.contains(" 0 blobs coded"), "{text}");
+
+    let trace = std::fs::read_to_string(path).expect("a trace was written");
+    for event in ["splits are under way at once", "its disk is destroyed", "the feed (Ample) had ", "backup: "] {
+        assert!(trace.contains(event), "the trace lacks `{event}`");
+    }
+}
+
+#[test]
 fn each_turn_begins_with_the_next_scenario() {
     // The budget ends in the first run.
     let first = |turn| sim(&["power,kill", "--turn", turn, "--safety", "1", "--budget", "1"]).1;

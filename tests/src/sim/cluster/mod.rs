@@ -140,7 +140,13 @@ impl Cluster {
         found.into_iter().map(|(_, group, held)| (group, held)).collect()
     }
 
-    /// Returns the step that the current split has reached on any node.
+    /// The most splits that any node knows to be under way.
+    pub fn splits_under_way(&self) -> usize {
+        let counts = self.machines.iter().filter_map(|machine| Some(machine.node.lock().as_ref()?.split_steps().len()));
+        counts.max().unwrap_or(0)
+    }
+
+    /// Returns the furthest step that a current split has reached on any node.
     pub fn split_step(&self) -> Option<SplitStep> {
         self.machines.iter().filter_map(|machine| machine.node.lock().as_ref()?.split_step()).max()
     }
@@ -191,7 +197,7 @@ impl Cluster {
             gateway_lives: 0,
             source: (scenario == Scenario::Migrate).then(|| SourceStore::new(seed)),
             tier: (scenario == Scenario::Migrate).then(|| Arc::new(FaultyTier::new(seed))),
-            delivers: matches!(scenario, Scenario::Feed | Scenario::Sites),
+            delivers: scenario.has_feed() || scenario == Scenario::Sites,
             replicates: scenario == Scenario::Sites,
             slow: false,
             clients: Host::default(),

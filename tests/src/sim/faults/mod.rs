@@ -51,6 +51,8 @@ pub struct Adversary {
     /// When the next split may be ordered.
     split_ms: u64,
     split_fault: Option<split::SplitFault>,
+    /// The number of splits that were under way at the last look.
+    splits_seen: usize,
     disk_fault: Option<disks::DiskFault>,
     /// No new fault begins while this is set.
     pub holds_off: bool,
@@ -76,6 +78,7 @@ impl Adversary {
             cut_ms: None,
             split_ms: 0,
             split_fault: None,
+            splits_seen: 0,
             disk_fault: None,
             holds_off: false,
             installed: 0,
@@ -131,6 +134,11 @@ impl Adversary {
         }
         if self.scenario == Scenario::Election
             && let Some(event) = self.watch_elections(cluster, now)
+        {
+            return Some(event);
+        }
+        if self.scenario == Scenario::Surge
+            && let Some(event) = self.watch_splits(cluster)
         {
             return Some(event);
         }

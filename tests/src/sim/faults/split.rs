@@ -1,4 +1,4 @@
-//! Requests splits one at a time, and injects faults at chosen steps of them.
+//! Requests splits, and injects faults at chosen steps of them.
 
 use holdfast_replica::node::SplitStep;
 use holdfast_wire::id::GroupId;
@@ -9,6 +9,9 @@ use crate::sim::scenario::Scenario;
 
 const STEPS: [SplitStep; 5] =
     [SplitStep::Ordered, SplitStep::Preparing, SplitStep::Decided, SplitStep::Applied, SplitStep::Started];
+/// How many splits [`Scenario::Surge`] requests at once, and the number of shards at which it stops.
+const SURGE_SPLITS: usize = 3;
+const SURGE_SHARDS_MAX: usize = 9;
 
 /// A fault that is triggered by a step of a split.
 #[derive(Clone, Copy)]
@@ -20,7 +23,7 @@ pub(super) struct SplitFault {
 }
 
 impl Adversary {
-    /// Requests the next split if none is in progress.
+    /// Requests the next split, or several, if none is in progress.
     pub(super) fn order_split(&mut self, cluster: &mut Cluster, now: u64) -> Option<Event> {
         if now < self.split_ms || cluster.split_step().is_some() {
             return None;
@@ -32,12 +35,30 @@ impl Adversary {
             Scenario::Directory => shards.keys().max_by_key(|shard| shards[shard].1),
             _ => shards.keys().nth(self.rng.below(shards.len().max(1) as u64) as usize),
         }?;
-        let asked = cluster.machines[root].node.lock().as_ref()?.split(shard);
-        // The request may be rejected.
-        cluster.machines[root].host.spawn(async move { drop(asked.await) });
+        let mut ordered = vec![shard];
+        if self.scenario == Scenario::Surge {
+            if shards.len() >= SURGE_SHARDS_MAX {
+                return None;
+            }
+            ordered.extend(shards.keys().filter(|other| **other != shard).take(SURGE_SPLITS - 1));
+        }
+        for shard in &ordered {
+            let asked = cluster.machines[root].node.lock().as_ref()?.split(*shard);
+            // The request may be rejected.
+            cluster.machines[root].host.spawn(async move { drop(asked.await) });
+        }
+
         let split_fault = SplitFault { shard, step: *self.rng.pick(&STEPS), delay: self.rng.below(4) };
-        self.split_fault = (self.scenario == Scenario::Split || self.rng.percent(25)).then_some(split_fault);
-        Some(format!("shard {shard} is asked to split"))
+        let fault_percent = if self.scenario == Scenario::Surge { 60 } else { 25 };
+        self.split_fault = (self.scenario == Scenario::Split || self.rng.percent(fault_percent)).then_some(split_fault);
+        Some(ordered.iter().map(|shard| format!("shard {shard} is asked to split")).collect::<Vec<_>>().join(", "))
+    }
+
+    /// Reports each rise in the number of concurrent splits.
+    pub(super) fn watch_splits(&mut self, cluster: &Cluster) -> Option<Event> {
+        let count = cluster.splits_under_way();
+        let before = std::mem::replace(&mut self.splits_seen, count);
+        (count > before.max(1)).then(|| format!("{count} splits are under way at once"))
     }
 
     /// Injects the pending fault if the split has reached its step.

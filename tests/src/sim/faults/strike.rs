@@ -160,7 +160,7 @@ impl Adversary {
                 Some(format!("{} transfers leadership of group {group} to node {to}", name(one)))
             }
             Scenario::Split | Scenario::Cascade | Scenario::Directory | Scenario::Spread => None,
-            Scenario::Operator | Scenario::Turnover | Scenario::Volumes | Scenario::Decay => None,
+            Scenario::Operator | Scenario::Turnover | Scenario::Volumes | Scenario::Decay | Scenario::Surge => None,
             Scenario::Absence => {
                 // When the node returns, its files are older than the upload timeout, by elapsed time or by its clock.
                 let long = self.installed == 0 && self.rng.percent(25);

@@ -63,6 +63,7 @@ fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
         Scenario::Turnover => (Turnover, &[Split]),
         Scenario::Volumes => (SwapVolume, &[SwapVolume, SwapVolume, Grow, Split, Shrink]),
         Scenario::Decay => (Shrink, &[Grow, Shrink, Shrink, Reconsider, Split, Backup, ToggleErasure]),
+        Scenario::Surge => (Shrink, &[Backup, Backup, Grow, Shrink, Reconsider]),
         Scenario::Absence => (Split, &[Split]),
         _ => (Grow, &[Grow, Shrink, Shrink, Shrink, Reconsider, Reconsider, Split, Split, Backup, SwapVolume]),
     }
