@@ -19,8 +19,8 @@
 ##
 ## Measure
 ##   make bench             benchmark a local cluster (docs/results/benchmarks.md). ARGS begins with one of these:
-##                          peers, scale, identities, cache, erasure, rebuild, events, kms, replication or rewind; peers and kms
-##                            use the servers that the suite `interop` installs, and PLOT=FILE draws peers or erasure
+##                          peers, scale, identities, cache, erasure, rebuild, folder, events, kms, replication or rewind; peers
+##                            and kms use the servers of the suite `interop`, and PLOT=FILE draws peers, erasure or folder
 ##                          measure: optimized microbenchmarks of the log, index, blobs and gateway
 ##                          parsers: the CPU time and peak memory of every parser at two sizes of input
 ##                          flood: the latency of GETs while each listener is flooded, under a memory cap

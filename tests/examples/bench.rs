@@ -14,7 +14,7 @@ use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
 use holdfast_tests::bench::{
-    blobs, erasure, events, identities, kms, meter, peers, rebuild, replication, rewind, scale, training, used,
+    blobs, erasure, events, folder, identities, kms, meter, peers, rebuild, replication, rewind, scale, training, used,
 };
 use holdfast_tests::cluster::{Cluster, Options, binary};
 
@@ -117,6 +117,8 @@ enum Figure {
     Erasure,
     /// Measure the CPU time and latency of bucket notifications, and how fast a backlog drains.
     Events,
+    /// Compare the write rate into one folder on twelve throttled disks with three, and plot it. Requires root.
+    Folder,
     /// Compare the cost of a change of the identities, and of a request, between 100 and 10,000 users.
     Identities,
     /// Compare the CPU time of SSE-KMS with that of SSE-S3. Requires `vault` in PATH.
@@ -256,6 +258,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 events::backlog(&options, arguments.backlog).await?;
             }
             return Ok(());
+        }
+        Some(Figure::Folder) => {
+            return folder::table(&options, &plot.unwrap_or_else(|| "docs/results/folder.svg".into())).await;
         }
         Some(Figure::Identities) => {
             let measured = arguments.against.clone().map_or_else(binary::find, Ok)?;

@@ -3,7 +3,7 @@
 //! ([`compare`]), other stores ([`peers`]), more data ([`scale`], [`blobs`], [`identities`]), caches ([`cache`]),
 //! notifications ([`events`]), fragments ([`erasure`]), SSE-KMS ([`kms`]) and a second site ([`replication`]).
 //! [`rebuild`] compares clusters of several sizes that have lost a disk, and [`rewind`] buckets with and without a history.
-//! [`training`] measures nothing.
+//! [`folder`] compares clusters that take writes into one folder. [`training`] measures nothing.
 
 pub mod blobs;
 pub mod cache;
@@ -11,6 +11,7 @@ pub mod compare;
 pub mod erasure;
 pub mod events;
 pub mod floor;
+pub mod folder;
 pub mod identities;
 pub mod kms;
 pub mod least;
@@ -24,6 +25,7 @@ pub mod report;
 pub mod rewind;
 pub mod scale;
 pub mod subject;
+mod throttled;
 pub mod training;
 pub mod used;
 

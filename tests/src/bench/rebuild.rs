@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use super::Measured;
 use super::load::{Case, Kind};
 use super::subject::Subject;
+use super::throttled::ThrottledDisks;
 use crate::client::raw::{Call, Raw};
-use crate::cluster::disk::{self, Disk};
 use crate::cluster::status::Status;
 use crate::cluster::throttle::DiskThrottle;
 use crate::cluster::{Cluster, Options};
@@ -35,13 +35,11 @@ pub async fn table(options: &Options, asked: impl Fn(&str) -> bool) -> Measured<
     let mut rates = Vec::new();
     for nodes in [6, 12, 24].into_iter().filter(|nodes: &usize| asked(&nodes.to_string())) {
         let dir = tempfile::TempDir::with_prefix("holdfast-rebuild-")?;
-        let disk = |at| Disk::make(dir.path(), &format!("disk{at}"), disk::Kind::Ext4, 1 << 30);
-        let disks = (0..nodes).map(disk).collect::<Result<Vec<_>, _>>()?;
-        let name = |at| format!("holdfast-rebuild-{}-{at}", std::process::id());
-        let throttles = disks.iter().enumerate().map(|(at, disk)| DiskThrottle::make(&name(at), disk.path()));
-        let throttles = throttles.collect::<Result<Vec<_>, _>>()?;
-        let mut cluster = Cluster::start_with(settings(options, &disks)).await?;
-        rates.push(measure(&mut cluster, &disks, &throttles).await?);
+        let throttled = ThrottledDisks::make(dir.path(), nodes)?;
+        let mut options = Options { shards: SHARDS_PER_NODE * nodes as u32, ..throttled.options(options) };
+        options.env.insert(0, ("HOLDFAST_ERASURE_DELAY".to_owned(), "0".to_owned()));
+        let mut cluster = Cluster::start_with(options).await?;
+        rates.push(measure(&mut cluster, &throttled).await?);
     }
     println!(
         "\nEach disk reads and writes at most {} KiB/s. The time begins with `cluster rebuild`.",
@@ -50,24 +48,9 @@ pub async fn table(options: &Options, asked: impl Fn(&str) -> bool) -> Measured<
     if rates.is_sorted() { Ok(()) } else { Err("a larger cluster was slower".into()) }
 }
 
-fn settings(options: &Options, disks: &[Disk]) -> Options {
-    let mut options = Options { nodes: disks.len(), shards: SHARDS_PER_NODE * disks.len() as u32, ..options.clone() };
-    // Many nodes share the cores, which must not cause elections.
-    let all = [
-        ("THREADS", "1"),
-        ("HEARTBEAT_MS", "500"),
-        ("ELECTION_MIN_MS", "2000"),
-        ("ELECTION_MAX_MS", "3000"),
-        ("ERASURE_DELAY", "0"),
-    ];
-    options.env.splice(..0, all.map(|(name, value)| (format!("HOLDFAST_{name}"), value.to_owned())));
-    let blobs = |(at, disk): (usize, &Disk)| (at, "HOLDFAST_BLOBS".to_owned(), disk.path().display().to_string());
-    options.env_of.extend(disks.iter().enumerate().map(blobs));
-    options
-}
-
 /// Prints a row, and returns the rate of the rebuild.
-async fn measure(cluster: &mut Cluster, disks: &[Disk], throttles: &[DiskThrottle]) -> Measured<f64> {
+async fn measure(cluster: &mut Cluster, throttled: &ThrottledDisks) -> Measured<f64> {
+    let ThrottledDisks { disks, throttles } = throttled;
     let mut subject = fill(cluster).await?;
     let before: Vec<u64> = disks.iter().map(|disk| uncached_bytes(disk.path())).collect::<Result<_, _>>()?;
     // The victim is the most average of the nodes without a vote in the root group, whose election would be timed too.
@@ -77,9 +60,7 @@ async fn measure(cluster: &mut Cluster, disks: &[Disk], throttles: &[DiskThrottl
     let candidates = (1..names.len()).filter(|at| !status.groups[0].voters.contains(&id(*at)));
     let victim = candidates.min_by_key(|at| before[*at].abs_diff(mean)).ok_or("there is no node to kill")?;
     let lost = id(victim);
-    for (pid, throttle) in subject.pids.iter().zip(throttles) {
-        throttle.limit(*pid, BYTES_PER_SECOND)?;
-    }
+    throttled.limit(&subject.pids, BYTES_PER_SECOND)?;
     cluster.node(victim).kill();
     subject.pids.remove(victim);
     until(cluster, "new leaders", |status| {
