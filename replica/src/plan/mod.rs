@@ -167,7 +167,10 @@ pub fn plan(
     moves.extend(relief.moves);
     moves.extend(pull(&mut board, MoveKind::Replica));
     moves.extend(scatter(&mut board));
-    BalancePlan { nodes, moves, splits: relief.splits }
+
+    let mut splits = relief.splits;
+    splits.retain(|(group, _)| moves.iter().all(|step| step.group != *group || step.what == MoveKind::Leader));
+    BalancePlan { nodes, moves, splits }
 }
 
 /// Whether a group is moving to a node that is down, while all of its current voters are still cluster members. Such a

@@ -26,6 +26,7 @@ mod modes;
 mod quiescing;
 mod reads;
 mod rebuilding;
+mod relief;
 mod repeats;
 mod replacing;
 mod restore;

@@ -110,7 +110,6 @@ impl<'a> Board<'a> {
                 relief.splits.extend(reason.map(|reason| (report.group, reason)));
             }
         }
-        relief.splits.retain(|(group, _)| relief.moves.iter().all(|step| step.group != *group));
         relief
     }
 
