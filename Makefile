@@ -24,6 +24,8 @@
 ##                          measure: optimized microbenchmarks of the log, index, blobs and gateway
 ##                          parsers: the CPU time and peak memory of every parser at two sizes of input
 ##                          flood: the latency of GETs while each listener is flooded, under a memory cap
+##                          tenants: a quiet tenant beside each kind of noisy one, and a lone tenant's throughput, also in the
+##                            MinIO of the suite `interop`; `--baseline BINARY` adds another build
 ##                          growth: three nodes become six under load; draws docs/results/growth.svg
 ##                          disk-swap: the time to swap a disk, beside the MinIO of the suite `interop` (requires root)
 ##
@@ -137,7 +139,7 @@ mutants: toolchain
 # In a container, MinIO needs a loopback address other than 127.0.0.1.
 BENCH_NETWORK = $(and $(filter peers,$(ARGS)),$(wildcard /.dockerenv /run/.containerenv),$(wildcard $(TOOLS)/interop/bin/minio)$(shell command -v minio),.ci/own-network)
 # These have rules of their own below. All other ARGS go to tests/examples/bench.rs.
-MEASUREMENTS := measure parsers flood growth disk-swap
+MEASUREMENTS := measure parsers flood tenants growth disk-swap
 .PHONY: $(MEASUREMENTS)
 BENCH_PROFILE ?= dist
 bench: toolchain
@@ -158,6 +160,10 @@ parsers: toolchain
 
 flood: toolchain build-slow-tests
 	python3 -B tests/front/flood.py "$$CARGO_TARGET_DIR/debug/holdfast" $(ARGS)
+
+tenants: toolchain
+	cargo build --profile $(BENCH_PROFILE) --locked -p holdfast --features holdfast/jemalloc --bin holdfast
+	python3 -B tests/front/neighbors.py "$$CARGO_TARGET_DIR/$(BENCH_PROFILE)/holdfast" $(addprefix --minio ,$(wildcard $(TOOLS)/interop/bin/minio)) $(ARGS)
 
 growth: toolchain tools build-slow-tests
 	PLOT="$(CURDIR)/docs/results/growth.svg" cargo test --workspace --locked $(AS_PACKAGED) --test e2e -- balance::three --nocapture

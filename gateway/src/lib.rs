@@ -11,6 +11,7 @@
 //! ```
 
 pub mod access_log;
+pub mod admission;
 pub mod assembly;
 pub mod audit;
 pub mod auth;

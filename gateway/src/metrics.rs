@@ -16,6 +16,7 @@ use holdfast_wire::metrics::{MetricsPage, unlabeled};
 use holdfast_wire::traffic::TrafficCounts;
 use http::StatusCode;
 
+use crate::admission::usage::UsageTables;
 use crate::trace::RequestTap;
 
 const OPERATIONS: usize = Operation::ALL.len();
@@ -44,6 +45,7 @@ pub struct GatewayMetrics {
     accepted: AtomicU64,
     in_flight: AtomicU64,
     tap: RequestTap,
+    usage: UsageTables,
     deliveries: Arc<DeliveryCounters>,
 }
 
@@ -59,6 +61,7 @@ impl Default for GatewayMetrics {
             accepted: AtomicU64::new(0),
             in_flight: AtomicU64::new(0),
             tap: RequestTap::default(),
+            usage: UsageTables::default(),
             deliveries: Arc::default(),
         }
     }
@@ -90,6 +93,11 @@ impl GatewayMetrics {
     /// The tap to which completed requests are published.
     pub fn tap(&self) -> &RequestTap {
         &self.tap
+    }
+
+    /// The counters by tenant and by bucket.
+    pub fn usage(&self) -> &UsageTables {
+        &self.usage
     }
 
     /// The counters of event deliveries.
@@ -192,6 +200,7 @@ pub fn collect(page: &mut MetricsPage<'_>, metrics: &GatewayMetrics) -> fmt::Res
     ] {
         page.counter(name, help, unlabeled(read(counter)))?;
     }
+    metrics.usage.collect(page)?;
     metrics.deliveries.collect(page)?;
     page.gauge("holdfast_gateway_connections", "Connections currently open.", unlabeled(metrics.connections()))?;
     page.gauge("holdfast_gateway_requests_in_flight", "Requests currently in progress.", unlabeled(metrics.in_flight()))

@@ -45,10 +45,10 @@ def definitions():
 
 
 def choices():
-    classes = [{"name": "scratch", "reclaimPolicy": "Delete", "maxObjects": 10**9, "historyDays": 7, "versioning": True, "namespaces": ["a", "b"]}]
+    classes = [{"name": "scratch", "reclaimPolicy": "Delete", "maxObjects": 10**9, "tenantSize": "2Ti", "historyDays": 7, "versioning": True, "namespaces": ["a", "b"]}]
     made = render({"claims": {"enabled": True, "installCrds": False, "namespaces": ["a"], "storageClasses": classes}})
     found = [(name, one["reclaimPolicy"], one["parameters"]) for name, one in named(made, "StorageClass").items()]
-    must(found == [("scratch", "Delete", {"maxObjects": "1000000000", "historyDays": "7", "versioning": "true", "namespaces": "a,b"})], "write parameters as text")
+    must(found == [("scratch", "Delete", {"maxObjects": "1000000000", "tenantSize": "2Ti", "historyDays": "7", "versioning": "true", "namespaces": "a,b"})], "write parameters as text")
     must([one["metadata"]["namespace"] for one in named(made, "RoleBinding").values()] == ["a"], "bind its role in the listed namespaces")
     must(list(named(made, "ClusterRoleBinding")) == ["holdfast:default:shop:provisioner"], "create Secrets in no other namespace")
     must(not named(made, "CustomResourceDefinition"), "install no CRD on request")

@@ -16,15 +16,16 @@ def decoded(secret):
 def file():
     tables = {
         "policies": [{"name": AWKWARD, "document": {"Statement": [{"Sid": AWKWARD, "Condition": {}}]}}, {"name": "text", "document": AWKWARD}],
+        "tenants": [{"name": AWKWARD, "requests": 500, "bandwidth": "100MiB", "buckets": "none", "bytes": 10**12}],
         "groups": [{"name": "true", "members": [AWKWARD], "policies": ["text"]}],
         "buckets": [{"name": "123", "versioning": False, "placement": "key", "tags": {AWKWARD: AWKWARD}, "quota": {"objects": 10**12}, "lifecycle": [{"id": "r", "expire_days": 30}]}],
     }
-    users = [{"name": "app"}, {"name": AWKWARD, "enabled": False, "policies": ["text"], "accessKey": "AKIA1", "secretName": "ours"}]
+    users = [{"name": "app", "tenant": "shop"}, {"name": AWKWARD, "enabled": False, "policies": ["text"], "accessKey": "AKIA1", "secretName": "ours"}]
     made = render({"provision": tables | {"users": users}})
     found = tomllib.loads(made["ConfigMap", "shop-provision"]["data"]["provision.toml"])
     must({table: found[table] for table in tables} == tables, "keep users' text as text in the provision file")
     must(isinstance(found["buckets"][0]["quota"]["objects"], int), "write whole numbers as integers")
-    must(found["users"] == [{"name": "app", "policies": []}, {"name": AWKWARD, "enabled": False, "policies": ["text"]}], "list each user's policies")
+    must(found["users"] == [{"name": "app", "tenant": "shop", "policies": []}, {"name": AWKWARD, "enabled": False, "policies": ["text"]}], "list each user's policies")
     bare = render({"provision": {"groups": [{"name": "team"}]}})["ConfigMap", "shop-provision"]["data"]["provision.toml"]
     must(tomllib.loads(bare) == {"groups": [{"name": "team", "members": [], "policies": []}]}, "revoke what a group no longer lists")
     job = made["Job", "shop-provision"]

@@ -648,6 +648,273 @@ data:
        ]
       },
       {
+       "id": 54,
+       "type": "row",
+       "title": "Tenants and busiest buckets",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 30
+       }
+      },
+      {
+       "id": 55,
+       "type": "timeseries",
+       "title": "Requests by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_requests_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
+       "id": 56,
+       "type": "timeseries",
+       "title": "Traffic by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_received_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} in"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_sent_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} out"
+        }
+       ]
+      },
+      {
+       "id": 57,
+       "type": "timeseries",
+       "title": "Errors by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_client_errors_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} 4xx"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_server_errors_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} 5xx"
+        },
+        {
+         "refId": "C",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_throttled_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} throttled"
+        }
+       ]
+      },
+      {
+       "id": 58,
+       "type": "timeseries",
+       "title": "Stored bytes by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, max by (tenant) (holdfast_tenant_stored_bytes))",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
+       "id": 59,
+       "type": "timeseries",
+       "title": "Requests by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_requests_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}}"
+        }
+       ]
+      },
+      {
+       "id": 60,
+       "type": "timeseries",
+       "title": "Traffic by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_received_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} in"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_sent_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} out"
+        }
+       ]
+      },
+      {
+       "id": 61,
+       "type": "timeseries",
+       "title": "Errors by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_client_errors_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} 4xx"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_server_errors_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} 5xx"
+        },
+        {
+         "refId": "C",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_throttled_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} throttled"
+        }
+       ]
+      },
+      {
+       "id": 62,
+       "type": "timeseries",
+       "title": "Usage of the tenants' limits on stored bytes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (tenant) (holdfast_tenant_stored_bytes) / max by (tenant) (holdfast_tenant_quota_bytes)",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
        "id": 17,
        "type": "row",
        "title": "Raft and log",
@@ -657,7 +924,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 30
+        "y": 47
        }
       },
       {
@@ -672,7 +939,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -700,7 +967,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -728,7 +995,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -756,7 +1023,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -789,7 +1056,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -817,7 +1084,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -843,7 +1110,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 47
+        "y": 64
        }
       },
       {
@@ -858,7 +1125,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -891,7 +1158,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -924,7 +1191,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -962,7 +1229,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -988,7 +1255,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 56
+        "y": 73
        }
       },
       {
@@ -1003,7 +1270,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1031,7 +1298,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1064,7 +1331,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1092,7 +1359,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1124,7 +1391,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 65
+        "y": 82
        }
       },
       {
@@ -1139,7 +1406,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1182,7 +1449,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1210,7 +1477,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1236,7 +1503,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 74
+        "y": 91
        }
       },
       {
@@ -1251,7 +1518,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1285,7 +1552,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1318,7 +1585,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1347,7 +1614,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1376,7 +1643,7 @@ data:
         "h": 8,
         "w": 24,
         "x": 0,
-        "y": 83
+        "y": 100
        },
        "fieldConfig": {
         "defaults": {
@@ -1402,7 +1669,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 91
+        "y": 108
        }
       },
       {
@@ -1417,7 +1684,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1445,7 +1712,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1483,7 +1750,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1516,7 +1783,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1542,7 +1809,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 100
+        "y": 117
        }
       },
       {
@@ -1557,7 +1824,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1585,7 +1852,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1613,7 +1880,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1641,7 +1908,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {

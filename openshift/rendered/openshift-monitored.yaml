@@ -575,6 +575,273 @@ data:
        ]
       },
       {
+       "id": 54,
+       "type": "row",
+       "title": "Tenants and busiest buckets",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 30
+       }
+      },
+      {
+       "id": 55,
+       "type": "timeseries",
+       "title": "Requests by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_requests_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
+       "id": 56,
+       "type": "timeseries",
+       "title": "Traffic by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_received_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} in"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_sent_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} out"
+        }
+       ]
+      },
+      {
+       "id": 57,
+       "type": "timeseries",
+       "title": "Errors by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_client_errors_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} 4xx"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_server_errors_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} 5xx"
+        },
+        {
+         "refId": "C",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_throttled_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} throttled"
+        }
+       ]
+      },
+      {
+       "id": 58,
+       "type": "timeseries",
+       "title": "Stored bytes by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, max by (tenant) (holdfast_tenant_stored_bytes))",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
+       "id": 59,
+       "type": "timeseries",
+       "title": "Requests by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_requests_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}}"
+        }
+       ]
+      },
+      {
+       "id": 60,
+       "type": "timeseries",
+       "title": "Traffic by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_received_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} in"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_sent_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} out"
+        }
+       ]
+      },
+      {
+       "id": 61,
+       "type": "timeseries",
+       "title": "Errors by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_client_errors_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} 4xx"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_server_errors_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} 5xx"
+        },
+        {
+         "refId": "C",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_throttled_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} throttled"
+        }
+       ]
+      },
+      {
+       "id": 62,
+       "type": "timeseries",
+       "title": "Usage of the tenants' limits on stored bytes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (tenant) (holdfast_tenant_stored_bytes) / max by (tenant) (holdfast_tenant_quota_bytes)",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
        "id": 17,
        "type": "row",
        "title": "Raft and log",
@@ -584,7 +851,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 30
+        "y": 47
        }
       },
       {
@@ -599,7 +866,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -627,7 +894,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -655,7 +922,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -683,7 +950,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -716,7 +983,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -744,7 +1011,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -770,7 +1037,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 47
+        "y": 64
        }
       },
       {
@@ -785,7 +1052,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -818,7 +1085,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -851,7 +1118,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -889,7 +1156,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -915,7 +1182,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 56
+        "y": 73
        }
       },
       {
@@ -930,7 +1197,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -958,7 +1225,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -991,7 +1258,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1019,7 +1286,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1051,7 +1318,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 65
+        "y": 82
        }
       },
       {
@@ -1066,7 +1333,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1109,7 +1376,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1137,7 +1404,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1163,7 +1430,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 74
+        "y": 91
        }
       },
       {
@@ -1178,7 +1445,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1212,7 +1479,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1245,7 +1512,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1274,7 +1541,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1303,7 +1570,7 @@ data:
         "h": 8,
         "w": 24,
         "x": 0,
-        "y": 83
+        "y": 100
        },
        "fieldConfig": {
         "defaults": {
@@ -1329,7 +1596,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 91
+        "y": 108
        }
       },
       {
@@ -1344,7 +1611,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1372,7 +1639,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1410,7 +1677,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1443,7 +1710,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1469,7 +1736,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 100
+        "y": 117
        }
       },
       {
@@ -1484,7 +1751,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1512,7 +1779,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1540,7 +1807,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1568,7 +1835,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {

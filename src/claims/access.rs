@@ -3,6 +3,7 @@
 //! The claim's user does not own its bucket, because an owner could publish or delete it. A new bucket grants access in
 //! its own policy, so the grant ends with the bucket and never covers a later one of the same name.
 
+use holdfast_wire::identity::{CLAIM_OWNER_PREFIX, NAMESPACE_PREFIX};
 use serde_json::{Value, json};
 
 use super::claim::ClaimId;
@@ -10,7 +11,7 @@ use super::record::Record;
 
 const VERSION: &str = "2012-10-17";
 /// The start of every [`owner`].
-pub const OWNER_PREFIX: &str = "claim/";
+pub const OWNER_PREFIX: &str = CLAIM_OWNER_PREFIX;
 
 /// What every claim may do with the objects of its bucket, and read about the bucket.
 const USE: [&str; 24] = [
@@ -67,6 +68,11 @@ pub fn key_id(claim: &ClaimId) -> String {
 /// The owner of the claim's bucket, which proves that the bucket was created for this claim. No user can have this name.
 pub fn owner(claim: &ClaimId) -> String {
     format!("{OWNER_PREFIX}{}/{}", claim.namespace, claim.uid)
+}
+
+/// The tenant of the claim's user and bucket.
+pub fn tenant(claim: &ClaimId) -> String {
+    format!("{NAMESPACE_PREFIX}{}", claim.namespace)
 }
 
 fn resources(record: &Record) -> [String; 2] {

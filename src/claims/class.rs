@@ -2,6 +2,7 @@
 
 use holdfast_wire::history::DAYS_MAX;
 use holdfast_wire::id::{BucketName, BucketNameError};
+use holdfast_wire::identity::TenantLimits;
 use holdfast_wire::usage::Quota;
 use serde_json::Value;
 
@@ -31,6 +32,8 @@ pub struct ClassParameters {
     pub namespaces: Vec<String>,
     /// The quota of each bucket, which a claim may lower.
     pub limit: Quota,
+    /// The limits that the tenant of a namespace gets with a claim, unless it has its own.
+    pub tenant_limits: TenantLimits,
     pub versioning: bool,
     pub history_days: Option<u32>,
     pub placement: BucketPlacement,
@@ -72,7 +75,11 @@ impl ClassParameters {
                     parsed.placement = BucketPlacement::parse(value).ok_or("placement must be root or key")?;
                 }
                 (key, _) if IGNORED.contains(&key) => {}
-                (key, _) => return Err(format!("the parameter {} is unknown", quoted(key))),
+                (key, value) => {
+                    let unknown = || format!("the parameter {} is unknown", quoted(key));
+                    let limit = quota::tenant_limit(key, value).ok_or_else(unknown)?;
+                    parsed.tenant_limits = parsed.tenant_limits.or(limit.map_err(|problem| problem.to_string())?);
+                }
             }
         }
         match parsed.bucket {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::claim::{Claim, ClaimId, FINALIZER, LABEL, Metadata};
 use super::kubernetes::{Kind, KubernetesError, claim_path, core_path};
-use super::observe::{AttemptError, emptying_rules};
+use super::observe::{AttemptError, emptying_rules, stores_tenants};
 use super::plan::{BucketStep, ClaimStep, RecordStep, Step};
 use super::record::Record;
 use super::{Claims, access, manifest};
@@ -46,6 +46,13 @@ impl Subject<'_> {
                 let secret = key::generate(admin).secret_key;
                 let created = admin.change_identities(|now| user_changes(admin, now, record, &secret)).await;
                 self.audited("key create", &user, created)?;
+            }
+            (Step::AssignTenant, ..) => {
+                let tenant = access::tenant(id);
+                let assign = |now: &Identities| {
+                    now.assign_tenant(&user, Some(&tenant)).filter(|_| now.users.contains_key(&user))
+                };
+                self.audited("user set", &user, admin.change_identities(|now| Ok(Vec::from_iter(assign(now)))).await)?;
             }
             (Step::RemoveUser, ..) => {
                 self.audited("user remove", &user, principal::remove(admin, Principal::User(&user)).await)?;
@@ -208,6 +215,13 @@ fn user_changes(
         changes.extend(policy::changes(now, &name, &PolicySpec { document: access::user_policy(record) })?);
         let spec = UserSpec { policies: Some([name.clone()].into()), ..UserSpec::default() };
         changes.extend(user::changes(now, &name, &spec)?);
+
+        // Before the cluster is finalized, a class with limits is refused rather than served without them.
+        if stores_tenants(admin) || !record.tenant_limits.is_none() {
+            let tenant = access::tenant(&record.claim);
+            changes.extend(now.assign_tenant(&name, Some(&tenant)));
+            changes.extend(now.limit_tenant(&tenant, now.tenant_limits(&tenant).or(record.tenant_limits)));
+        }
     }
     if !now.keys.contains_key(&key_id) {
         let update = KeyUpdate { user: Some(&name), secret: Some(secret), ..KeyUpdate::default() };

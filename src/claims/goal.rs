@@ -104,6 +104,7 @@ fn planned(config: &ClaimsConfig, claim: &Claim, class: &Class, name: Option<Str
         history_days: parameters.history_days,
         placement: parameters.placement,
         limit: parameters.limit,
+        tenant_limits: parameters.tenant_limits,
         applied: Quota::default(),
     })
 }

@@ -2,6 +2,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::{Document, Versioning};
+use holdfast_wire::format::TENANT_FORMAT;
 use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::lifecycle::Lifecycle;
 use holdfast_wire::migration::ShardBucketState;
@@ -17,8 +18,9 @@ use super::plan::{self, BucketFacts, Outputs, StoreFacts};
 use super::record::Record;
 use super::{Claims, access, manifest};
 use crate::admin::{Admin, AdminError};
+use crate::resource::cluster::finalize::known_format;
 use crate::resource::lifecycle::rules::{self, RuleEntry};
-use crate::resource::{bucket, history, remote, site};
+use crate::resource::{bucket, history, remote, site, tenant};
 
 /// The length of a day in the rule that empties a bucket, in milliseconds.
 const EMPTYING_DAY_MS: u64 = 1000;
@@ -149,6 +151,9 @@ pub async fn store(
         has_user: identities.users.contains_key(&user),
         has_policy: identities.named_policy(&user).is_some(),
         has_key: identities.keys.contains_key(&access::key_id(id)),
+        lacks_tenant: identities.users.contains_key(&user)
+            && tenant::assigned(&identities, &user).is_none()
+            && stores_tenants(admin),
     };
     let Some(record) = record else { return Ok(facts) };
     let found = match admin.bucket(&record.bucket).await {
@@ -165,6 +170,11 @@ pub async fn store(
     }
     facts.bucket = Some(known);
     Ok(facts)
+}
+
+/// Until the cluster is finalized, the user of each claim is a tenant of its own.
+pub fn stores_tenants(admin: &Admin) -> bool {
+    known_format(&admin.cluster) >= TENANT_FORMAT
 }
 
 /// Classes and remotes grant access to a name, whoever creates its bucket. Neither can have meant a generated name.

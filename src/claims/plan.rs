@@ -20,6 +20,8 @@ pub struct StoreFacts {
     pub has_user: bool,
     pub has_policy: bool,
     pub has_key: bool,
+    /// Whether the cluster can store tenants, and the claim's user exists without one, as release 0.2.0 created it.
+    pub lacks_tenant: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -56,8 +58,10 @@ pub enum Step {
     Claim(ClaimStep),
     Record(RecordStep),
     Bucket(BucketStep),
-    /// Creates what is missing of the user, its policy and its key, in one change.
+    /// Creates what is missing of the user, its policy, its key and its tenant's limits, in one change.
     CreateUser,
+    /// Assigns the user to the tenant of its namespace.
+    AssignTenant,
     /// Removes the user with its key, and its grant in the bucket's policy.
     RemoveUser,
     RemovePolicy,
@@ -146,6 +150,7 @@ pub fn bind(
         record.metadata.is_none().then_some(Step::Record(RecordStep::Create)),
         configure(record, quota, store.bucket.as_ref()),
         (!store.has_key).then_some(Step::CreateUser),
+        store.lacks_tenant.then_some(Step::AssignTenant),
         (!record.is_bound()).then_some(Step::Record(RecordStep::SetPhase(Phase::Bound))),
         (!has_secret).then_some(Step::CreateSecret),
         (!has_config_map).then_some(Step::CreateConfigMap),

@@ -1,10 +1,14 @@
 //! Quotas as claims, classes and records spell them.
 
+use holdfast_wire::identity::TenantLimits;
 use holdfast_wire::usage::Quota;
 use serde_json::Value;
 
 use super::problem::{Problem, quoted};
 use crate::text::size;
+
+const SIZE: &str = "a size above 0, such as 2G or 1.5Gi";
+const COUNT: &str = "a whole number above 0";
 
 /// Reads a claim's `additionalConfig`. Rook distinguishes the user's quota from the bucket's, and the lower one applies.
 pub fn requested(config: &Value) -> Result<Quota, Problem> {
@@ -27,14 +31,26 @@ pub fn limit(key: &str, text: &str) -> Result<Quota, Problem> {
         _ => Err(Problem::InvalidLimit { key: key.to_owned(), value: quoted(text), expected }),
     };
     match key {
-        "maxSize" | "bucketMaxSize" => {
-            Ok(Quota { bytes: checked(bytes(text), "a size above 0, such as 2G or 1.5Gi")?, objects: None })
-        }
-        "maxObjects" | "bucketMaxObjects" => {
-            Ok(Quota { bytes: None, objects: checked(objects(text), "a whole number above 0")? })
-        }
+        "maxSize" | "bucketMaxSize" => Ok(Quota { bytes: checked(bytes(text), SIZE)?, objects: None }),
+        "maxObjects" | "bucketMaxObjects" => Ok(Quota { bytes: None, objects: checked(objects(text), COUNT)? }),
         _ => Err(Problem::UnsupportedConfig(quoted(key))),
     }
+}
+
+/// Reads a class's limit for the tenant of each namespace. `None` if `key` is not one.
+pub fn tenant_limit(key: &str, text: &str) -> Option<Result<TenantLimits, Problem>> {
+    let none = TenantLimits::default();
+    let count = objects(text).filter(|count| *count > 0);
+    let size = bytes(text).filter(|size| *size > 0);
+    let (limits, expected) = match key {
+        "tenantRequests" => (TenantLimits { requests: count, ..none }, COUNT),
+        "tenantBandwidth" => (TenantLimits { bandwidth: size, ..none }, SIZE),
+        "tenantBuckets" => (TenantLimits { buckets: count, ..none }, COUNT),
+        "tenantSize" => (TenantLimits { bytes: size, ..none }, SIZE),
+        _ => return None,
+    };
+    let invalid = || Problem::InvalidLimit { key: key.to_owned(), value: quoted(text), expected };
+    Some(if limits.is_none() { Err(invalid()) } else { Ok(limits) })
 }
 
 /// Fractions of a byte are dropped.

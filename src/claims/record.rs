@@ -4,6 +4,7 @@
 //! It names its claim twice: in `spec.claimRef` by convention, and in `spec.additionalState`, because Kubernetes stores an
 //! empty `claimRef` under the CRD of NooBaa 5.14 to 5.22. Release 0.2.0 wrote only the former.
 
+use holdfast_wire::identity::TenantLimits;
 use holdfast_wire::usage::Quota;
 use serde_json::{Map, Value, json};
 
@@ -37,6 +38,8 @@ pub struct Record {
     pub placement: BucketPlacement,
     /// The class's quota.
     pub limit: Quota,
+    /// The class's limits for the tenant of the namespace.
+    pub tenant_limits: TenantLimits,
     /// The quota that was last set. An operator's own stays until the claim asks for another.
     pub applied: Quota,
 }
@@ -69,6 +72,7 @@ impl Record {
             history_days: state["historyDays"].as_str().and_then(|days| days.parse().ok()),
             placement: state["placement"].as_str().and_then(BucketPlacement::parse).unwrap_or_default(),
             limit: quota(LIMIT),
+            tenant_limits: TenantLimits::parse(&text(&state["tenantLimits"])),
             applied: quota(APPLIED),
         })
     }
@@ -87,6 +91,9 @@ impl Record {
             set("historyDays", days.to_string());
         }
         set("placement", self.placement.as_str().to_owned());
+        if !self.tenant_limits.is_none() {
+            set("tenantLimits", self.tenant_limits.to_string());
+        }
         for (prefix, quota) in [(LIMIT, self.limit), (APPLIED, self.applied)] {
             for (suffix, limit) in [("Size", quota.bytes), ("Objects", quota.objects)] {
                 set(&format!("{prefix}{suffix}"), limit.map(|limit| limit.to_string()).unwrap_or_default());

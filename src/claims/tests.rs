@@ -92,6 +92,19 @@ fn a_class_chooses_the_placement_of_new_buckets() {
 }
 
 #[test]
+fn a_class_has_limits_for_the_tenant_of_each_namespace() {
+    let limits =
+        json!({ "tenantRequests": "500", "tenantBandwidth": "1Mi", "tenantBuckets": "2k", "tenantSize": "3G" });
+    let record = stored(&bound(UID), limits);
+    assert_eq!(record.tenant_limits.to_string(), "requests=500 bandwidth=1048576 buckets=2000 bytes=3000000000");
+    assert_eq!(access::tenant(&record.claim), "namespace/team");
+
+    for (key, value) in [("tenantRequests", "0"), ("tenantBuckets", "1.5"), ("tenantSize", "lots"), ("tenantX", "1")] {
+        assert!(class(json!({ key: value })).parameters.unwrap_err().contains(key));
+    }
+}
+
+#[test]
 fn generated_names_are_valid_and_never_collide() {
     for prefix in ["photo-booth", &"x".repeat(300), "abcdefghijklmnopqrstuvwxy.z"] {
         let record = stored(&claim(UID, json!({ "generateBucketName": prefix, "bucketName": null })), json!({}));

@@ -61,6 +61,7 @@ commands! {
         Key(resource::key::command::KeyCommand),
         Group(resource::group::command::GroupCommand),
         Role(resource::role::command::RoleCommand),
+        Tenant(resource::tenant::command::TenantCommand),
         Policy(resource::policy::command::PolicyCommand),
         Ldap(resource::ldap::command::LdapCommand),
         Explain(resource::explain::command::ExplainCommand),

@@ -39,7 +39,7 @@ pub async fn add(call: &Call<'_>) -> Reply {
             true => (Vec::new(), None),
             false => (managed::create_no_owner_access(now)?, Some([managed::NO_OWNER_ACCESS.to_owned()].into())),
         };
-        changes.extend(user::changes(now, &name, &UserSpec { enabled, policies, ldap: None })?);
+        changes.extend(user::changes(now, &name, &UserSpec { enabled, policies, ..UserSpec::default() })?);
         let (user, secret) = (Some(name.as_str()), Some(request.secret_key.as_str()));
         let update = KeyUpdate { user, secret, enabled: Some(true), ..KeyUpdate::default() };
         changes.extend(key::changes(admin, now, &name, update)?);

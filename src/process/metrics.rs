@@ -11,6 +11,7 @@ pub mod process;
 pub mod remote;
 pub mod replication;
 pub mod site;
+pub mod tenant;
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -65,8 +65,8 @@ pub fn attached(
     names.iter().map(|name| policy_name(name).map(str::to_owned)).chain(inline.map(Ok)).collect()
 }
 
-/// The changes that must accompany the removal of an entity: its inline policies, its details and its link to the
-/// directory go too.
+/// The changes that must accompany the removal of an entity: its inline policies, its details, its link to the
+/// directory and its assignment to a tenant go too.
 pub fn remove_records(now: &Identities, kind: EntityKind, name: &str) -> Vec<IdentityChange> {
     let inline = records::inline::remove_all(now, kind, name).into_iter();
     let link = match kind {
@@ -74,7 +74,12 @@ pub fn remove_records(now: &Identities, kind: EntityKind, name: &str) -> Vec<Ide
         EntityKind::Group => ldap::forget_group(now, name),
         EntityKind::Role | EntityKind::Policy | EntityKind::Key => Vec::new(),
     };
-    inline.chain(Details::remove(now, kind, name)).chain(link).collect()
+    let tenant = match kind {
+        EntityKind::User => now.assign_tenant(name, None),
+        EntityKind::Role => now.assign_tenant(&format!("role/{name}"), None),
+        EntityKind::Group | EntityKind::Policy | EntityKind::Key => None,
+    };
+    inline.chain(Details::remove(now, kind, name)).chain(link).chain(tenant).collect()
 }
 
 /// The change that stores `requested`, or none if that is already stored.

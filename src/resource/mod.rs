@@ -31,6 +31,7 @@ pub mod role;
 pub mod scrub;
 pub mod settings;
 pub mod site;
+pub mod tenant;
 pub mod trace;
 pub mod undelete;
 pub mod user;
@@ -68,6 +69,7 @@ pub fn routes() -> Vec<Route> {
         role::routes::routes(),
         scrub::routes::routes(),
         site::routes::routes(),
+        tenant::routes::routes(),
         trace::routes::routes(),
         undelete::routes::routes(),
         user::routes::routes(),

@@ -28,9 +28,9 @@ def policy(*statements):
 
 
 class Server:
-    """A node with a memory budget of 256 MiB, and the public website bucket `site` with the object `page`."""
+    """A node with a memory budget, by default of 256 MiB, and the public website bucket `site` with the object `page`."""
 
-    def __init__(self, binary, *flags, wrap=()):
+    def __init__(self, binary, *flags, wrap=(), memory="256MiB"):
         self.binary, self.folder = binary, tempfile.TemporaryDirectory(prefix="holdfast-front-")
         self.path = Path(self.folder.name)
         self.ports = dict(zip([*LISTENERS, "peer"], free_ports(len(LISTENERS) + 1)))
@@ -42,7 +42,7 @@ class Server:
         )
         peer = self.address("peer")
         command = [*wrap, binary, "server", "--name", "n1", "--data", self.path / "data", "--shards", "1"]
-        command += ["--peers", f"n1={peer}", "--peer-address", peer, "--memory", "256MiB", *flags]
+        command += ["--peers", f"n1={peer}", "--peer-address", peer, "--memory", memory, *flags]
         command += ["--audit-log", self.path / "audit", *(f"--{name}-listen={self.address(name)}" for name in self.ports)]
         self.process = Process(command, self.env, self.path / "log")
         self.process.until_ready(lambda: self.status("ops", "GET", "/health/ready") == 200)
@@ -82,10 +82,11 @@ class Server:
         key = json.loads(self.run("key", "create", name, "-o", "json"))
         return key["access_key"], key["secret_key"]
 
-    def signed(self, method, target, body=b"", region="us-east-1", key=ROOT, service="s3"):
-        """The headers of a SigV4 signature. `target` must be in canonical form."""
+    def signed(self, method, target, body=b"", region="us-east-1", key=ROOT, service="s3", more={}):
+        """The headers of a SigV4 signature, which also covers `more`. `target` must be in canonical form."""
         stamp, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body).hexdigest()
         headers = {"host": self.address("s3"), "x-amz-content-sha256": digest, "x-amz-date": stamp}
+        headers = dict(sorted({**headers, **more}.items()))
         path, _, query = target.partition("?")
         lines, names = "".join(f"{name}:{value}\n" for name, value in headers.items()), ";".join(headers)
         canonical = hashlib.sha256("\n".join([method, path, query, lines, names, digest]).encode()).hexdigest()

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::AddAssign;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -21,8 +22,10 @@ pub const TRAFFIC_FIND: &str = "/traffic/find";
 pub const SLOT_MS: u64 = 10_000;
 /// The number of slots that readers show: 15 minutes.
 pub const SLOTS_SHOWN: u64 = 90;
-/// The number of tenants that a slot names.
-const TENANTS_MAX: usize = 20;
+/// The number of tenants, and of buckets, that a slot names.
+const NAMES_MAX: usize = 50;
+/// Transferring this many bytes is about as much load as one request.
+const BYTES_PER_REQUEST: u64 = 64 << 10;
 const SLOT_LIFETIME: Duration = Duration::from_millis((SLOTS_SHOWN + 2) * SLOT_MS);
 /// Leaves room for gateways whose clocks are so wrong that they fill slots of their own.
 const SLOTS_MAX: usize = 1024;
@@ -37,8 +40,45 @@ pub struct TrafficCounts {
     pub server_errors: u64,
     /// The times until the response headers were sent.
     pub first_byte: HistogramCounts,
-    /// The requests of each tenant.
-    pub tenants: BTreeMap<String, u64>,
+    pub tenants: NamedCounts,
+    pub buckets: NamedCounts,
+}
+
+/// The traffic of one tenant or bucket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestCounts {
+    pub requests: u64,
+    /// The responses with a status of 4xx.
+    pub client_errors: u64,
+    /// The responses with a status of 5xx.
+    pub server_errors: u64,
+    /// The part of `server_errors` that a tenant's share or rates have caused.
+    pub throttled: u64,
+    pub received_bytes: u64,
+    pub sent_bytes: u64,
+    /// A tenant's requests in flight or waiting at the end of a slot.
+    pub in_flight: u64,
+}
+
+pub type NamedCounts = BTreeMap<String, RequestCounts>;
+
+impl RequestCounts {
+    /// One figure by which the busiest are chosen.
+    pub fn load(&self) -> u64 {
+        self.requests + self.in_flight + (self.received_bytes + self.sent_bytes) / BYTES_PER_REQUEST
+    }
+}
+
+impl AddAssign for RequestCounts {
+    fn add_assign(&mut self, other: Self) {
+        self.requests += other.requests;
+        self.client_errors += other.client_errors;
+        self.server_errors += other.server_errors;
+        self.throttled += other.throttled;
+        self.received_bytes += other.received_bytes;
+        self.sent_bytes += other.sent_bytes;
+        self.in_flight += other.in_flight;
+    }
 }
 
 /// The traffic of one slot.
@@ -46,9 +86,9 @@ pub struct TrafficCounts {
 pub struct TrafficSlot {
     /// The start of the slot in Unix milliseconds, divided by [`SLOT_MS`].
     pub number: u64,
-    /// The number of gateways that the counts include.
-    pub gateways: u32,
-    /// Only the busiest tenants are named.
+    /// The names of the gateways that the counts include.
+    pub gateways: Vec<String>,
+    /// Only the busiest tenants and buckets are named.
     pub counts: TrafficCounts,
 }
 
@@ -57,20 +97,22 @@ pub struct TrafficSlot {
 pub struct RecentTraffic(BTreeMap<u64, (TrafficSlot, Instant)>);
 
 impl TrafficCounts {
-    /// What a gateway's running totals have gained since `earlier`, with only the busiest tenants.
+    /// What a gateway's running totals have gained since `earlier`, without tenants and buckets.
     pub fn since(&self, earlier: &Self) -> Self {
-        let gain = |(tenant, total): (&String, &u64)| {
-            // A total that has fallen was dropped, and has started again.
-            let before = earlier.tenants.get(tenant).filter(|before| *before <= total).unwrap_or(&0);
-            (total > before).then(|| (tenant.clone(), total - before))
-        };
         Self {
             requests: self.requests.saturating_sub(earlier.requests),
             client_errors: self.client_errors.saturating_sub(earlier.client_errors),
             server_errors: self.server_errors.saturating_sub(earlier.server_errors),
             first_byte: self.first_byte.since(&earlier.first_byte),
-            tenants: busiest(self.tenants.iter().filter_map(gain), TENANTS_MAX).into_iter().collect(),
+            ..Self::default()
         }
+    }
+
+    /// Adds the counts of tenants and buckets, and keeps those of the busiest.
+    pub fn with_busiest(mut self, tenants: NamedCounts, buckets: NamedCounts) -> Self {
+        add_named(&mut self.tenants, tenants);
+        add_named(&mut self.buckets, buckets);
+        self
     }
 
     fn add(&mut self, other: Self) {
@@ -78,13 +120,16 @@ impl TrafficCounts {
         self.client_errors += other.client_errors;
         self.server_errors += other.server_errors;
         self.first_byte.merge(&other.first_byte);
-
-        let mut tenants = std::mem::take(&mut self.tenants);
-        for (tenant, requests) in other.tenants {
-            *tenants.entry(tenant).or_default() += requests;
-        }
-        self.tenants = busiest(tenants, TENANTS_MAX).into_iter().collect();
+        add_named(&mut self.tenants, other.tenants);
+        add_named(&mut self.buckets, other.buckets);
     }
+}
+
+fn add_named(sums: &mut NamedCounts, more: NamedCounts) {
+    for (name, counts) in more {
+        *sums.entry(name).or_default() += counts;
+    }
+    *sums = busiest(std::mem::take(sums), NAMES_MAX).into_iter().collect();
 }
 
 impl RecentTraffic {
@@ -93,7 +138,7 @@ impl RecentTraffic {
         self.0.retain(|_, (_, received)| now < *received + SLOT_LIFETIME);
 
         if let Some((slot, _)) = self.0.get_mut(&report.number) {
-            slot.gateways += report.gateways;
+            slot.gateways.extend(report.gateways);
             slot.counts.add(report.counts);
         } else if self.0.len() < SLOTS_MAX {
             self.0.insert(report.number, (report, now));
@@ -106,12 +151,12 @@ impl RecentTraffic {
     }
 }
 
-/// The `limit` tenants with the most requests, the busiest first.
-pub fn busiest<Name>(tenants: impl IntoIterator<Item = (Name, u64)>, limit: usize) -> Vec<(Name, u64)> {
-    let mut tenants: Vec<(Name, u64)> = tenants.into_iter().collect();
-    tenants.sort_by_key(|(_, requests)| Reverse(*requests));
-    tenants.truncate(limit);
-    tenants
+/// The `limit` tenants or buckets with the highest load, the busiest first.
+pub fn busiest<Name>(all: impl IntoIterator<Item = (Name, RequestCounts)>, limit: usize) -> Vec<(Name, RequestCounts)> {
+    let mut all = Vec::from_iter(all);
+    all.sort_by_key(|(_, counts)| Reverse(counts.load()));
+    all.truncate(limit);
+    all
 }
 
 #[cfg(test)]
@@ -119,19 +164,18 @@ mod tests {
     use super::*;
 
     fn counts(requests: u64, tenants: &[(&str, u64)]) -> TrafficCounts {
-        let tenants = tenants.iter().map(|(name, requests)| ((*name).to_owned(), *requests)).collect();
+        let of = |requests| RequestCounts { requests, ..RequestCounts::default() };
+        let tenants = tenants.iter().map(|(name, requests)| ((*name).to_owned(), of(*requests))).collect();
         TrafficCounts { requests, tenants, ..TrafficCounts::default() }
     }
 
     fn report(number: u64, counts: TrafficCounts) -> TrafficSlot {
-        TrafficSlot { number, gateways: 1, counts }
+        TrafficSlot { number, gateways: vec!["a".to_owned()], counts }
     }
 
     #[test]
     fn a_slot_has_the_gain_of_the_totals() {
-        let earlier = counts(100, &[("idle", 50), ("busy", 10), ("restarted", 40)]);
-        let later = counts(130, &[("idle", 50), ("busy", 30), ("restarted", 4), ("new", 6)]);
-        assert_eq!(later.since(&earlier), counts(30, &[("busy", 20), ("restarted", 4), ("new", 6)]));
+        assert_eq!(counts(130, &[]).since(&counts(100, &[])), counts(30, &[]));
     }
 
     #[test]
@@ -140,7 +184,9 @@ mod tests {
         let mut recent = RecentTraffic::default();
         recent.add(report(7, counts(3, &[("a", 3)])), start);
         recent.add(report(7, counts(5, &[("a", 1), ("b", 4)])), start);
-        assert_eq!(recent.slots(), [&TrafficSlot { number: 7, gateways: 2, counts: counts(8, &[("a", 4), ("b", 4)]) }]);
+        let sum =
+            TrafficSlot { number: 7, gateways: vec!["a".to_owned(); 2], counts: counts(8, &[("a", 4), ("b", 4)]) };
+        assert_eq!(recent.slots(), [&sum]);
 
         recent.add(report(99, counts(1, &[])), start + SLOT_LIFETIME);
         assert_eq!(recent.slots(), [&report(99, counts(1, &[]))]);
@@ -157,7 +203,7 @@ mod tests {
 
         assert_eq!(recent.slots().len(), SLOTS_MAX);
         let tenants = &recent.slots()[0].counts.tenants;
-        assert_eq!(tenants.len(), TENANTS_MAX);
-        assert_eq!(tenants.values().min(), Some(&1980));
+        assert_eq!(tenants.len(), NAMES_MAX);
+        assert_eq!(tenants.values().map(|counts| counts.requests).min(), Some(1950));
     }
 }

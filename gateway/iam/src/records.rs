@@ -167,6 +167,8 @@ pub fn unreadable(identities: &Identities) -> impl Iterator<Item = RecordName<'_
         RecordName::KeyPolicy(_)
         | RecordName::Inline { .. }
         | RecordName::LdapUserIndex { .. }
+        | RecordName::TenantOf(_)
+        | RecordName::TenantLimits(_)
         | RecordName::Unknown(_) => false,
     })
 }

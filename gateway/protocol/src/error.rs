@@ -104,6 +104,9 @@ fn of_root(refusal: RootRefusal) -> S3Error {
         RootRefusal::BucketNotEmpty => s3_error!(BucketNotEmpty),
         RootRefusal::BucketState(conflict) => custom("InvalidBucketState", StatusCode::CONFLICT, conflict.to_string()),
         RootRefusal::QuotaExceeded => quota_exceeded(),
+        RootRefusal::TooManyBuckets { tenant, limit } => {
+            s3_error!(TooManyBuckets, "The tenant {tenant} has reached its limit of {limit} buckets.")
+        }
         RootRefusal::Feed(refusal) => of_feed(&refusal),
         RootRefusal::Replication(refusal) => of_replication(&refusal),
         RootRefusal::KmsTooEarly(reason) => kms_too_early(&reason),
@@ -221,6 +224,13 @@ fn kms_too_early(reason: &str) -> S3Error {
 
 fn quota_exceeded() -> S3Error {
     custom("QuotaExceeded", StatusCode::FORBIDDEN, "The bucket quota has been exceeded.")
+}
+
+/// The writer need not belong to the tenant, so the message does not name it.
+pub fn tenant_bytes_exceeded(limit: u64) -> S3Error {
+    let message =
+        format!("The write would exceed the limit of {limit} stored bytes for the tenant that owns the bucket.");
+    custom("QuotaExceeded", StatusCode::FORBIDDEN, message)
 }
 
 fn of_read(reason: NotRead) -> S3Error {

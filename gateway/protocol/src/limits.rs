@@ -1,4 +1,4 @@
-//! A gateway's concurrency limits, and the admission control that enforces them.
+//! A gateway's concurrency limits, and the gate that applies such limits to its requests to remotes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use crate::refusal::{GuardRefusal, RefusalCause};
 pub struct Limits {
     /// The maximum number of open connections. A further one replaces the idlest, or gets a 503 if all are in use.
     pub max_connections: usize,
-    /// The maximum number of requests in flight across all connections. Further ones get 503 `SlowDown`.
+    /// The maximum number of requests in flight across all connections. Tenants share them.
     pub max_in_flight: u64,
     /// The maximum number of bytes that bodies in flight may pin. One request counts for at most `body_window`.
     pub max_in_flight_bytes: u64,
@@ -97,7 +97,7 @@ impl Limits {
     }
 }
 
-/// Counts the requests in flight and rejects those over the limits. It is lock-free and never exceeds its limits.
+/// Counts outbound requests in flight and rejects those over the limits. It is lock-free and never exceeds its limits.
 #[derive(Debug)]
 pub struct AdmissionGate {
     max_requests: u64,
@@ -160,17 +160,6 @@ fn take(counter: &AtomicU64, amount: u64, limit: u64) -> bool {
 pub struct AdmissionPermit {
     gate: Arc<AdmissionGate>,
     bytes: u64,
-}
-
-impl AdmissionPermit {
-    /// Reserves `bytes` more for a body that is held in memory. Like large bodies, it leaves a quarter of the budget free.
-    pub fn grow(&mut self, bytes: u64) -> Result<(), GuardRefusal> {
-        if !take(&self.gate.bytes, bytes, self.gate.max_bytes / 4 * 3) {
-            return Err(GuardRefusal::slow_down(RefusalCause::InFlightBytes));
-        }
-        self.bytes += bytes;
-        Ok(())
-    }
 }
 
 impl Drop for AdmissionPermit {

@@ -59,6 +59,12 @@ causes! {
     BrokenBody = "broken_body",
     /// A document that is malformed or requests an unsupported feature.
     Document = "document",
+    /// A request that has waited too long behind those of its own tenant.
+    Work = "work",
+    /// A tenant's limit on requests per second.
+    RequestRate = "request_rate",
+    /// A tenant's limit on bytes per second.
+    Bandwidth = "bandwidth",
 }
 
 /// The S3 error for a rejected request.

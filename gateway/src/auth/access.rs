@@ -10,6 +10,7 @@ mod every_key;
 mod inherited_tags;
 mod standby;
 mod standing;
+mod tenant;
 
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ use super::facts::CallerContext;
 use super::keyring::Keyring;
 use super::required::{RequiredAction, RequirementReason, ResourceRef, alternative, required};
 use super::upload;
+use crate::admission::StoredBytes;
 use crate::call::{
     AccessPermit, Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params,
     SignedHead,
@@ -43,6 +45,7 @@ pub struct AccessChecker {
     buckets: Option<Arc<dyn BucketSource>>,
     authorizer: Arc<Authorizer>,
     region: Arc<str>,
+    stored: Arc<StoredBytes>,
 }
 
 impl AccessPermit {
@@ -63,14 +66,14 @@ const GUARDED_HEADERS: [(&str, &str); 4] = [
 impl AccessChecker {
     /// Without `buckets` no bucket can be looked up, and only the root key has access.
     pub fn new(keyring: Arc<Keyring>, buckets: Option<Arc<dyn BucketSource>>, region: String) -> Self {
-        Self { keyring, buckets, authorizer: Arc::default(), region: region.into() }
+        Self { keyring, buckets, authorizer: Arc::default(), region: region.into(), stored: Arc::default() }
     }
 
-    /// Identifies the caller of a request whose signature by `access_key` is valid. Refuses it early, before its
-    /// document is read, if the path alone decides.
+    /// Identifies the caller of a request whose signature by `access_key` is valid, and admits it for its tenant.
+    /// Refuses it early, before its document is read, if the path alone decides.
     pub async fn admit(&self, call: &Call, access_key: Option<&str>, (bucket, key): (&str, &str)) -> S3Result<()> {
-        self.prepare_rules(call, access_key, bucket).await?;
-        let (operation, who) = (call.operation, self.identify(call, access_key).await?);
+        let who = self.enter(call, access_key, bucket).await?;
+        let operation = call.operation;
         let refused = operation.row().support == OperationSupport::Refused;
         if !who.is_root() && (refused || (!call.head.method.is_safe() && is_decided_by_path(operation))) {
             let intent = Intent { target: ObjectName::new(bucket, key), ..Intent::default() };
@@ -109,6 +112,9 @@ impl AccessChecker {
         // AWS refuses the whole request of an anonymous caller who may delete nothing at all.
         if matches!(who, CallerIdentity::Anonymous) && !allowed.is_empty() && !allowed.contains(&true) {
             return Err(denied("Access Denied"));
+        }
+        if self.may_exceed_stored_bytes(call.operation) {
+            Box::pin(self.check_stored_bytes(call, &intent.target.bucket)).await?;
         }
         #[expect(clippy::disallowed_methods, reason = "this is the access check")]
         let permit = AccessPermit::issue(intent, based_on, allowed, now_ms, self.region.clone());
@@ -159,7 +165,7 @@ impl AccessChecker {
 
     /// Identifies the caller. A form upload was identified when the form was read, because s3s gets it without its
     /// signature.
-    async fn identify<'a>(&self, call: &'a Call, access_key: Option<&str>) -> S3Result<&'a CallerIdentity> {
+    async fn caller(&self, call: &Call, access_key: Option<&str>) -> S3Result<CallerIdentity> {
         let SignedHead { headers, uri, .. } = &call.head;
         let who = match access_key.filter(|_| call.operation != Operation::PostObject) {
             None => CallerIdentity::Anonymous,
@@ -168,7 +174,7 @@ impl AccessChecker {
             }
             Some(access_key) => self.keyring.identify(access_key, token(headers, uri).as_deref()).await?,
         };
-        Ok(call.identify(who))
+        Ok(who)
     }
 
     fn context<'a>(&'a self, call: &'a Call) -> S3Result<CallerContext<'a>> {

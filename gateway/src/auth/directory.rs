@@ -19,6 +19,8 @@ use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
 
 use super::keys::RootKey;
+use super::tenants::TenantCache;
+use crate::admission::Tenant;
 use crate::call::{CallerIdentity, Federation, Policies, Provenance};
 
 /// The purpose for which secret keys are [encrypted](holdfast_wire::encryption::secrets).
@@ -94,6 +96,7 @@ pub struct IdentityDirectory {
     keys: Resolved<DirectoryKey>,
     users: Resolved<DirectoryUser>,
     roles: Resolved<DirectoryRole>,
+    tenants: TenantCache,
 }
 
 /// Compiles the policies of identities, each at most once.
@@ -223,8 +226,9 @@ impl IdentityDirectory {
     /// Creates the directory of `identities`, whose secrets `seal` decrypts.
     pub fn new(identities: &Identities, seal: &Seal, root: &RootKey) -> Self {
         let (seal, root) = (seal.clone(), root.clone());
-        let (none, parsed, keys, users, roles) = Default::default();
-        Self { version: 0, cluster: None, identities: none, seal, root, parsed, keys, users, roles }.updated(identities)
+        let (none, parsed, keys, users, roles, tenants) = Default::default();
+        Self { version: 0, cluster: None, identities: none, seal, root, parsed, keys, users, roles, tenants }
+            .updated(identities)
     }
 
     /// The directory of other identities, which are usually a later version of these.
@@ -246,6 +250,7 @@ impl IdentityDirectory {
             keys: Resolved::default(),
             users: Resolved::default(),
             roles: Resolved::default(),
+            tenants: TenantCache::default(),
         }
     }
 
@@ -264,6 +269,10 @@ impl IdentityDirectory {
 
     pub fn role(&self, name: &str) -> Option<Arc<DirectoryRole>> {
         resolved(&self.roles, &self.identities.roles, name, |_| self.compiler().role(name))
+    }
+
+    pub fn tenant(&self, who: &CallerIdentity) -> Arc<Tenant> {
+        self.tenants.tenant(who, &self.identities)
     }
 
     /// All usable roles, sorted by name.

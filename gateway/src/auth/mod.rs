@@ -20,6 +20,7 @@ pub mod session;
 pub mod sign;
 pub(crate) mod slashes;
 pub(crate) mod superseded;
+mod tenants;
 mod upload;
 
 pub use self::access::{AccessChecker, FeedGrant, StandingAccess, StandingCaller};

@@ -24,6 +24,7 @@ use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_protocol::error::BadArgument;
 use holdfast_gateway_protocol::minio_extension::MinioExtension;
 use holdfast_gateway_protocol::operation::Operation;
+use holdfast_gateway_protocol::refusal::GuardRefusal;
 use holdfast_wire::bucket_query::{BucketQuery, BucketSummary};
 use holdfast_wire::id::Seq;
 use http::{Extensions, Response};
@@ -38,6 +39,7 @@ pub use self::invocation::Invocation;
 pub use self::notes::{CallNotes, DeniedAction, IamNote, LateFailure};
 pub use self::origin::ClientOrigin;
 pub use self::permit::AccessPermit;
+use crate::admission::Tenant;
 use crate::guard::hoisted::HoistedHeaders;
 use crate::guard::request_id::RequestId;
 
@@ -67,6 +69,15 @@ pub type ListPermission =
 
 pub type ShownBuckets = Result<Vec<BucketSummary>, RouteError>;
 
+/// Admits a request once its tenant is known.
+pub trait Entrance: Send + Sync {
+    /// Waits until the request may go on. `bucket` is the one that it names, if any. Only the first call has an effect.
+    fn enter(&self, tenant: Arc<Tenant>, bucket: &str) -> BoxFuture<'_, Result<(), GuardRefusal>>;
+
+    /// Records that the access check has allowed the request.
+    fn authorized(&self);
+}
+
 /// The state of one request.
 pub struct Call {
     pub id: RequestId,
@@ -78,6 +89,8 @@ pub struct Call {
     pub lifted: HoistedHeaders,
     /// The extension of MinIO that the server carries out instead of the operation, once that is authorized.
     pub extension: Option<MinioExtension>,
+    /// `None` in a request that the gateway makes in order to carry out another.
+    pub entrance: Option<Arc<dyn Entrance>>,
     form: OnceLock<FormFields>,
     form_file: Mutex<Option<Box<LargeFormFile>>>,
     document: OnceLock<String>,
@@ -101,6 +114,7 @@ impl Call {
             head,
             lifted: HoistedHeaders::default(),
             extension: None,
+            entrance: None,
             form: OnceLock::new(),
             form_file: Mutex::default(),
             document: OnceLock::new(),
@@ -159,6 +173,12 @@ impl Call {
         self.who.get_or_init(|| who)
     }
 
+    /// Waits until the tenant's share and limits allow the request.
+    pub async fn enter(&self, tenant: Arc<Tenant>, bucket: &str) -> S3Result<()> {
+        let Some(entrance) = &self.entrance else { return Ok(()) };
+        Ok(entrance.enter(tenant, bucket).await?)
+    }
+
     /// Whether the signature was verified, so that the input may be parsed. s3s sees some requests twice, the second
     /// time without a signature and in a form that it can read.
     pub fn is_admitted(&self) -> bool {
@@ -177,6 +197,9 @@ impl Call {
 
     /// Keeps the result of the access check.
     pub fn grant(&self, permit: AccessPermit) -> &AccessPermit {
+        if let Some(entrance) = &self.entrance {
+            entrance.authorized();
+        }
         self.permit.get_or_init(|| permit)
     }
 

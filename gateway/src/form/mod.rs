@@ -29,7 +29,7 @@ use s3s_multipart::Error;
 use self::file::ReceivedFile;
 use self::policy::SizeRange;
 use crate::auth::{Keyring, slashes};
-use crate::call::{Call, FormFields, LargeFormFile};
+use crate::call::{Call, CallerIdentity, FormFields, LargeFormFile};
 use crate::guard::version_2::Version2Support;
 use crate::region::OtherRegions;
 
@@ -95,6 +95,9 @@ impl FormValidator {
             let size = if may_fit { file.max_len().max(sizes.least).min(sizes.most) } else { file.max_len() };
             policy.judge(&fields, bucket, size, now_ms)?;
         }
+        let tenant = self.keyring.directory().tenant(call.who().unwrap_or(&CallerIdentity::Anonymous));
+        call.enter(tenant, bucket).await.map_err(FormRejection::Key)?;
+
         let plain = plain::NormalizedForm::of(&fields, self.random.as_ref())?;
         let content = match file.receive(sizes).await? {
             ReceivedFile::Whole(content) => content,

@@ -9,7 +9,6 @@ use hyper::rt::Executor;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
-use super::registry::Shortage;
 use super::{FrontShared, Handler, Traffic, connection, overload};
 
 /// How often a waiting connection looks for one that it can replace.
@@ -48,7 +47,7 @@ pub async fn run<H: Handler>(shared: Arc<FrontShared>, listener: Box<dyn Listene
 async fn wait_for_place(shared: &FrontShared) -> OwnedSemaphorePermit {
     loop {
         if shared.places.available_permits() == 0 {
-            shared.crowd.shed_one(Shortage::Connections);
+            shared.crowd.shed_for_connection();
         }
         if let Ok(Ok(place)) = timeout(QUEUE_INTERVAL, shared.places.clone().acquire_owned()).await {
             return place;
@@ -77,7 +76,7 @@ impl<H: Handler> Acceptor<H> {
         }
         let (shared, secure, handler) = (self.shared.clone(), self.secure, self.handler.clone());
         match self.surplus.clone().try_acquire_owned() {
-            Ok(waiting) if shared.crowd.shed_one(Shortage::Connections) => self.shared.executor.execute(async move {
+            Ok(waiting) if shared.crowd.shed_for_connection() => self.shared.executor.execute(async move {
                 if let Ok(place) = shared.places.clone().acquire_owned().await {
                     drop(waiting);
                     connection::serve(shared, secure, handler, accepted, place).await;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_protocol::refusal::RefusalCause;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -31,6 +32,10 @@ pub struct ConnectionActivity {
     used: AtomicBool,
     /// Whether a request on it has shown valid credentials. Only control traffic relies on this.
     authenticated: AtomicBool,
+    /// The tenant of its latest request.
+    tenant: Mutex<Option<Arc<str>>>,
+    /// The memory that its anonymous requests hold for their bodies.
+    anonymous_bytes: AtomicU64,
     active: AtomicUsize,
     /// When the last request ended, in milliseconds after `opened`.
     idle_since: AtomicU64,
@@ -72,6 +77,8 @@ impl ConnectionActivity {
             opened: Instant::now(),
             used: AtomicBool::new(false),
             authenticated: AtomicBool::new(false),
+            tenant: Mutex::default(),
+            anonymous_bytes: AtomicU64::new(0),
             active: AtomicUsize::new(0),
             idle_since: AtomicU64::new(0),
             head_since: AtomicU64::new(0),
@@ -121,6 +128,35 @@ impl ConnectionActivity {
 
     pub fn is_authenticated(&self) -> bool {
         self.authenticated.load(Ordering::Relaxed)
+    }
+
+    /// Records the tenant of a request.
+    pub fn serve_tenant(&self, tenant: &Arc<str>) {
+        let mut known = self.tenant.lock();
+        if known.as_ref() != Some(tenant) {
+            *known = Some(tenant.clone());
+        }
+    }
+
+    pub fn tenant(&self) -> Option<Arc<str>> {
+        self.tenant.lock().clone()
+    }
+
+    /// The number of requests in flight.
+    pub fn requests(&self) -> u64 {
+        self.active.load(Ordering::Relaxed) as u64
+    }
+
+    pub fn anonymous_bytes(&self) -> u64 {
+        self.anonymous_bytes.load(Ordering::Relaxed)
+    }
+
+    pub fn add_anonymous_bytes(&self, bytes: u64) {
+        self.anonymous_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub fn remove_anonymous_bytes(&self, bytes: u64) {
+        self.anonymous_bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
     /// Records that a response is sent while the client is still sending. The connection will be read from for a while

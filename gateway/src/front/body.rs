@@ -1,9 +1,9 @@
 //! The body of a request, as every listener receives it: limited in size, at a minimum rate, and within the
-//! [share of anonymous senders](super::anonymous).
+//! bandwidth of its tenant.
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use holdfast_gateway_protocol::throughput::ThroughputMeter;
@@ -11,8 +11,8 @@ use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 
 use super::Client;
-use super::anonymous::{AnonymousPlace, SMALL};
-use crate::call::{Call, CallerIdentity};
+use super::admission::RequestAdmission;
+use crate::admission::Pacer;
 
 /// The reason why a request body was not received.
 #[derive(Debug, thiserror::Error)]
@@ -28,58 +28,53 @@ pub enum BodyError {
     Broken(#[from] hyper::Error),
 }
 
-/// What is known about the sender of a body.
-pub enum Sender {
-    /// It has not shown valid credentials.
-    Anonymous,
-    Authenticated,
-    /// It is anonymous until this S3 request is authenticated, which for a form happens in the middle of the body.
-    CallerOf(Arc<Call>),
-}
-
-impl Sender {
-    fn may_authenticate(&self) -> bool {
-        matches!(self, Self::CallerOf(call) if call.who().is_none())
-    }
-
-    pub(super) fn is_anonymous(&self) -> bool {
-        match self {
-            Self::Anonymous => true,
-            Self::Authenticated => false,
-            Self::CallerOf(call) => matches!(call.who(), None | Some(CallerIdentity::Anonymous)),
-        }
-    }
-}
-
 /// A request body under the front's limits.
 pub struct LimitedBody<B = Incoming> {
     inner: B,
     client: Client,
-    sender: Sender,
-    /// With the length for which it was taken.
-    place: Option<(u64, AnonymousPlace)>,
-    length: Option<u64>,
+    /// That of an S3 request.
+    admission: Option<Arc<RequestAdmission>>,
+    pacer: Option<Pacer>,
     pace: ThroughputMeter,
     max_bytes: usize,
     received: u64,
-    ended: bool,
 }
 
 impl<B> LimitedBody<B> {
-    pub fn new(inner: B, client: Client, sender: Sender, max_bytes: Option<usize>) -> Self {
+    pub fn new(inner: B, client: Client, admission: Option<Arc<RequestAdmission>>, max_bytes: Option<usize>) -> Self {
         let limits = &client.shared.config.limits;
         let pace = ThroughputMeter::new(limits.upload_timeout, limits.min_body_rate);
-        Self {
-            inner,
-            client,
-            sender,
-            place: None,
-            length: None,
-            pace,
-            max_bytes: max_bytes.unwrap_or(usize::MAX),
-            received: 0,
-            ended: false,
+        Self { inner, client, admission, pacer: None, pace, max_bytes: max_bytes.unwrap_or(usize::MAX), received: 0 }
+    }
+
+    /// The bytes that have been received, and wait for the tenant's bandwidth.
+    fn held(&self) -> u64 {
+        self.pacer.as_ref().map_or(0, Pacer::held)
+    }
+}
+
+impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> LimitedBody<B> {
+    fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
+        let polled = Pin::new(&mut self.inner).poll_frame(cx);
+        self.client.pulse.await_body(polled.is_pending());
+        let frame = match polled {
+            Poll::Pending if self.pace.is_too_slow(cx) => return Poll::Ready(Some(Err(BodyError::TooSlow))),
+            Poll::Pending => return Poll::Pending,
+            Poll::Ready(None) => return Poll::Ready(None),
+            Poll::Ready(Some(Err(error))) => return Poll::Ready(Some(Err(error.into()))),
+            Poll::Ready(Some(Ok(frame))) => frame,
+        };
+
+        let bytes = frame.data_ref().map_or(0, Bytes::len) as u64;
+        self.pace.moved(bytes);
+        self.client.shared.metrics.received(bytes);
+        if let Some(admission) = &self.admission {
+            admission.received(bytes);
         }
+        self.received += bytes;
+
+        let is_too_large = self.received > self.max_bytes as u64;
+        Poll::Ready(Some(if is_too_large { Err(BodyError::TooLarge(self.max_bytes)) } else { Ok(frame) }))
     }
 }
 
@@ -95,51 +90,30 @@ impl<B: Body<Data = Bytes, Error = hyper::Error> + Unpin> Body for LimitedBody<B
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = &mut *self;
-        let Client { shared, pulse, .. } = &this.client;
-        if !this.sender.is_anonymous() || this.ended || this.inner.is_end_stream() {
-            this.place = None;
-        } else {
-            let length = *this.length.get_or_insert(this.inner.size_hint().exact().unwrap_or(this.max_bytes as u64));
-            // The signature of a form is near its beginning, so only that part counts at first.
-            let length =
-                if this.sender.may_authenticate() && this.received < SMALL { length.min(SMALL) } else { length };
-            if this.place.as_ref().is_none_or(|(taken_for, _)| *taken_for != length) {
-                this.place = None;
-                this.place = shared.anonymous.enter(pulse, length).map(|place| (length, place));
+        loop {
+            if let Some(pacer) = this.pacer.as_mut().filter(|pacer| pacer.held() > 0) {
+                return pacer.poll_piece(cx).map(|piece| Some(Ok(Frame::data(piece))));
             }
-            if this.place.is_none() {
-                return Poll::Ready(Some(Err(BodyError::Busy)));
+
+            let polled = ready!(this.poll_client(cx));
+            // The tenant of a form becomes known in the middle of its body.
+            if this.pacer.is_none() {
+                this.pacer = this.admission.as_deref().and_then(RequestAdmission::pacer);
+            }
+            match (&mut this.pacer, polled) {
+                (Some(pacer), Some(Ok(frame))) if frame.data_ref().is_some_and(|data| !data.is_empty()) => {
+                    pacer.hold(frame.into_data().unwrap_or_default());
+                }
+                (_, polled) => return Poll::Ready(polled),
             }
         }
-        let polled = Pin::new(&mut this.inner).poll_frame(cx);
-        pulse.await_body(polled.is_pending());
-        Poll::Ready(match polled {
-            Poll::Pending if this.pace.is_too_slow(cx) => Some(Err(BodyError::TooSlow)),
-            Poll::Pending => return Poll::Pending,
-            Poll::Ready(Some(Ok(frame))) => {
-                let bytes = frame.data_ref().map_or(0, Bytes::len) as u64;
-                this.pace.moved(bytes);
-                shared.metrics.received(bytes);
-                this.received += bytes;
-                match this.received > this.max_bytes as u64 {
-                    true => Some(Err(BodyError::TooLarge(this.max_bytes))),
-                    false => Some(Ok(frame)),
-                }
-            }
-            Poll::Ready(Some(Err(error))) => Some(Err(error.into())),
-            Poll::Ready(None) => {
-                this.ended = true;
-                this.place = None;
-                None
-            }
-        })
     }
 
     fn is_end_stream(&self) -> bool {
-        self.inner.is_end_stream()
+        self.held() == 0 && self.inner.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.inner.size_hint()
+        self.inner.size_hint().exact().map(|rest| SizeHint::with_exact(rest + self.held())).unwrap_or_default()
     }
 }

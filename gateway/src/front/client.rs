@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_gateway_protocol::limits::AdmissionPermit;
-use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
+use holdfast_gateway_protocol::refusal::RefusalCause;
+use holdfast_wire::identity::{ADMIN_TENANT, ANONYMOUS_TENANT};
 use holdfast_wire::seam::scheduler;
 use http::{HeaderMap, HeaderValue, Response, Version, header};
 use http_body::Body as _;
@@ -14,13 +14,21 @@ use hyper::body::Incoming;
 use tokio::time::timeout;
 
 use super::activity::ConnectionActivity;
-use super::body::{BodyError, LimitedBody, Sender};
-use super::registry::Shortage;
+use super::body::{BodyError, LimitedBody};
+use super::place::Place;
 use super::{FrontShared, FrontendBody, WatchedBody};
 use crate::call::ClientOrigin;
 
 /// The deadline for a whole body that [`Client::document`] reads.
 const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The sender of a [document](Client::document).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sender {
+    /// It has not shown valid credentials.
+    Anonymous,
+    Authenticated,
+}
 
 /// The client of one request. Cheap to clone.
 #[derive(Clone)]
@@ -38,26 +46,6 @@ impl Client {
         Self { shared, pulse, origin }
     }
 
-    /// Admits a request with a body of `length` bytes (`None` if unknown), and sheds slow clients for it if necessary.
-    pub(crate) async fn admit(&self, length: Option<u64>) -> Result<AdmissionPermit, GuardRefusal> {
-        const ATTEMPTS: usize = 32;
-        /// The time that a connection gets to close.
-        const PAUSE: Duration = Duration::from_millis(5);
-        for _ in 0..ATTEMPTS {
-            let refusal = match self.shared.gate.admit(length) {
-                Ok(permit) => return Ok(permit),
-                Err(refusal) => refusal,
-            };
-            let shortage =
-                if refusal.cause == RefusalCause::InFlight { Shortage::Requests } else { Shortage::UploadMemory };
-            if !self.shared.crowd.shed_one(shortage) {
-                return Err(refusal);
-            }
-            Box::pin(tokio::time::sleep(PAUSE)).await;
-        }
-        self.shared.gate.admit(length)
-    }
-
     /// Admits a request and reads its body of at most `max_bytes`. The request counts as in flight until the returned
     /// bytes are dropped. After an error, `body` is still there, and must be [left unread](Self::leave_unread).
     pub async fn document(
@@ -66,22 +54,26 @@ impl Client {
         max_bytes: usize,
         sender: Sender,
     ) -> Result<Bytes, BodyError> {
-        if !sender.is_anonymous() {
-            self.pulse.authenticate();
-        }
+        let tenant: Arc<str> = match sender {
+            Sender::Anonymous => ANONYMOUS_TENANT.into(),
+            Sender::Authenticated => {
+                self.pulse.authenticate();
+                ADMIN_TENANT.into()
+            }
+        };
         let size = body.as_ref().map_or(Some(0), |body| body.size_hint().exact());
         let length = size.unwrap_or(max_bytes as u64);
         if length > max_bytes as u64 {
             self.shared.metrics.refused(RefusalCause::Document);
             return Err(BodyError::TooLarge(max_bytes));
         }
-        let _permit = self.admit(Some(length)).await.map_err(|refusal| {
+        let _place = self.admit(&tenant, length).await.map_err(|refusal| {
             self.shared.metrics.refused(refusal.cause);
             BodyError::Busy
         })?;
         let mut bytes = Vec::with_capacity(size.unwrap_or(0) as usize);
         if let Some(body) = body {
-            let mut body = LimitedBody::new(body, self.clone(), sender, Some(max_bytes));
+            let mut body = LimitedBody::new(body, self.clone(), None, Some(max_bytes));
             let reading = async {
                 while let Some(frame) = body.frame().await {
                     bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
@@ -99,7 +91,7 @@ impl Client {
             })?;
         }
         *body = None;
-        Ok(Bytes::from_owner(AdmittedDocument { bytes, _permit }))
+        Ok(Bytes::from_owner(AdmittedDocument { bytes, _place }))
     }
 
     /// Ensures that the response arrives even though the request body is not read.
@@ -121,7 +113,7 @@ impl Client {
 
 struct AdmittedDocument {
     bytes: Vec<u8>,
-    _permit: AdmissionPermit,
+    _place: Place,
 }
 
 impl AsRef<[u8]> for AdmittedDocument {

@@ -1,8 +1,8 @@
 //! The front of every HTTP listener: connections, deadlines, the client's address, admission and request bodies.
 //!
 //! ```text
-//!  accept ─▶ connection ─▶ Handler, with a Client ─▶ admit: requests and bytes in flight
-//!  (limits)  (deadlines)   (the client's address)    body: size, rate, share of anonymous senders
+//!  accept ─▶ connection ─▶ Handler, with a Client ─▶ admission: the tenant's share of requests and bytes
+//!  (limits)  (deadlines)   (the client's address)    body: size, minimum rate, the tenant's bandwidth
 //!                                                    renewal: authorization of responses that last
 //! ```
 //!
@@ -13,13 +13,14 @@
 
 mod accept;
 pub(crate) mod activity;
-mod anonymous;
+pub(crate) mod admission;
 mod bare;
 pub(crate) mod body;
 mod client;
 pub(crate) mod close_delimited;
 mod connection;
 mod overload;
+pub(crate) mod place;
 pub(crate) mod protocol;
 mod registry;
 pub mod renewal;
@@ -31,7 +32,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_cluster::worker::Workers;
 use holdfast_gateway_iam::policy::value::IpNetwork;
-use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
+use holdfast_gateway_protocol::limits::Limits;
 use holdfast_wire::seam::{Listener, Seams};
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -40,12 +41,12 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::anonymous::AnonymousBodies;
-pub use self::body::{BodyError, Sender};
-pub use self::client::Client;
+pub use self::body::BodyError;
+pub use self::client::{Client, Sender};
 use self::protocol::{BODY_PIECE, LARGE_BUFFER_CONNECTIONS, TrackedExecutor};
 use self::registry::ConnectionRegistry;
 pub use self::response::{FrontendBody, WatchedBody};
+use crate::admission::{Capacity, FairGate};
 use crate::guard::request_id::RequestIds;
 use crate::metrics::GatewayMetrics;
 
@@ -86,8 +87,7 @@ struct FrontShared {
     roomy: auto::Builder<TrackedExecutor>,
     crowded: auto::Builder<TrackedExecutor>,
     executor: TrackedExecutor,
-    gate: Arc<AdmissionGate>,
-    anonymous: Arc<AnonymousBodies>,
+    gate: Arc<FairGate>,
     crowd: ConnectionRegistry,
     /// One permit for each connection that may be open, across all listeners.
     places: Arc<Semaphore>,
@@ -119,8 +119,7 @@ impl Front {
             roomy: http(BODY_PIECE),
             crowded: http(0),
             executor,
-            gate: Arc::new(AdmissionGate::new(&config.limits)),
-            anonymous: Arc::new(AnonymousBodies::new(&config.limits)),
+            gate: FairGate::new(Capacity::new(&config.limits, seams.turns.threads()), seams.turns.clone()),
             crowd: ConnectionRegistry::new(config.limits.shed_after, config.traffic),
             places: Arc::new(Semaphore::new(config.limits.max_connections)),
             ids: Arc::new(RequestIds::new(seams.random.as_ref())),
@@ -144,6 +143,10 @@ impl Front {
     /// A scope of `workers` that ends when the front stops.
     pub(crate) fn scope(&self, workers: &Workers) -> Workers {
         workers.scope(self.0.executor.tasks.clone(), self.stopping())
+    }
+
+    pub(crate) fn gate(&self) -> &Arc<FairGate> {
+        &self.0.gate
     }
 
     pub(crate) fn request_ids(&self) -> Arc<RequestIds> {

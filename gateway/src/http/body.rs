@@ -15,6 +15,7 @@ use sha2::{Digest, Sha256};
 
 use super::completion::Completion;
 use super::last_chunk::LastChunk;
+use crate::admission::Pacer;
 use crate::front::BodyError;
 use crate::front::body::LimitedBody;
 
@@ -48,8 +49,6 @@ pub enum BodyProgress {
     Broken,
     /// The body exceeds the maximum size of a document.
     TooLarge,
-    /// The body was not read, because too many others without credentials are being received.
-    Busy,
 }
 
 /// A shared handle through which a request body reports its progress.
@@ -100,13 +99,12 @@ impl BodyReport {
     }
 
     pub fn progress(&self) -> BodyProgress {
-        const ALL: [BodyProgress; 6] = [
+        const ALL: [BodyProgress; 5] = [
             BodyProgress::Unread,
             BodyProgress::Ended,
             BodyProgress::TooSlow,
             BodyProgress::Broken,
             BodyProgress::TooLarge,
-            BodyProgress::Busy,
         ];
         ALL[usize::from(self.0.progress.load(Ordering::Relaxed))]
     }
@@ -215,8 +213,7 @@ impl Body for RequestBody {
                 this.report.set(match error {
                     BodyError::TooSlow => BodyProgress::TooSlow,
                     BodyError::TooLarge(_) => BodyProgress::TooLarge,
-                    BodyError::Busy => BodyProgress::Busy,
-                    BodyError::Broken(_) => BodyProgress::Broken,
+                    BodyError::Busy | BodyError::Broken(_) => BodyProgress::Broken,
                 });
                 Poll::Ready(Some(Err(error.into())))
             }
@@ -250,11 +247,12 @@ pub struct ResponseBody {
     completion: Completion,
     /// Whether the length is withheld from hyper, so that it sends no `Content-Length`.
     length_hidden: bool,
+    pacer: Option<Pacer>,
 }
 
 impl ResponseBody {
     pub fn new(content: ResponseContent, completion: Completion) -> Self {
-        Self { content, completion, length_hidden: false }
+        Self { content, pacer: completion.pacer(), completion, length_hidden: false }
     }
 
     /// Reports an unknown length from now on.
@@ -262,10 +260,35 @@ impl ResponseBody {
         self.length_hidden = true;
     }
 
+    /// The bytes that wait for the tenant's bandwidth.
+    fn held(&self) -> u64 {
+        self.pacer.as_ref().map_or(0, Pacer::held)
+    }
+
     fn is_exhausted(&self) -> bool {
-        match &self.content {
+        let has_ended = match &self.content {
             ResponseContent::Whole(bytes) => bytes.is_empty(),
             ResponseContent::Streamed(body) => body.is_end_stream(),
+        };
+        has_ended && self.held() == 0
+    }
+
+    fn poll_paced(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, s3s::StdError>>> {
+        loop {
+            if let Some(pacer) = self.pacer.as_mut().filter(|pacer| pacer.held() > 0) {
+                return pacer.poll_piece(cx).map(|piece| Some(Ok(Frame::data(piece))));
+            }
+
+            let polled = match &mut self.content {
+                ResponseContent::Whole(bytes) => (!bytes.is_empty()).then(|| Ok(Frame::data(std::mem::take(bytes)))),
+                ResponseContent::Streamed(body) => ready!(Pin::new(body).poll_frame(cx)),
+            };
+            match (&mut self.pacer, polled) {
+                (Some(pacer), Some(Ok(frame))) if frame.data_ref().is_some_and(|data| !data.is_empty()) => {
+                    pacer.hold(frame.into_data().unwrap_or_default());
+                }
+                (_, polled) => return Poll::Ready(polled),
+            }
         }
     }
 }
@@ -276,16 +299,12 @@ impl Body for ResponseBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
         let this = &mut *self;
-        let frame = match &mut this.content {
-            ResponseContent::Whole(bytes) => Some(Ok(Frame::data(std::mem::take(bytes)))).filter(|frame| {
-                frame.as_ref().is_ok_and(|frame: &Frame<Bytes>| frame.data_ref().is_some_and(|data| !data.is_empty()))
-            }),
-            ResponseContent::Streamed(body) => {
-                let polled = Pin::new(body).poll_frame(cx);
-                this.completion.active.polled(polled.is_ready());
-                ready!(polled)
-            }
-        };
+        let polled = this.poll_paced(cx);
+        if this.pacer.is_some() || matches!(this.content, ResponseContent::Streamed(_)) {
+            this.completion.active.polled(polled.is_ready());
+        }
+
+        let frame = ready!(polled);
         match &frame {
             Some(Ok(frame)) => this.completion.sent(frame.data_ref().map_or(0, Bytes::len) as u64),
             Some(Err(error)) => this.completion.failed(error),
@@ -299,11 +318,12 @@ impl Body for ResponseBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        match &self.content {
-            _ if self.length_hidden => SizeHint::default(),
-            ResponseContent::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
-            ResponseContent::Streamed(body) => body.size_hint(),
-        }
+        let rest = match &self.content {
+            _ if self.length_hidden => None,
+            ResponseContent::Whole(bytes) => Some(bytes.len() as u64),
+            ResponseContent::Streamed(body) => body.size_hint().exact(),
+        };
+        rest.map(|rest| SizeHint::with_exact(rest + self.held())).unwrap_or_default()
     }
 }
 

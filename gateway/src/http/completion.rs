@@ -1,5 +1,5 @@
 //! Completes a request, whatever its outcome: updates the metrics, writes the logs and the audit record, and releases
-//! its permit.
+//! its place.
 
 mod access_line;
 
@@ -7,7 +7,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_gateway_protocol::limits::AdmissionPermit;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::query;
 use holdfast_wire::context::{self, RequestContext, RequestTag, Trace};
@@ -17,10 +16,12 @@ use tokio::time::Instant;
 
 use self::access_line::AccessFacts;
 use super::GatewayShared;
+use crate::admission::Pacer;
 use crate::audit::{self, AuditRecord, RequiredPermission};
 use crate::call::{Call, CallerIdentity, ClientOrigin};
 use crate::front::Client;
 use crate::front::activity::ActiveRequest;
+use crate::front::admission::RequestAdmission;
 use crate::guard::request_id::RequestId;
 use crate::trace::FinishedRequest;
 
@@ -28,7 +29,7 @@ use crate::trace::FinishedRequest;
 #[derive(Clone, Debug)]
 pub struct ErrorCode(pub Cow<'static, str>);
 
-/// Tracks a request. When it ends, with any outcome, it is counted and logged and its permit is released.
+/// Tracks a request. When it ends, with any outcome, it is counted and logged and its place is released.
 pub struct Completion {
     pub(super) shared: Arc<GatewayShared>,
     pub(super) id: RequestId,
@@ -52,7 +53,7 @@ pub struct Completion {
     /// Whether the request asks to bypass a retention.
     bypasses: bool,
     access: AccessFacts,
-    pub(super) permit: Option<AdmissionPermit>,
+    pub(super) admission: Option<Arc<RequestAdmission>>,
     pub(super) active: ActiveRequest,
 }
 
@@ -79,7 +80,7 @@ impl Completion {
             call: None,
             bypasses: parts.headers.contains_key("x-amz-bypass-governance-retention"),
             access: AccessFacts::of(parts),
-            permit: None,
+            admission: None,
             active: client.pulse.begin(),
             shared,
         }
@@ -163,9 +164,17 @@ impl Completion {
         self.shared.metrics.answered(self.operation, self.first_byte);
     }
 
+    /// Applies the tenant's bandwidth to the response. Errors are not delayed.
+    pub fn pacer(&self) -> Option<Pacer> {
+        self.admission.as_ref().filter(|_| self.status.is_success())?.pacer()
+    }
+
     /// Records response bytes that were sent.
     pub fn sent(&mut self, bytes: u64) {
         self.sent += bytes;
+        if let Some(admission) = &self.admission {
+            admission.sent(bytes);
+        }
     }
 
     /// Records that the response was sent completely.
@@ -190,6 +199,17 @@ impl Drop for Completion {
             self.status = failure.status;
             self.code = Some(ErrorCode(failure.code.into()));
             self.audit();
+        }
+        if let Some(admission) = &self.admission {
+            // A request can be authorized for a name that no bucket has.
+            let lacks_bucket = match &self.code {
+                Some(ErrorCode(code)) if code == "NoSuchBucket" => true,
+                _ => {
+                    matches!(self.operation, Operation::HeadBucket | Operation::CreateBucket)
+                        && !self.status.is_success()
+                }
+            };
+            admission.finish(self.status, self.sent, !lacks_bucket);
         }
         let took = self.started.elapsed();
         self.shared.metrics.ended(self.operation, self.status, took, self.sent, self.whole);

@@ -1,6 +1,7 @@
-//! Handles one request: request ID, admission, guard, [dispatch](super::dispatch), and the headers of the connection.
+//! Handles one request: request ID, guard, [dispatch](super::dispatch), and the headers of the connection.
 
 use std::convert::Infallible;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -23,8 +24,9 @@ use super::last_chunk::LastChunk;
 use super::{GatewayShared, READY_PATH, host_style, minio};
 use crate::auth::slashes;
 use crate::call::{Call, CallerIdentity, SignedHead};
+use crate::front::admission::RequestAdmission;
 use crate::front::body::LimitedBody;
-use crate::front::{Client, Handler, Sender, close_delimited};
+use crate::front::{Client, Handler, close_delimited};
 use crate::guard::hoisted::{self, HoistedHeaders};
 use crate::guard::{self, InspectedRequest, cors, document, head, version_2};
 
@@ -81,7 +83,7 @@ pub async fn answer(
         Box::pin(destination.answer(&client, Request::from_parts(parts, incoming), &completion)).await
     } else {
         let cross_origin = cors::is_cross_origin(&parts.headers).then(|| cross_origin(&shared, &parts));
-        let admitted = admit(&shared, &client, &mut parts, &mut completion).await.and_then(|(inspected, lifted)| {
+        let checked = inspect(&shared, &mut parts, &mut completion).and_then(|(inspected, lifted)| {
             let operation = inspected.operation;
             let claim = match empty {
                 true => document::nothing(operation, &parts.headers).map(|()| None)?,
@@ -89,19 +91,36 @@ pub async fn answer(
             };
             Ok((inspected, lifted, claim))
         });
-        let mut answer = match admitted {
+        let mut answer = match checked {
             Ok((InspectedRequest { operation, extension, .. }, lifted, claim)) => {
+                let max_bytes = (!operation.streams()).then(|| BodyLimit::of(operation).bytes);
+                let length = incoming.as_ref().map_or(0, |body| max_length(body, max_bytes));
+                let admission = Arc::new(RequestAdmission::new(client.clone(), operation, length));
+                completion.admission = Some(admission.clone());
+
                 let mut call = Call::new(completion.id, operation, completion.origin, SignedHead::of(&parts));
                 (call.lifted, call.extension) = (lifted, extension);
+                call.entrance = Some(admission.clone());
                 let call = completion.call.insert(Arc::new(call)).clone();
                 let upload = incoming.map(|incoming| {
-                    let max_bytes = (!operation.streams()).then(|| BodyLimit::of(operation).bytes);
-                    let body = LimitedBody::new(incoming, client.clone(), Sender::CallerOf(call.clone()), max_bytes);
+                    let body = LimitedBody::new(incoming, client.clone(), Some(admission.clone()), max_bytes);
                     let (upload, body_report) = RequestBody::new(body, max_bytes, claim, LastChunk::of(&parts.headers));
                     report = Some(body_report);
                     upload
                 });
-                let answer = dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await;
+
+                let handled = {
+                    let handler = pin!(async {
+                        minio::defaults::ensure_buckets(&shared, &parts, operation).await;
+                        dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await
+                    });
+                    admission.run(handler).await
+                };
+                let answer = handled.unwrap_or_else(|refusal| {
+                    shared.metrics.refused(refusal.cause);
+                    refuse(&refusal, &completion)
+                });
+                admission.delay_refusal(answer.status()).await;
                 host_style::explained(answer, &call.head.headers, &completion).await
             }
             Err(refusal) => {
@@ -178,9 +197,8 @@ fn ready(shared: &GatewayShared) -> Response<ResponseContent> {
 }
 
 /// Performs all checks that precede s3s.
-async fn admit(
+fn inspect(
     shared: &GatewayShared,
-    client: &Client,
     parts: &mut Parts,
     completion: &mut Completion,
 ) -> Result<(InspectedRequest, HoistedHeaders), GuardRefusal> {
@@ -202,9 +220,12 @@ async fn admit(
     let inspected = guard::inspect(parts, &shared.domains, &shared.limits)?;
     completion.operation = inspected.operation.counted();
     head::hide_form(parts, inspected.operation);
-    completion.permit = Some(client.admit(head::length(&parts.headers)).await?);
-    minio::defaults::ensure_buckets(shared, parts, inspected.operation).await;
     Ok((inspected, lifted))
+}
+
+/// The most that a body can have, in bytes. Over HTTP/2, a body needs no header that announces it.
+fn max_length(body: &Incoming, max_bytes: Option<usize>) -> u64 {
+    body.size_hint().exact().or(max_bytes.map(|bytes| bytes as u64)).unwrap_or(u64::MAX)
 }
 
 /// Adds the headers that every response has.

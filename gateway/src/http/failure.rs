@@ -70,7 +70,6 @@ pub fn client_body_error(status: StatusCode, report: &BodyReport, head: &SignedH
             bad("BadDigest", mismatch.to_string().into())
         }
         BodyProgress::TooSlow => Some(GuardRefusal::request_timeout(RefusalCause::SlowBody)),
-        BodyProgress::Busy => Some(GuardRefusal::slow_down(RefusalCause::InFlight)),
         BodyProgress::TooLarge => Some(head::document_too_large(report.max_bytes())),
         BodyProgress::Broken if status.is_server_error() => bad(
             "IncompleteBody",

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use holdfast_gateway_protocol::limits::AdmissionPermit;
 use holdfast_gateway_protocol::refusal::GuardRefusal;
+use holdfast_wire::identity::ANONYMOUS_TENANT;
 use http::request::Parts;
 use http::{Request, Response};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 
 use super::{GatewayShared, exchange, minio};
+use crate::front::place::Place;
 use crate::front::{Client, FrontendBody, Handler, WatchedBody};
 use crate::guard::head;
 
@@ -45,11 +46,11 @@ impl S3Channel {
         })
     }
 
-    /// Applies the limits of the S3 port to a request whose body will not be read. Release the permit before calling
+    /// Applies the limits of the S3 port to an anonymous request whose body will not be read. Release the place before calling
     /// [`s3`](Self::s3), which takes its own.
-    pub(crate) async fn admit(&self, parts: &Parts) -> Result<AdmissionPermit, GuardRefusal> {
+    pub(crate) async fn admit(&self, parts: &Parts) -> Result<Place, GuardRefusal> {
         let admitted = match head::check(parts, &self.shared.limits) {
-            Ok(()) => self.client.admit(Some(0)).await,
+            Ok(()) => self.client.admit(&ANONYMOUS_TENANT.into(), 0).await,
             Err(refusal) => Err(refusal),
         };
         admitted.inspect_err(|refusal| self.shared.metrics.refused(refusal.cause))

@@ -1,8 +1,8 @@
 //! The S3 listener: applies the checks that s3s lacks, and calls s3s.
 //!
 //! ```text
-//!  front ─▶ exchange: health · request id · gate · guard ─▶ s3s ─▶ finish: ids, error document
-//!                                                        (signature, access, handler)
+//!  front ─▶ exchange: health · request id · guard ─▶ s3s ─▶ finish: ids, error document
+//!                                           (signature, admission, access, handler)
 //! ```
 //!
 //! Connections, their limits and their tasks belong to the gateway's [`Front`]. [`Gateway::open`] adds listeners whose
@@ -32,12 +32,12 @@ use std::sync::{Arc, OnceLock};
 
 use holdfast_cluster::worker::Workers;
 use holdfast_gateway_iam::policy::value::IpNetwork;
-use holdfast_gateway_protocol::limits::{AdmissionGate, Limits};
+use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_protocol::xml::stored::ParsedDocuments;
 use holdfast_gateway_sync::replication::Replicator;
 use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::handshake::ClusterSecret;
-use holdfast_wire::seam::{Clock, Listener, Seams};
+use holdfast_wire::seam::{Clock, Listener, Scheduler, Seams};
 use holdfast_wire::transport::LogThrottle;
 use http::HeaderValue;
 use s3s::service::S3Service as Protocol;
@@ -49,6 +49,7 @@ use self::frontend::FrontendHandler;
 pub use self::frontend::{Frontend, S3Channel};
 pub use self::minio::admin::{MetricsVersion, MinioAdmin};
 use crate::access_log::AccessLog;
+use crate::admission::{Capacity, FairGate, StoredBytes};
 use crate::audit::Auditor;
 use crate::auth::{AccessChecker, BucketSource, Keyring, RootKey};
 use crate::feed::watch::WatchService;
@@ -181,7 +182,7 @@ struct GatewayShared {
     access_log: AccessLog,
     sampling: Sampling,
     /// Limits the requests that pull changes or listen for them.
-    watchers: Arc<AdmissionGate>,
+    watchers: Arc<FairGate>,
     watches: Option<Arc<WatchService>>,
     replicator: Option<Replicator>,
     site: Option<SiteReplicator>,
@@ -278,7 +279,7 @@ impl Gateway {
             replicator: buckets.as_ref().and_then(|buckets| buckets.replication()),
             site: buckets.as_ref().and_then(|buckets| buckets.site()),
             buckets,
-            watchers: Arc::new(AdmissionGate::new(&watchers)),
+            watchers: FairGate::new(Capacity::new(&watchers, None), Scheduler::default()),
             watches,
             ids: front.request_ids(),
             minio_admin: OnceLock::new(),
@@ -319,6 +320,16 @@ impl Gateway {
     /// The address it listens on (the port is known even when 0 was asked for).
     pub fn local_addr(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The gate that knows what each tenant has in flight.
+    pub fn gate(&self) -> &Arc<FairGate> {
+        self.front.gate()
+    }
+
+    /// The measurement by which the limits on stored bytes are enforced. The process has to keep it current.
+    pub fn stored_bytes(&self) -> &Arc<StoredBytes> {
+        self.shared.access.stored_bytes()
     }
 
     /// Serves another listener with `frontend`, with or without TLS, until the gateway is stopped.

@@ -294,6 +294,10 @@ impl S3Route for Sts {
         let body = std::mem::take(&mut req.input);
         let call = Call::of(&req.extensions).ok_or_else(|| s3_error!(AccessDenied))?;
         let (id, who) = (call.id.to_string(), call.identify(self.who(&req).await?));
+        // Limits for anonymous callers must not keep anybody from getting credentials.
+        if !matches!(who, CallerIdentity::Anonymous) {
+            call.enter(self.keyring.directory().tenant(who), "").await?;
+        }
         let (status, text) = match self.answer(call, who, body).await {
             Ok(answer) => (StatusCode::OK, answer.xml(&id)),
             Err(refused) => {

@@ -63,7 +63,7 @@ async fn find(
     parts: &Parts,
     host: &str,
 ) -> Result<(String, Arc<WebsiteConfiguration>), ErrorPage> {
-    let _permit = way.admit(parts).await.map_err(|refusal| ErrorPage::of(refusal.status))?;
+    let _place = way.admit(parts).await.map_err(|refusal| ErrorPage::of(refusal.status))?;
     if !matches!(parts.method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return Err(ErrorPage::of(StatusCode::METHOD_NOT_ALLOWED));
     }

@@ -548,6 +548,273 @@ data:
        ]
       },
       {
+       "id": 54,
+       "type": "row",
+       "title": "Tenants and busiest buckets",
+       "collapsed": false,
+       "panels": [],
+       "gridPos": {
+        "h": 1,
+        "w": 24,
+        "x": 0,
+        "y": 30
+       }
+      },
+      {
+       "id": 55,
+       "type": "timeseries",
+       "title": "Requests by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_requests_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
+       "id": 56,
+       "type": "timeseries",
+       "title": "Traffic by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_received_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} in"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_sent_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} out"
+        }
+       ]
+      },
+      {
+       "id": 57,
+       "type": "timeseries",
+       "title": "Errors by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_client_errors_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} 4xx"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_server_errors_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} 5xx"
+        },
+        {
+         "refId": "C",
+         "expr": "topk(10, sum by (tenant) (rate(holdfast_tenant_throttled_total[$__rate_interval])))",
+         "legendFormat": "{{tenant}} throttled"
+        }
+       ]
+      },
+      {
+       "id": 58,
+       "type": "timeseries",
+       "title": "Stored bytes by tenant",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 31
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, max by (tenant) (holdfast_tenant_stored_bytes))",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
+       "id": 59,
+       "type": "timeseries",
+       "title": "Requests by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 0,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_requests_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}}"
+        }
+       ]
+      },
+      {
+       "id": 60,
+       "type": "timeseries",
+       "title": "Traffic by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 6,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_received_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} in"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_sent_bytes_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} out"
+        }
+       ]
+      },
+      {
+       "id": 61,
+       "type": "timeseries",
+       "title": "Errors by bucket",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 12,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_client_errors_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} 4xx"
+        },
+        {
+         "refId": "B",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_server_errors_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} 5xx"
+        },
+        {
+         "refId": "C",
+         "expr": "topk(10, sum by (bucket) (rate(holdfast_bucket_throttled_total[$__rate_interval])))",
+         "legendFormat": "{{bucket}} throttled"
+        }
+       ]
+      },
+      {
+       "id": 62,
+       "type": "timeseries",
+       "title": "Usage of the tenants' limits on stored bytes",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 6,
+        "x": 18,
+        "y": 39
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit"
+        },
+        "overrides": []
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "max by (tenant) (holdfast_tenant_stored_bytes) / max by (tenant) (holdfast_tenant_quota_bytes)",
+         "legendFormat": "{{tenant}}"
+        }
+       ]
+      },
+      {
        "id": 17,
        "type": "row",
        "title": "Raft and log",
@@ -557,7 +824,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 30
+        "y": 47
        }
       },
       {
@@ -572,7 +839,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -600,7 +867,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -628,7 +895,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 31
+        "y": 48
        },
        "fieldConfig": {
         "defaults": {
@@ -656,7 +923,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -689,7 +956,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -717,7 +984,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 39
+        "y": 56
        },
        "fieldConfig": {
         "defaults": {
@@ -743,7 +1010,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 47
+        "y": 64
        }
       },
       {
@@ -758,7 +1025,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -791,7 +1058,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -824,7 +1091,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -862,7 +1129,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 48
+        "y": 65
        },
        "fieldConfig": {
         "defaults": {
@@ -888,7 +1155,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 56
+        "y": 73
        }
       },
       {
@@ -903,7 +1170,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -931,7 +1198,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -964,7 +1231,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -992,7 +1259,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 57
+        "y": 74
        },
        "fieldConfig": {
         "defaults": {
@@ -1024,7 +1291,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 65
+        "y": 82
        }
       },
       {
@@ -1039,7 +1306,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 0,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1082,7 +1349,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 8,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1110,7 +1377,7 @@ data:
         "h": 8,
         "w": 8,
         "x": 16,
-        "y": 66
+        "y": 83
        },
        "fieldConfig": {
         "defaults": {
@@ -1136,7 +1403,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 74
+        "y": 91
        }
       },
       {
@@ -1151,7 +1418,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1185,7 +1452,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1218,7 +1485,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1247,7 +1514,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 75
+        "y": 92
        },
        "fieldConfig": {
         "defaults": {
@@ -1276,7 +1543,7 @@ data:
         "h": 8,
         "w": 24,
         "x": 0,
-        "y": 83
+        "y": 100
        },
        "fieldConfig": {
         "defaults": {
@@ -1302,7 +1569,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 91
+        "y": 108
        }
       },
       {
@@ -1317,7 +1584,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1345,7 +1612,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1383,7 +1650,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1416,7 +1683,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 92
+        "y": 109
        },
        "fieldConfig": {
         "defaults": {
@@ -1442,7 +1709,7 @@ data:
         "h": 1,
         "w": 24,
         "x": 0,
-        "y": 100
+        "y": 117
        }
       },
       {
@@ -1457,7 +1724,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 0,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1485,7 +1752,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 6,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1513,7 +1780,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 12,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {
@@ -1541,7 +1808,7 @@ data:
         "h": 8,
         "w": 6,
         "x": 18,
-        "y": 101
+        "y": 118
        },
        "fieldConfig": {
         "defaults": {

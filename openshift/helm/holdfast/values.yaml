@@ -77,7 +77,7 @@ log:
 
 defaultBuckets: []
 
-# Policies, users, groups, targets, remotes, buckets and the site pair, with the fields of provision.toml
+# Policies, users, groups, tenants, targets, remotes, buckets and the site pair, with the fields of provision.toml
 # (docs/access.md) except `…_file`. A Job applies them after every install, upgrade and rollback. Removing an entry
 # deletes nothing. Example: ../forms/provisioned.yaml.
 provision:
@@ -87,6 +87,8 @@ provision:
   # `helm template` and Argo CD generate nothing.
   users: []
   groups: []
+  # Limits (docs/tenants.md): name, and any of requests, bandwidth, buckets and bytes. Users join with `tenant`.
+  tenants: []
   # Targets of bucket notifications (docs/events.md), which also need `extraEgress`. Their secrets come from your Secret
   # `secretName`, of which `secretKeys` lists the keys to use: token, password, credentials (a NATS credentials file),
   # signing-secret, old-signing-secret and ca.crt. A webhook must have a signing-secret. The URL is stored in a ConfigMap.
@@ -109,7 +111,7 @@ claims:
   enabled: false
   # Each has a `name`, and optionally reclaimPolicy (default: Retain), maxSize, maxObjects, versioning, historyDays,
   # placement, namespaces and bucketName. Default: holdfast, rook-ceph-bucket and openshift-storage.noobaa.io, except
-  # those that exist.
+  # those that exist. tenantRequests, tenantBandwidth, tenantBuckets and tenantSize limit a namespace's claims together.
   storageClasses: []
   # The namespaces in which the provisioner may create Secrets. They must exist. Default: all.
   namespaces: []

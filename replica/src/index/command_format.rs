@@ -13,10 +13,12 @@ use holdfast_wire::format::{
     LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT,
     VOTER_BATCH_FORMAT,
 };
+use holdfast_wire::identity::{IdentityChange, IdentityEdit};
 use holdfast_wire::placement::Placement;
 use holdfast_wire::remote::Remote;
 use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::Write;
+use holdfast_wire::site::SiteChange;
 
 use super::command::{Command, FeedCommand, RootCommand};
 
@@ -106,7 +108,6 @@ fn of_root(command: &RootCommand) -> u8 {
         | RootCommand::SetVoters { .. }
         | RootCommand::UpdateNode { .. }
         | RootCommand::DrainNode { .. }
-        | RootCommand::ChangeIdentities { .. }
         | RootCommand::BeginRound => 1,
         RootCommand::PlanSplit { .. }
         | RootCommand::CutSplit { .. }
@@ -114,9 +115,17 @@ fn of_root(command: &RootCommand) -> u8 {
         | RootCommand::EndSplit { .. } => 2,
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
         RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
+        RootCommand::ChangeSite(SiteChange::Adopt(adoption)) => of_identities(&adoption.identities).max(SITE_FORMAT),
         RootCommand::ChangeSite(_) => SITE_FORMAT,
-        RootCommand::EditIdentities { .. } => IDENTITY_ROWS_FORMAT,
+        RootCommand::ChangeIdentities { changes, .. } => of_identities(changes),
+        RootCommand::EditIdentities { edits, .. } => {
+            edits.iter().map(IdentityEdit::format).fold(IDENTITY_ROWS_FORMAT, u8::max)
+        }
     }
+}
+
+fn of_identities(changes: &[IdentityChange]) -> u8 {
+    changes.iter().map(IdentityChange::format).fold(1, u8::max)
 }
 
 fn of_bucket_change(change: &BucketChange) -> u8 {

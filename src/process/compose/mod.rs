@@ -29,7 +29,7 @@ use tokio_util::task::TaskTracker;
 
 use self::admin::start_admin;
 use self::listeners::open_listeners;
-use self::monitoring::{start_monitoring, start_reporter};
+use self::monitoring::{start_monitoring, start_reporters};
 use self::nodes::{connect_peers, start_nodes};
 use self::s3::{S3Components, start_gateway};
 use self::setup::{ExternalClients, Runners, Setup};
@@ -39,6 +39,7 @@ use crate::config::Config;
 use crate::process::error::StartError;
 use crate::process::machine::Machine;
 use crate::process::metrics;
+use crate::process::metrics::tenant::TenantSampler;
 use crate::process::ops::Ops;
 use crate::process::sockets::Sockets;
 use crate::process::startup::Startup;
@@ -116,9 +117,12 @@ impl Process {
         let s3 = start_gateway(&setup, &nodes, &peers, &audit, &runners, &mut registry).await?;
         let monitoring = start_monitoring(&setup, &nodes, &peers, s3.as_ref(), &audit, &runners.workers, registry);
         let admin = start_admin(&setup, &monitoring.cluster, s3.as_ref(), audit, provision, &runners);
-        // It starts last, so that its first report lists the other workers.
-        if s3.is_some() {
-            start_reporter(&setup, &nodes, &monitoring.cluster, &runners.workers);
+        if let Some(sample) = monitoring.tenants.clone() {
+            runners.workers.spawn(TenantSampler::new(admin.clone(), sample, s3.as_ref().map(|s3| &s3.gateway)));
+        }
+        // They start last, so that the first report lists the other workers.
+        if let Some(s3) = &s3 {
+            start_reporters(&setup, &nodes, s3, &monitoring.cluster, &runners.workers);
         }
         let listeners = open_listeners(&setup, &nodes, s3.as_ref(), &monitoring, admin, &runners.stop);
 

@@ -26,6 +26,7 @@ use crate::process::announce::Announcer;
 use crate::process::gateway;
 use crate::process::metrics::replication::ReplicationSampler;
 use crate::process::metrics::site::SiteSampler;
+use crate::process::metrics::tenant::TenantSample;
 use crate::process::ops::{Ops, WaitReason};
 use crate::process::profile::Profiles;
 use crate::process::startup::{StartingNode, Startup};
@@ -37,6 +38,8 @@ pub struct Monitoring {
     pub startup: Option<Startup>,
     pub activity: Arc<AuditExchange>,
     pub ops: Arc<Ops>,
+    /// `None` in the node of a disk.
+    pub tenants: Option<TenantSample>,
 }
 
 /// Also starts the supervision of a machine's disks. The ops listener takes over `registry`.
@@ -75,14 +78,14 @@ pub fn start_monitoring(
         registry.register(move |page| site.collect(page));
     }
 
+    let tenants = samples_cluster.then(TenantSample::default);
+    if let Some(sample) = tenants.clone() {
+        registry.register(move |page| sample.collect(page));
+    }
+
     let startup = (config.role != CommandRole::Dev).then(|| startup(setup, nodes, peers));
     let activity = Arc::new(AuditExchange::new(audit.clone(), cluster.clone(), peers.client.clone(), setup.name()));
     supervised.push(workers.run(AuditForwarder(activity.clone())).boxed());
-
-    if let Some(s3) = s3 {
-        let metrics = s3.gateway.metrics.clone();
-        workers.spawn(TrafficReporter::new(cluster.clone(), move || metrics.traffic()));
-    }
 
     let profiles = config.admin_token.clone().filter(|_| config.profiles).map(Profiles::new);
     let waiting = wait_reasons(setup, nodes, startup.as_ref());
@@ -90,7 +93,7 @@ pub fn start_monitoring(
     let ops = ops.with_profiles(profiles).with_waiting(waiting).with_machine(machine.clone());
     let ops = Arc::new(if samples_cluster { ops.with_cluster_metrics() } else { ops });
 
-    Monitoring { cluster, supervised, startup, activity, ops }
+    Monitoring { cluster, supervised, startup, activity, ops, tenants }
 }
 
 fn cluster(setup: &Setup, peers: &Peers, s3: Option<&S3Components>) -> Cluster {
@@ -102,8 +105,8 @@ fn cluster(setup: &Setup, peers: &Peers, s3: Option<&S3Components>) -> Cluster {
         .with_key_check(s3.is_some().then(key_check))
 }
 
-/// Starts the worker through which a gateway reports its keys and its workers.
-pub fn start_reporter(setup: &Setup, nodes: &LocalNodes, cluster: &Cluster, workers: &Workers) {
+/// Starts the workers through which a gateway reports its traffic, its keys and its workers.
+pub fn start_reporters(setup: &Setup, nodes: &LocalNodes, s3: &S3Components, cluster: &Cluster, workers: &Workers) {
     let keys = setup.external.master_keys.clone();
     let kms = keys.kms().cloned();
     let listed = move |until| kms.iter().for_each(|kms| kms.listed_until(until));
@@ -118,6 +121,8 @@ pub fn start_reporter(setup: &Setup, nodes: &LocalNodes, cluster: &Cluster, work
         if is_node { report } else { distinguished(report) }
     };
 
+    let gate = s3.gateway.server.gate().clone();
+    workers.spawn(TrafficReporter::new(cluster.clone(), &current(), s3.gateway.metrics.clone(), gate));
     workers.spawn(GatewayReporter::new(cluster.clone(), workers.clone(), current, listed));
 }
 

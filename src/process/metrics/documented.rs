@@ -32,6 +32,7 @@ fn exported() -> BTreeMap<String, (String, String)> {
         feed::collect(page, &[])?;
         replication::collect(page, &replication::ReplicationSample::default(), 0)?;
         site::collect(page, &site::SiteSample::default(), 0)?;
+        tenant::TenantSample::default().collect(page)?;
         router(page, &RouterMetrics::default())?;
         cache(page, &[])?;
         kms::collect(page, &KmsStatus::default(), 0)?;

@@ -19,6 +19,7 @@ use crate::command::{CommandResult, Program, Run, examples, output};
 use crate::resource::explain::readers::BucketReaders;
 use crate::resource::history::command::HistoryArgs;
 use crate::resource::policy::{self, document};
+use crate::resource::tenant::usage::{Grouping, UsageReport};
 
 /// Manage the buckets of all users, with their quotas and access
 #[derive(Debug, Args)]
@@ -31,6 +32,7 @@ use crate::resource::policy::{self, document};
     "holdfast bucket publish reports --prefix public/",
     "holdfast bucket readers reports",
     "holdfast bucket usage reports",
+    "holdfast bucket usage --by tenant",
     "holdfast bucket quota reports --bytes 100GiB",
     "holdfast bucket changes reports --keep 7d",
     "holdfast bucket history reports --days 7",
@@ -91,10 +93,13 @@ enum BucketAction {
         /// Bucket name
         name: String,
     },
-    /// Show the number and size of objects in buckets
+    /// Show the number and size of objects in buckets, or the load by tenant or by bucket
     Usage {
         /// Bucket name [default: all buckets]
         name: Option<String>,
+        /// Also show the requests, errors and traffic of the last minute, the busiest first
+        #[arg(long, value_enum, conflicts_with = "name")]
+        by: Option<Grouping>,
     },
     /// Set or show a bucket's quota
     Quota {
@@ -181,7 +186,14 @@ impl Run for BucketCommand {
             }
             BucketAction::Remove { name } => api.show(Method::DELETE, &path(&name, "")).await,
             BucketAction::Release { name } => api.show(Method::POST, &path(&name, "/release")).await,
-            BucketAction::Usage { name: Some(name) } if !name.is_empty() => {
+            BucketAction::Usage { by: Some(grouping), .. } => {
+                let path = if grouping == Grouping::Tenant { "/v1/usage/tenants" } else { "/v1/usage/buckets" };
+                let text = |report: &Value| {
+                    UsageReport::deserialize(report).map_or_else(|_| output::plain(report), |it| it.text(grouping))
+                };
+                api.show_as(path, text).await
+            }
+            BucketAction::Usage { name: Some(name), .. } if !name.is_empty() => {
                 api.show(Method::GET, &path(&name, "/usage")).await
             }
             BucketAction::Usage { .. } => api.show(Method::GET, "/v1/usage").await,

@@ -34,7 +34,7 @@ pub struct QuotaView {
 }
 
 /// A bucket's usage and quota.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct UsageView {
     pub bucket: String,
     pub objects: u64,
@@ -49,6 +49,9 @@ pub struct UsageView {
     pub quota_bytes: Option<u64>,
     /// The limit on objects, noncurrent versions and delete markers.
     pub quota_objects: Option<u64>,
+    /// The canonical ID of its owner. It is not sent, because a user who may list the bucket need not know it.
+    #[serde(skip)]
+    pub owner: String,
 }
 
 /// Parses a limit: a number, which may have a unit if `units` is set, or `none`.
@@ -95,6 +98,7 @@ fn usage_view(bucket: &Bucket, usage: Usage) -> UsageView {
         part_bytes,
         quota_bytes,
         quota_objects,
+        owner: bucket.owner.clone(),
     }
 }
 

@@ -108,7 +108,7 @@ async fn commit(cluster: &Cluster, nodes: &[NodeInfo], format: u8) -> Result<(),
 }
 
 /// The format that the cluster is known to have, or to be getting without a command.
-fn known_format(cluster: &Cluster) -> u8 {
+pub fn known_format(cluster: &Cluster) -> u8 {
     let reported = cluster.view().and_then(|view| FormatView::of(&view));
     reported.map_or(BASELINE, |format| format.current.max(BASELINE))
 }

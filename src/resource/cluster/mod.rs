@@ -3,7 +3,7 @@
 pub mod command;
 pub mod erasure;
 mod feeds;
-mod finalize;
+pub mod finalize;
 mod leader;
 pub mod load;
 pub mod plan;

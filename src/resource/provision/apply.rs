@@ -18,7 +18,8 @@ use super::check::named;
 use super::error::ProvisionError;
 use super::remotes::{RemoteEntry, RemoteKind};
 use super::{
-    BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, UserEntry, buckets, check, replication,
+    BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, TenantEntry, UserEntry, buckets, check,
+    replication,
 };
 use crate::admin::{Admin, AdminError, InvalidInput};
 use crate::resource::bucket::standby;
@@ -29,8 +30,9 @@ use crate::resource::key::KeyUpdate;
 use crate::resource::policy::PolicySpec;
 use crate::resource::remote::target::{self, TargetSpec};
 use crate::resource::role::RoleSpec;
+use crate::resource::tenant::LimitsSpec;
 use crate::resource::user::UserSpec;
-use crate::resource::{bucket, group, key, policy, remote, role, user};
+use crate::resource::{bucket, group, key, policy, remote, role, tenant, user};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApplyMode {
@@ -364,13 +366,14 @@ fn identity_changes(
     }
     // Later entries must know the directory users of earlier ones, whose keys are encrypted differently.
     let (mut declared, mut applied) = (now.clone(), 0);
-    for UserEntry { name, ldap, enabled, policies } in &spec.users {
+    for UserEntry { name, ldap, enabled, policies, tenant } in &spec.users {
         // The keys of a local user in the file must not go to a person who happens to have the same name.
         if ldap.is_none() && holdfast_gateway_iam::ldap::is_directory_user(&declared, name) {
             return Err(ProvisionError::DirectoryUser(name.clone()).into());
         }
         user::check_not_root(&declared, name, admin.root())?;
-        let user = UserSpec { enabled: *enabled, policies: policies.clone(), ldap: ldap.clone() };
+        let user =
+            UserSpec { enabled: *enabled, policies: policies.clone(), ldap: ldap.clone(), tenant: tenant.clone() };
         changes.extend(user::changes(&declared, name, &user)?);
         if ldap.is_some() && applied < changes.len() {
             declared = declared.change(changes[applied..].to_vec()).map_err(AdminError::Refused)?;
@@ -382,9 +385,21 @@ fn identity_changes(
         let group = GroupSpec { members: members.clone(), policies: policies.clone(), ldap: ldap.clone() };
         changes.extend(group::changes(now, name, &group)?);
     }
-    for RoleEntry { name, trust, trust_file, policies, session_max_s } in &spec.roles {
-        let role = RoleSpec { trust: trust.clone(), policies: policies.clone(), session_max_s: *session_max_s };
+    for RoleEntry { name, trust, trust_file, policies, session_max_s, tenant } in &spec.roles {
+        let role = RoleSpec {
+            trust: trust.clone(),
+            policies: policies.clone(),
+            session_max_s: *session_max_s,
+            tenant: tenant.clone(),
+        };
         changes.extend(role::changes(now, name, &role).map_err(|error| named(error, trust_file.as_ref()))?);
+    }
+    if !spec.tenants.is_empty() {
+        // Limits are checked against the assignments of the same file.
+        let assigned = now.change(changes[applied..].to_vec()).map_err(AdminError::Refused)?;
+        for TenantEntry { name, requests, bandwidth, buckets, bytes } in spec.tenants.iter().cloned() {
+            changes.extend(tenant::limit(&assigned, &name, &LimitsSpec { requests, bandwidth, buckets, bytes })?);
+        }
     }
     for key in spec.keys.iter().filter(|key| !revoked.contains(key)) {
         changes.extend(key_change(admin, now, key)?);
@@ -421,6 +436,8 @@ fn describe(change: &IdentityChange) -> Option<String> {
             Some(RecordName::KeyPolicy(id)) => return Some(format!("policy of key {id}")),
             Some(RecordName::LdapUser(user)) => return Some(format!("LDAP entry of user {user}")),
             Some(RecordName::LdapGroup(group)) => return Some(format!("LDAP entry of group {group}")),
+            Some(RecordName::TenantOf(member)) => return Some(format!("tenant of {member}")),
+            Some(RecordName::TenantLimits(tenant)) => return Some(format!("limits of tenant {tenant}")),
             Some(RecordName::LdapUserIndex { .. } | RecordName::LdapGroupIndex { .. }) => return None,
             _ => ("policy", name, value.is_none()),
         },

@@ -55,6 +55,8 @@ pub struct Provision {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<KeyEntry>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tenants: Vec<TenantEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remotes: Vec<RemoteEntry>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub buckets: Vec<BucketEntry>,
@@ -100,7 +102,7 @@ impl Provision {
     /// Prepares the file for being repeated while it waits for another site. That may take days, and its identities
     /// would undo a revocation.
     pub fn drop_identities(&mut self) {
-        (self.policies, self.users, self.groups, self.roles, self.keys) = Default::default();
+        (self.policies, self.users, self.groups, self.roles, self.keys, self.tenants) = Default::default();
     }
 }
 
@@ -125,6 +127,9 @@ pub struct UserEntry {
     pub enabled: Option<bool>,
     /// The complete list of attached policies.
     pub policies: Option<BTreeSet<String>>,
+    /// The tenant with which it shares limits and usage. An empty name makes it a tenant of its own again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -152,6 +157,24 @@ pub struct RoleEntry {
     pub policies: Option<BTreeSet<String>>,
     /// The maximum session duration, in seconds.
     pub session_max_s: Option<u32>,
+    /// The tenant with which it shares limits and usage. An empty name makes it a tenant of its own again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+}
+
+/// The limits of a tenant. Omitted ones keep their values, and `none` removes one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TenantEntry {
+    pub name: String,
+    /// Requests per second at each gateway.
+    pub requests: Option<Value>,
+    /// Bytes per second at each gateway, such as `100MiB`.
+    pub bandwidth: Option<Value>,
+    /// The number of buckets that its members own.
+    pub buckets: Option<Value>,
+    /// The bytes in those buckets, such as `2TiB`.
+    pub bytes: Option<Value>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

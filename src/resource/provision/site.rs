@@ -104,6 +104,7 @@ impl OwnPart {
         own.groups.retain(|entry| scope.is_local(&entry.name));
         own.roles.retain(|entry| scope.is_local(&entry.name));
         own.keys.retain(|entry| scope.is_local(&entry.user));
+        own.tenants.clear();
         own.buckets.retain_mut(|entry| {
             let bucket = known.iter().find(|bucket| bucket.name.as_str() == entry.name);
             let is_own = |bucket: &Bucket| SiteMember::of(bucket).is_none() && !SiteMember::is_detached(bucket);

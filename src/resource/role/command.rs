@@ -37,6 +37,9 @@ enum RoleAction {
         /// Maximum session duration, from 900 to 43200
         #[arg(long, visible_alias = "max-session-duration", value_name = "SECONDS")]
         session_max: Option<u32>,
+        /// Share limits and usage with the other members of this tenant; an empty name undoes that
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
     },
     /// Delete a role and end its sessions
     Remove {
@@ -50,11 +53,12 @@ impl Run for RoleCommand {
         let path = |name: &str| format!("/v1/roles/{}", encode(name));
         self.api.run(async |api| match self.action {
             RoleAction::List => api.show(Method::GET, "/v1/roles").await,
-            RoleAction::Set { name, trust, policies, session_max } => {
+            RoleAction::Set { name, trust, policies, session_max, tenant } => {
                 let request = RoleSpec {
                     trust: trust.as_deref().map(input::policy).transpose()?,
                     policies: input::names(policies),
                     session_max_s: session_max,
+                    tenant,
                 };
                 api.submit_policy(Method::PUT, &path(&name), &request, trust.as_deref()).await
             }

@@ -13,9 +13,9 @@ use serde_json::Value;
 
 use crate::admin::AdminError;
 use crate::resource::identity::{attached, named_policies, principal_name, unless_same};
-use crate::resource::inline;
 use crate::resource::policy::document;
 use crate::resource::principal::TRUSTS_NOBODY;
+use crate::resource::{inline, tenant};
 
 /// The settings of a role. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +30,9 @@ pub struct RoleSpec {
     /// The maximum session duration, from 900 to 43200 seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_max_s: Option<u32>,
+    /// The tenant with which it shares limits and usage. An empty name makes it a tenant of its own again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -43,6 +46,9 @@ pub struct RoleView {
     pub session_max_s: u32,
     /// The trust policy, which specifies who may assume the role.
     pub trust: Value,
+    /// The tenant to which it is assigned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 pub fn list(now: &Identities) -> Vec<RoleView> {
@@ -54,6 +60,7 @@ pub fn list(now: &Identities) -> Vec<RoleView> {
             inline_policies: inline::names(&role.policies),
             session_max_s: role.session_max_s,
             trust: document::from_text(&role.trust),
+            tenant: tenant::assigned(now, &format!("role/{name}")),
         })
         .collect()
 }
@@ -73,5 +80,8 @@ pub fn changes(now: &Identities, which: &str, spec: &RoleSpec) -> Result<Vec<Ide
     if !(900..=43_200).contains(&next.session_max_s) {
         return Err(AdminError::invalid("the maximum session duration must be between 900 and 43200 seconds"));
     }
-    Ok(unless_same(known, next, |role| IdentityChange::Role(which.to_owned(), Some(role))))
+
+    let mut changes = unless_same(known, next, |role| IdentityChange::Role(which.to_owned(), Some(role)));
+    changes.extend(tenant::assign(now, &format!("role/{which}"), spec.tenant.as_deref())?);
+    Ok(changes)
 }

@@ -33,6 +33,9 @@ enum UserAction {
         /// Declare the user as the person with this LDAP entry, before their first sign-in
         #[arg(long, value_name = "DN")]
         ldap: Option<String>,
+        /// Share limits and usage with the other members of this tenant; an empty name undoes that
+        #[arg(long, value_name = "NAME")]
+        tenant: Option<String>,
         #[command(flatten)]
         enabled: EnabledArgs,
     },
@@ -48,8 +51,8 @@ impl Run for UserCommand {
         let path = |name: &str| format!("/v1/users/{}", encode(name));
         self.api.run(async |api| match self.action {
             UserAction::List => api.show(Method::GET, "/v1/users").await,
-            UserAction::Set { name, policies, ldap, enabled } => {
-                let request = UserSpec { enabled: enabled.value(), policies: input::names(policies), ldap };
+            UserAction::Set { name, policies, ldap, tenant, enabled } => {
+                let request = UserSpec { enabled: enabled.value(), policies: input::names(policies), ldap, tenant };
                 api.submit(Method::PUT, &path(&name), &request).await
             }
             UserAction::Remove { name } => {

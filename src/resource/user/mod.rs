@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::AdminError;
 use crate::resource::identity::{attached, named_policies, principal_name, unless_same};
-use crate::resource::inline;
 use crate::resource::ldap::{UNREADABLE_DN, parse_dn};
+use crate::resource::{inline, tenant};
 
 /// The settings of a user. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -28,6 +28,9 @@ pub struct UserSpec {
     /// The distinguished name of the LDAP entry whose person this user is. A local user cannot be given one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ldap: Option<String>,
+    /// The tenant with which it shares limits and usage. An empty name makes it a tenant of its own again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -49,6 +52,9 @@ pub struct UserView {
     /// `excluded`, `gone`, `stale`, `no-policy` or `unreadable`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocked: Option<String>,
+    /// The tenant to which it is assigned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
 }
 
 pub fn list(now: &Identities, now_ms: u64) -> Vec<UserView> {
@@ -61,6 +67,7 @@ pub fn list(now: &Identities, now_ms: u64) -> Vec<UserView> {
         keys: now.keys_of(name).map(|(id, _)| id.clone()).collect(),
         ldap: ldap::user(now, name).map_or(Some(UNREADABLE_DN.to_owned()), |user| Some(user?.dn.to_string())),
         blocked: ldap::block(now, name, now_ms).map(|block| block.as_str().to_owned()),
+        tenant: tenant::assigned(now, name),
     };
     now.users.iter().map(view).collect()
 }
@@ -83,6 +90,7 @@ pub fn changes(now: &Identities, who: &str, spec: &UserSpec) -> Result<Vec<Ident
     if let Some(dn) = &spec.ldap {
         changes.extend(ldap::declare_user(now, who, &parse_dn(dn)?).map_err(AdminError::conflict)?);
     }
+    changes.extend(tenant::assign(now, who, spec.tenant.as_deref())?);
     Ok(changes)
 }
 

@@ -15,6 +15,11 @@ async fn every_listener_and_route_is_behind_the_front() {
     run("listeners.py").await;
 }
 
+#[tokio::test]
+async fn the_limits_of_a_tenant_hold_and_its_usage_is_shown() {
+    run("tenants.py").await;
+}
+
 /// Runs a script in `tests/front`, which starts its own server.
 pub async fn run(script: &str) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("front").join(script);

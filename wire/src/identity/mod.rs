@@ -11,6 +11,7 @@ mod map;
 mod names;
 mod record;
 mod references;
+mod tenant;
 mod transfer;
 
 use std::collections::BTreeSet;
@@ -22,6 +23,9 @@ pub use self::map::{Difference, Differences, Iter, NameMap};
 pub use self::names::NameSet;
 pub use self::record::{RecordName, RecordSubject};
 pub use self::references::Reference;
+pub use self::tenant::{
+    ADMIN_TENANT, ANONYMOUS_TENANT, CLAIM_OWNER_PREFIX, NAMESPACE_PREFIX, ROOT_TENANT, TenantLimits,
+};
 pub use self::transfer::{IdentityEdit, IdentityStamp, IdentityUpdate};
 
 /// All identities of the cluster. A clone takes constant time.

@@ -42,6 +42,10 @@ pub enum RecordName<'a> {
     LdapValid,
     /// The latest synchronization with the directory.
     LdapRound,
+    /// The tenant to which this owner is assigned.
+    TenantOf(&'a str),
+    /// The limits of this tenant.
+    TenantLimits(&'a str),
     /// Any other name with a comma. It is replicated, and not interpreted.
     Unknown(&'a str),
 }
@@ -89,6 +93,8 @@ impl<'a> RecordName<'a> {
                 Some((key, name)) => Self::LdapGroupIndex { key, name },
                 None => Self::LdapGroup(rest),
             },
+            Some(("tenant-of", owner)) => Self::TenantOf(owner),
+            Some(("tenant-limits", tenant)) => Self::TenantLimits(tenant),
             None if rest == "accepted" => Self::Accepted,
             None if rest == "ldap-valid" => Self::LdapValid,
             None if rest == "ldap-round" => Self::LdapRound,
@@ -100,7 +106,7 @@ impl<'a> RecordName<'a> {
         match self {
             Self::KeyPolicy(id) => RecordSubject::Entity(EntityKind::Key, id),
             Self::Inline { kind, owner: name, .. } | Self::Details { kind, name } => RecordSubject::Entity(kind, name),
-            Self::Removed(owner) => match owner.strip_prefix("role/") {
+            Self::Removed(owner) | Self::TenantOf(owner) => match owner.strip_prefix("role/") {
                 Some(role) => RecordSubject::Entity(EntityKind::Role, role),
                 None => RecordSubject::Entity(EntityKind::User, owner),
             },
@@ -113,7 +119,7 @@ impl<'a> RecordName<'a> {
             }
             Self::LdapGroup(name) | Self::LdapGroupIndex { name, .. } => RecordSubject::Entity(EntityKind::Group, name),
             Self::Ended(_) | Self::LdapRound => RecordSubject::Cluster,
-            Self::Accepted | Self::LdapValid | Self::Unknown(_) => RecordSubject::AllIdentities,
+            Self::Accepted | Self::LdapValid | Self::TenantLimits(_) | Self::Unknown(_) => RecordSubject::AllIdentities,
         }
     }
 
@@ -147,6 +153,8 @@ impl fmt::Display for RecordName<'_> {
             Self::LdapGroupIndex { key, name } => write!(f, "holdfast,ldap-group,{key},{name}"),
             Self::LdapValid => f.write_str("holdfast,ldap-valid"),
             Self::LdapRound => f.write_str("holdfast,ldap-round"),
+            Self::TenantOf(owner) => write!(f, "holdfast,tenant-of,{owner}"),
+            Self::TenantLimits(tenant) => write!(f, "holdfast,tenant-limits,{tenant}"),
             Self::Unknown(stored) => f.write_str(stored),
         }
     }

@@ -265,6 +265,8 @@ pub enum RootRefusal {
     /// [`RootRequest::Finalize`] did not name this node. Never stored.
     #[error("node {0} joined the cluster during the check; try again")]
     UncheckedNode(String),
+    #[error("the tenant {tenant} has reached its limit of {limit} buckets")]
+    TooManyBuckets { tenant: String, limit: u64 },
 }
 
 /// The reason why a bucket's state does not allow a configuration change.

@@ -1,6 +1,8 @@
 //! Limits how many tasks that transfer large bodies run at once. Each occupies a thread while it copies or hashes a
 //! piece, and with hundreds of them in the runtime's queue, heartbeats and elections would be delayed. They queue here
 //! instead, which leaves one thread for everything else.
+//!
+//! The tasks of a group first queue among themselves, so that a tenant with hundreds of them does not delay one with a few.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -8,19 +10,41 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use pin_project_lite::pin_project;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::PollSemaphore;
 
 use super::repoll::Repoll;
 
 /// The permits that heavy tasks share. The default, which simulations use, imposes no limit.
 #[derive(Clone, Debug, Default)]
-pub struct Scheduler(Option<Arc<Semaphore>>);
+pub struct Scheduler {
+    permits: Option<Arc<Semaphore>>,
+    threads: Option<usize>,
+}
 
 /// A task's scheduling state.
 struct TaskSlot {
     turns: PollSemaphore,
+    /// The permits of the task's group.
+    group: Option<PollSemaphore>,
+    /// One of those, while the task waits for one of `turns`.
+    group_turn: Option<OwnedSemaphorePermit>,
     heavy: bool,
+}
+
+/// The permits for one poll.
+type Turn = (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>);
+
+impl TaskSlot {
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<Option<Turn>> {
+        if let Some(group) = &mut self.group
+            && self.group_turn.is_none()
+        {
+            self.group_turn = ready!(group.poll_acquire(cx));
+        }
+        let turn = ready!(self.turns.poll_acquire(cx));
+        Poll::Ready(turn.map(|turn| (turn, self.group_turn.take())))
+    }
 }
 
 thread_local! {
@@ -31,7 +55,23 @@ thread_local! {
 impl Scheduler {
     /// Creates the permits for a runtime with this many threads.
     pub fn of(threads: usize) -> Self {
-        Self(Some(Arc::new(Semaphore::new(threads.saturating_sub(1).max(1)))))
+        Self { permits: Some(Arc::new(Semaphore::new(threads.saturating_sub(1).max(1)))), threads: Some(threads) }
+    }
+
+    /// The runtime's number of threads; `None` if there is no limit.
+    pub fn threads(&self) -> Option<usize> {
+        self.threads
+    }
+
+    /// Creates the permits of a group. They are as many as these, so a lone group loses nothing.
+    pub fn group(&self) -> Self {
+        self.threads.map(Self::of).unwrap_or_default()
+    }
+
+    /// Moves the current task to this [group](Self::group). Has no effect on a task that is not wrapped.
+    pub fn join(self) {
+        let group = self.permits.map(PollSemaphore::new);
+        CURRENT_SLOT.set(CURRENT_SLOT.take().map(|place| TaskSlot { group, ..place }));
     }
 
     /// Wraps a task that starts light. It needs a permit between calls to [`heavy`] and [`light`].
@@ -45,7 +85,8 @@ impl Scheduler {
     }
 
     fn taking<F>(&self, task: F, heavy: bool) -> ScheduledTask<F> {
-        let place = self.0.clone().map(|turns| TaskSlot { turns: PollSemaphore::new(turns), heavy });
+        let turns = self.permits.clone().map(PollSemaphore::new);
+        let place = turns.map(|turns| TaskSlot { turns, group: None, group_turn: None, heavy });
         ScheduledTask { task, place, repoll: Repoll::new() }
     }
 }
@@ -75,7 +116,9 @@ fn is_heavy() -> bool {
 pub fn is_one_free() -> bool {
     let place = CURRENT_SLOT.take();
     // A task that has only just become heavy has not acquired its own permit yet.
-    let free = place.as_ref().is_none_or(|place| place.turns.available_permits() > 1);
+    let free = place
+        .as_ref()
+        .is_none_or(|place| place.group.iter().chain([&place.turns]).all(|turns| turns.available_permits() > 1));
     CURRENT_SLOT.set(place);
     free
 }
@@ -83,9 +126,14 @@ pub fn is_one_free() -> bool {
 /// Wraps `task` as a heavy task that shares the current task's permits.
 pub fn beside<F>(task: F) -> ScheduledTask<F> {
     let place = CURRENT_SLOT.take();
-    let turns = Scheduler(place.as_ref().map(|place| place.turns.clone_inner()));
+    let shared = place.as_ref().map(|place| TaskSlot {
+        turns: place.turns.clone(),
+        group: place.group.clone(),
+        group_turn: None,
+        heavy: true,
+    });
     CURRENT_SLOT.set(place);
-    turns.heavy(task)
+    ScheduledTask { task, place: shared, repoll: Repoll::new() }
 }
 
 pin_project! {
@@ -106,7 +154,7 @@ impl<F: Future> Future for ScheduledTask<F> {
         // The permit is released after this poll. A future nested in another wrapped task uses that task's permit.
         let around = CURRENT_SLOT.take();
         let turn = match this.place {
-            Some(place) if place.heavy && around.is_none() => ready!(place.turns.poll_acquire(cx)),
+            Some(place) if place.heavy && around.is_none() => ready!(place.poll_turn(cx)),
             _ => None,
         };
         let has_turn = turn.is_some() || around.is_some();
@@ -138,6 +186,36 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+
+    #[test]
+    fn a_group_of_many_tasks_does_not_delay_another_group() {
+        let scheduler = Scheduler::of(2);
+        let noisy = scheduler.group();
+        let finished = &std::cell::RefCell::new(Vec::new());
+        let may_finish = &Cell::new(false);
+        let groups = [(0, noisy.clone()), (1, noisy.clone()), (2, noisy), (3, scheduler.group())];
+        let tasks = groups.map(|(number, group)| {
+            Box::pin(scheduler.heavy(async move {
+                group.join();
+                std::future::poll_fn(|_| if may_finish.get() { Poll::Ready(()) } else { Poll::Pending }).await;
+                finished.borrow_mut().push(number);
+            }))
+        });
+        let mut tasks = Vec::from(tasks);
+        let mut cx = Context::from_waker(std::task::Waker::noop());
+        let mut poll_all = || tasks.retain_mut(|task| task.as_mut().poll(&mut cx).is_pending());
+        poll_all();
+
+        // The tasks queue behind this permit, as they would behind a busy thread.
+        let busy = scheduler.permits.clone().unwrap().try_acquire_owned().unwrap();
+        may_finish.set(true);
+        poll_all();
+        drop(busy);
+
+        poll_all();
+        poll_all();
+        assert_eq!(*finished.borrow(), [0, 3, 1, 2]);
+    }
 
     /// Polls that take a millisecond each; the most that ran at once.
     async fn pieces(running: Arc<[AtomicUsize; 2]>) {
@@ -183,7 +261,7 @@ mod tests {
     #[tokio::test]
     async fn who_becomes_heavy_goes_on_only_in_its_turn() {
         let (turns, polls) = (Scheduler::of(1), AtomicUsize::new(0));
-        let _only = turns.0.clone().unwrap().acquire_owned().await.unwrap();
+        let _only = turns.permits.clone().unwrap().acquire_owned().await.unwrap();
         let task = turns.light(std::future::poll_fn(|cx| {
             if polls.fetch_add(1, Ordering::SeqCst) == 1 {
                 heavy();
@@ -201,7 +279,7 @@ mod tests {
     #[tokio::test]
     async fn nobody_waits_who_is_light_or_alone() {
         let turns = Scheduler::of(1);
-        let only = turns.0.clone().unwrap().acquire_owned().await.unwrap();
+        let only = turns.permits.clone().unwrap().acquire_owned().await.unwrap();
         turns.light(async { yield_now().await }).await;
         Scheduler::default().heavy(async { yield_now().await }).await;
         let became = turns.light(async {

@@ -23,6 +23,7 @@ mod remote;
 mod sites;
 mod slow;
 mod stopping;
+mod tenants;
 mod version_2;
 mod watch;
 

@@ -48,7 +48,7 @@ erasure = true
 allow_shared_zones = true
 {{- end }}
 {{ end }}
-{{- $tables := pick $provision "policies" "buckets" }}
+{{- $tables := pick $provision "policies" "buckets" "tenants" }}
 {{- /* Without a list, `provision` would keep the policies and members that were removed from the values. */}}
 {{- $groups := list }}
 {{- range $provision.groups }}
@@ -86,7 +86,7 @@ allow_shared_zones = true
 {{- $_ = set $tables "remotes" $remotes }}
 {{- $users := list }}
 {{- range $provision.users }}
-{{- $users = append $users (set (pick . "name" "enabled") "policies" (.policies | default list)) }}
+{{- $users = append $users (set (pick . "name" "enabled" "tenant") "policies" (.policies | default list)) }}
 {{- end }}
 {{- $keys := list }}
 {{- range .Values.resolved.keys }}

@@ -5,7 +5,7 @@ yet, so replication is left to an ordinary Job, for which Helm does not wait.
 */}}
 {{- $provision := .Values.provision | default dict }}
 {{- $resolved := .Values.resolved }}
-{{- if or $provision.policies $provision.users $provision.groups $provision.targets $provision.buckets $resolved.partners .Values.cluster.erasureCoding }}
+{{- if or $provision.policies $provision.users $provision.groups $provision.tenants $provision.targets $provision.buckets $resolved.partners .Values.cluster.erasureCoding }}
 {{- $file := include "holdfast.provisionFile" . | trim }}
 apiVersion: v1
 kind: ConfigMap

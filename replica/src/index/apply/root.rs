@@ -164,6 +164,7 @@ fn create(
             BucketState::Creating | BucketState::Deleting => Err(RootRefusal::BucketBusy),
         };
     }
+    check_bucket_limit(draft, &owner)?;
     let mut root = draft.root();
     let id = root.next_bucket;
     let bucket = Bucket {
@@ -186,6 +187,23 @@ fn create(
     draft.put_root(root);
     draft.put_bucket(bucket.clone());
     Ok(CommandOutcome::Bucket(bucket))
+}
+
+/// Only a tenant with a limit has its buckets counted.
+fn check_bucket_limit(draft: &Draft<'_>, owner: &str) -> Result<(), RootRefusal> {
+    let identities = draft.identities();
+    let tenant = identities.tenant_of_owner(owner);
+    let Some(limit) = identities.tenant_limits(&tenant).buckets else { return Ok(()) };
+
+    let mut by_owner: BTreeMap<&str, u64> = BTreeMap::new();
+    for bucket in draft.buckets() {
+        *by_owner.entry(bucket.owner.as_str()).or_default() += 1;
+    }
+    by_owner.retain(|owner, _| identities.tenant_of_owner(owner) == tenant);
+    if by_owner.values().sum::<u64>() >= limit {
+        return Err(RootRefusal::TooManyBuckets { tenant: tenant.into_owned(), limit });
+    }
+    Ok(())
 }
 
 /// Moves a bucket to the state that `next` returns for its current state.

@@ -4,7 +4,7 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::{BucketChange, Document, Versioning};
 use holdfast_wire::heartbeat::NodeInfo;
 use holdfast_wire::id::{ClusterId, Epoch, NodeId};
-use holdfast_wire::identity::{EntityKind, IdentityChange, IdentityRefusal, User};
+use holdfast_wire::identity::{EntityKind, IdentityChange, IdentityRefusal, TenantLimits, User};
 use holdfast_wire::lifecycle::{Lifecycle, Rule};
 use holdfast_wire::lock::BucketLock;
 use holdfast_wire::placement::{GroupPlacement, HashRange, Placement, ShardMap};
@@ -373,6 +373,28 @@ fn lifecycle_rules_for_one_owner_do_not_reach_the_bucket_of_another() {
     assert_eq!(set("predecessor"), CommandOutcome::RootRefused(RootRefusal::Changed));
     let bucket = bucket_in(set("successor"));
     assert_eq!((bucket.configuration.lifecycle, bucket.revision), (lifecycle, 3));
+}
+
+#[test]
+fn a_tenant_gets_no_more_buckets_than_its_limit() {
+    let mut root = Cluster::new(1, &[1]);
+    let none = root.index.identities();
+    let user = |name: &str| IdentityChange::User(name.into(), Some(User { enabled: true, policies: [].into() }));
+    let mut changes = Vec::from(["ann", "bob", "eve"].map(user));
+    changes.extend(["ann", "bob"].into_iter().filter_map(|name| none.assign_tenant(name, Some("shop"))));
+    changes.extend(none.limit_tenant("shop", TenantLimits { buckets: Some(2), ..TenantLimits::default() }));
+
+    let edit = RootCommand::EditIdentities { expect: 0, edits: none.shorten(changes.clone()) };
+    let change = RootCommand::ChangeIdentities { expect: 0, changes };
+    assert_eq!([edit, change.clone()].map(|command| Command::Root(command).format()), [5, 5]);
+    assert_eq!(root.apply(change), CommandOutcome::Done);
+
+    // The second attempt at a bucket that is still being created adds none.
+    for (bucket, owner) in [("other", "eve"), ("first", "ann"), ("second", "bob"), ("second", "bob"), ("more", "eve")] {
+        bucket_in(root.create(bucket, owner));
+    }
+    let refusal = RootRefusal::TooManyBuckets { tenant: "shop".into(), limit: 2 };
+    assert_eq!(root.create("third", "ann"), CommandOutcome::RootRefused(refusal));
 }
 
 #[test]

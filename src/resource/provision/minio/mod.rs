@@ -151,6 +151,7 @@ impl Export {
                 ldap: None,
                 enabled,
                 policies: attached(self.of_users.get(name)),
+                tenant: None,
             });
             moved.add_key(secrets, key_entry(name, name), &user.secret_key);
         }
@@ -309,7 +310,13 @@ impl ConvertedExport {
             let document = Some(Value::String(whole_policy("Allow")));
             self.provision.policies.push(PolicyEntry { name: name.clone(), document, document_file: None });
             let policies = Some([name.clone()].into());
-            self.provision.users.push(UserEntry { name: name.clone(), ldap: None, enabled: Some(true), policies });
+            self.provision.users.push(UserEntry {
+                name: name.clone(),
+                ldap: None,
+                enabled: Some(true),
+                policies,
+                tenant: None,
+            });
             self.notes.push(format!("user {name} gets the access keys of MinIO's root user, and all S3 permissions"));
         }
         name

@@ -12,7 +12,6 @@ use futures::{SinkExt, StreamExt, TryStreamExt, stream};
 use holdfast_gateway_protocol::body::{IntakeError, Verification};
 use holdfast_gateway_protocol::checksum::claim::ChecksumClaim;
 use holdfast_gateway_protocol::document_limits::ARCHIVE_VERIFIED_BYTES;
-use holdfast_gateway_protocol::limits::AdmissionPermit;
 use holdfast_gateway_protocol::minio_extension::{
     self, ARCHIVE_IGNORE_DIRS, ARCHIVE_IGNORE_ERRORS, ARCHIVE_PREFIX, EXTRACT_ARCHIVE, Place,
 };
@@ -49,7 +48,7 @@ const OF_FILE: [&str; 10] = [
 ];
 
 /// Extracts the archive, and returns its MD5 in hex.
-pub async fn extract(steps: &Steps<'_>, body: ClientBody, permit: Option<&mut AdmissionPermit>) -> S3Result<String> {
+pub async fn extract(steps: &Steps<'_>, body: ClientBody) -> S3Result<String> {
     if steps.shared.minio.is_none() {
         let advice = "Holdfast extracts archives only when it is started under the name minio. Upload each file as an \
                       object, or omit the header to store the archive itself.";
@@ -70,11 +69,11 @@ pub async fn extract(steps: &Steps<'_>, body: ClientBody, permit: Option<&mut Ad
     scheduler::heavy();
     let (mut bytes, verification) = intake.stream();
     if has_checksum && fits {
-        let (mut chunks, mut permit) = (Vec::new(), permit);
+        let mut chunks = Vec::new();
         while let Some(chunk) = bytes.next().await {
             let chunk = chunk.map_err(|_| S3Error::from(failure(&verification).unwrap_or(IntakeError::Incomplete)))?;
-            if let Some(permit) = &mut permit {
-                permit.grow((chunk.len() + size_of::<Bytes>()) as u64)?;
+            if let Some(admission) = steps.admission {
+                admission.grow((chunk.len() + size_of::<Bytes>()) as u64)?;
             }
             chunks.push(chunk);
         }

@@ -33,15 +33,16 @@ pub async fn respond(
     client: &Client,
     call: &Call,
     handed_back: Response<s3s::Body>,
-    completion: &mut Completion,
+    completion: &Completion,
 ) -> S3Result<Response<ResponseContent>> {
     let target = &call.permit()?.intent().target;
     let caller = StandingCaller::of(&completion.shared.access, call);
-    let steps = Steps { shared: &completion.shared, client, call, caller, bucket: &target.bucket };
+    let admission = completion.admission.as_deref();
+    let steps = Steps { shared: &completion.shared, client, call, admission, caller, bucket: &target.bucket };
     let mut response = Response::new(ResponseContent::Whole(Bytes::new()));
     match extension {
         MinioExtension::ExtractArchive => {
-            let etag = archive::extract(&steps, ClientBody::of(handed_back), completion.permit.as_mut()).await?;
+            let etag = archive::extract(&steps, ClientBody::of(handed_back)).await?;
             response
                 .headers_mut()
                 .extend(HeaderValue::try_from(format!("\"{etag}\"")).ok().map(|it| (header::ETAG, it)));

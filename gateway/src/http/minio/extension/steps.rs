@@ -15,6 +15,7 @@ use s3s::{Body, S3Error, S3ErrorCode, S3Result, s3_error};
 use crate::auth::{StandingCaller, sign};
 use crate::call::{Call, CallerIdentity, Intent, SignedHead};
 use crate::front::Client;
+use crate::front::admission::RequestAdmission;
 use crate::guard;
 use crate::guard::request_id::RequestId;
 use crate::http::GatewayShared;
@@ -36,6 +37,7 @@ pub struct Steps<'a> {
     pub shared: &'a Arc<GatewayShared>,
     pub client: &'a Client,
     pub call: &'a Call,
+    pub admission: Option<&'a RequestAdmission>,
     pub caller: StandingCaller,
     pub bucket: &'a str,
 }
@@ -74,6 +76,9 @@ impl Steps<'_> {
         let result = result(&mut response);
         if let Err(error) = &result {
             response.extensions_mut().insert(ErrorCode(error.code().as_str().to_owned().into()));
+        }
+        if let Some(admission) = self.admission {
+            admission.count_step(response.status());
         }
         completion.answered(&mut response);
         completion.whole();

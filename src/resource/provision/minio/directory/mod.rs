@@ -171,7 +171,13 @@ fn add_users(
         }
         moved.problems.extend(differences.iter().map(|why| format!("user {name:?} is disabled: {why}")));
         let (ldap, enabled) = (Some(user.written.to_owned()), Some(differences.is_empty()));
-        moved.provision.users.push(UserEntry { name: name.clone(), ldap, enabled, policies: Some(attached) });
+        moved.provision.users.push(UserEntry {
+            name: name.clone(),
+            ldap,
+            enabled,
+            policies: Some(attached),
+            tenant: None,
+        });
         taken.insert(name.clone());
         chosen.insert(dn, name);
     }
