@@ -4,6 +4,8 @@ const UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 const WHOLE = new Intl.NumberFormat("en");
 const DAY = new Intl.DateTimeFormat("en", { day: "numeric", month: "short", year: "numeric" });
 const TIME = new Intl.DateTimeFormat("en", { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
+const SECONDS = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h23" });
+const DAY_AND_TIME = new Intl.DateTimeFormat("en", { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
 const FULL = new Intl.DateTimeFormat("en", { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
 
 /** @param {number} bytes */
@@ -42,6 +44,12 @@ export function moment(when) {
 /** @param {string | number | Date} when */
 export function exact(when) {
   return FULL.format(new Date(when));
+}
+
+/** A time on an axis, as precise as the length of the axis calls for.
+ * @param {number} when @param {number} span in milliseconds */
+export function clock(when, span) {
+  return (span < 600_000 ? SECONDS : span < 43_200_000 ? TIME : DAY_AND_TIME).format(when);
 }
 
 /** The last part of a key or folder.

@@ -1,4 +1,4 @@
-/** @file Cluster health: fault tolerance, space, problems, repairs in progress, node load and the lag of replication. */
+/** @file Cluster health: fault tolerance, space, problems, repairs in progress, traffic, node load and the lag of replication. */
 
 import { call, me } from "../lib/api.js";
 import { column, el, hint, replace, svg } from "../lib/dom.js";
@@ -8,11 +8,14 @@ import { attempt, trouble } from "../parts/dialog.js";
 import { page, waiting } from "../parts/frame.js";
 import { headroom } from "../parts/headroom.js";
 import { lags } from "../parts/replication.js";
+import { traffic } from "../parts/traffic.js";
 
 /** Polling interval in milliseconds. */
 const EVERY = 2000;
 /** Polling interval for replication, which asks every shard. */
 const LAG_INTERVAL = 10_000;
+/** Polling interval for the traffic, which gains a sample every ten seconds. */
+const TRAFFIC_INTERVAL = 5000;
 /** Samples in a plot: five minutes. */
 const KEPT = 150;
 
@@ -37,16 +40,18 @@ const seen = new Map();
 export async function cluster(_, __, left) {
   const wrong = el("div", {});
   const summary = el("div", { class: "stack" }, waiting());
+  const charts = el("section", { class: "card", "aria-label": "Traffic" });
   const body = el("div", { class: "stack" });
   const scrubbed = el("section", { class: "card" });
   const replicated = el("section", { class: "card", hidden: true });
   const site = el("section", { class: "card", hidden: true, "aria-label": "Second site" });
-  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, summary, body, site, replicated, scrubbed);
+  page("cluster", "Cluster", el("div", { class: "head" }, el("h1", {}, "Cluster")), wrong, summary, charts, body, site, replicated, scrubbed);
   // An outdated lag would understate what a failover loses, so an error replaces it.
   poll(LAG_INTERVAL, left, () => lags(replicated, site).catch((error) => {
     replace(replicated, el("h2", {}, "Replication"), trouble(error));
     replace(site, el("h2", {}, "Second site"), trouble(error));
   }));
+  poll(TRAFFIC_INTERVAL, left, () => traffic(charts).catch((error) => replace(charts, el("h2", {}, "S3 traffic"), trouble(error))));
   scrub(scrubbed).catch(() => scrubbed.remove());
   await poll(EVERY, left, async () => {
     try {
@@ -92,7 +97,7 @@ function copiesText(groups) {
 
   const fewest = Math.min(...groups.map(({ copies }) => copies));
   const differ = groups.some(({ copies }) => copies > fewest);
-  return `${shards}, each on ${differ ? "at least " : ""}${several(fewest, "node")}.`;
+  return `${shards}; every object is on ${differ ? "at least " : ""}${several(fewest, "node")}.`;
 }
 
 /** @param {Status} status */

@@ -30,9 +30,9 @@ function toleranceTile(tolerance, voters) {
   const domains = Object.entries({ machine: tolerance.machines, zone: tolerance.zones });
   const survived = domains.flatMap(([kind, number]) => number ? `any ${several(number, kind)}` : []);
   const fatal = domains.flatMap(([kind, number]) => number === 0 ? kind : []);
-  return tile(title, `Any ${several(tolerance.nodes, "node")} may fail`, false, hint("Every object would stay available.",
-    survived.length > 0 && ` That also holds for ${survived.join(" or ")}.`,
-    fatal.length > 0 && el("strong", {}, ` A whole ${fatal.join(" or ")} must not fail.`)));
+  return tile(title, `Any ${several(tolerance.nodes, "node")} may fail`, false,
+    hint("No object would become unavailable.", survived.length > 0 && ` That also holds for ${survived.join(" or ")}.`),
+    fatal.length > 0 && hint(el("strong", {}, `A whole ${fatal.join(" or ")} must not fail.`)));
 }
 
 /** @param {Space | undefined} space */

@@ -33,6 +33,7 @@ files! {
     "lib/undo.js"
     "lib/upload.js"
     "parts/actions.js"
+    "parts/chart.js"
     "parts/cors.js"
     "parts/dialog.js"
     "parts/encryption.js"
@@ -49,6 +50,7 @@ files! {
     "parts/signin.js"
     "parts/site.js"
     "parts/tags.js"
+    "parts/traffic.js"
     "parts/unfinished.js"
     "parts/uploads.js"
     "parts/website.js"
@@ -66,8 +68,16 @@ files! {
 }
 
 /// The files that are not loaded at the start: the pages that `app.js` imports on demand, and what only they import.
-const ON_DEMAND: [&str; 6] =
-    ["pages/cluster.js", "pages/keys.js", "pages/people.js", "parts/headroom.js", "parts/keys.js", "parts/ldap.js"];
+const ON_DEMAND: [&str; 8] = [
+    "pages/cluster.js",
+    "pages/keys.js",
+    "pages/people.js",
+    "parts/chart.js",
+    "parts/headroom.js",
+    "parts/keys.js",
+    "parts/ldap.js",
+    "parts/traffic.js",
+];
 
 const INDEX: &str = include_str!("../../console/index.html");
 
