@@ -31,6 +31,7 @@ const onDemand = (name, load) => async (bucket, path, left) => {
 /** @type {Record<string, Page>} */
 const PAGES = { buckets, browse, object, deleted, settings, connect, activity, why, live,
   keys: onDemand("keys", async () => (await import("./pages/keys.js")).keys),
+  history: onDemand("buckets", async () => (await import("./pages/history.js")).history),
   people: onDemand("people", async () => (await import("./pages/people.js")).people),
   cluster: onDemand("cluster", async () => (await import("./pages/cluster.js")).cluster) };
 

@@ -1,6 +1,6 @@
 /** @file The object browser for one folder. */
 
-import { Failure } from "../lib/api.js";
+import { Failure, me } from "../lib/api.js";
 import { column, el, replace } from "../lib/dom.js";
 import { exact, moment, name, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
@@ -65,6 +65,7 @@ export async function browse(bucket, prefix, left) {
     if (typed) find.focus();
     replace(links, may?.read && may.list && el("button", { type: "button", class: "quiet", title: "Download this folder as a zip", onclick: () => zip(prefix) }, icon("download"), "Zip"),
       may?.versions && el("a", { class: "button quiet", href: to("deleted", bucket, prefix) }, icon("undo"), "Deleted files"),
+      me().may_read_cluster && el("a", { class: "button quiet", href: to("history", bucket, prefix) }, icon("clock"), "History"),
       !prefix && may?.configure && el("a", { class: "button quiet", href: to("settings", bucket) }, icon("sliders"), "Settings"));
   }
 

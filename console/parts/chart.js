@@ -6,6 +6,8 @@ import { clock, exact } from "../lib/format.js";
 /** The size of the drawing, in the SVG's own units. */
 const WIDTH = 1000;
 const HEIGHT = 100;
+/** The height of the smallest bar, so that a single change is visible beside thousands. */
+const BAR_MIN = 2;
 
 /** One value for each step of the chart; null where it is unknown. `tone` names a colour of the style sheet.
  * @typedef {{label: string, tone: string, values: (number | null)[]}} Series */
@@ -25,6 +27,38 @@ export function lineChart(chart) {
     return svg("path", { class: `line ${tone}`, d: parts.join("") });
   });
   return frame(chart, top, lines.reverse(), chart.series.map(({ values }) => values[steps - 1])).figure;
+}
+
+/** Stacked bars. The legend has the totals, or the values under the pointer. `mark` shades the chart from a time on.
+ * @param {Chart} chart @param {(step: number) => void} onPick */
+export function barChart(chart, onPick) {
+  const steps = chart.series[0].values.length;
+  const sum = (/** @type {(number | null)[]} */ values) => values.reduce((/** @type {number} */ total, value) => total + (value ?? 0), 0);
+  const top = roundUp(Math.max(0, ...Array.from({ length: steps }, (_, at) => sum(chart.series.map(({ values }) => values[at])))));
+  const width = WIDTH / steps;
+
+  const floors = Array(steps).fill(HEIGHT);
+  const bars = chart.series.flatMap(({ tone, values }) => values.map((value, at) => {
+    if (!value) return null;
+    const height = Math.max(BAR_MIN, value * HEIGHT / top);
+    floors[at] -= height;
+    return svg("rect", { class: `bar ${tone}`, x: (at + 0.1) * width, y: floors[at], width: 0.8 * width, height });
+  }));
+  const shade = svg("rect", { class: "shade", height: HEIGHT, width: 0 });
+  const edge = svg("path", { class: "edge" });
+
+  const { figure, drawing, stepAt } = frame(chart, top, [shade, bars, edge], chart.series.map(({ values }) => sum(values)));
+  drawing.classList.add("pickable");
+  drawing.addEventListener("click", (event) => onPick(stepAt(event)));
+
+  const mark = (/** @type {number} */ time) => {
+    const x = (time - chart.from) / chart.step * width;
+    const left = Math.min(WIDTH, Math.max(0, x));
+    shade.setAttribute("x", String(left));
+    shade.setAttribute("width", String(WIDTH - left));
+    edge.setAttribute("d", x === left ? `M${x} 0V${HEIGHT}` : "");
+  };
+  return { figure, mark };
 }
 
 /** The title, axes and legend around a drawing.

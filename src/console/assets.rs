@@ -47,6 +47,7 @@ files! {
     "parts/policy.js"
     "parts/readers.js"
     "parts/replication.js"
+    "parts/rewind.js"
     "parts/signin.js"
     "parts/site.js"
     "parts/tags.js"
@@ -60,6 +61,7 @@ files! {
     "pages/cluster.js"
     "pages/connect.js"
     "pages/deleted.js"
+    "pages/history.js"
     "pages/keys.js"
     "pages/object.js"
     "pages/people.js"
@@ -68,14 +70,16 @@ files! {
 }
 
 /// The files that are not loaded at the start: the pages that `app.js` imports on demand, and what only they import.
-const ON_DEMAND: [&str; 8] = [
+const ON_DEMAND: [&str; 10] = [
     "pages/cluster.js",
+    "pages/history.js",
     "pages/keys.js",
     "pages/people.js",
     "parts/chart.js",
     "parts/headroom.js",
     "parts/keys.js",
     "parts/ldap.js",
+    "parts/rewind.js",
     "parts/traffic.js",
 ];
 

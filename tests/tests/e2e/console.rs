@@ -403,6 +403,11 @@ async fn operators_see_tolerance_space_and_traffic() {
 }
 
 #[tokio::test]
+async fn operators_rewind_a_bucket() {
+    on_dev("rewinding.py", &[]).await.unwrap_or_else(|failure| panic!("{failure}"));
+}
+
+#[tokio::test]
 #[ignore = "`make suite NAME=long-console` runs it: writing the keys takes minutes"]
 async fn first_rows_of_100_000_keys_come_at_once() {
     let checked = on_dev("check.py", &["--keys", "100000", "first_rows_come_at_once"]).await;
