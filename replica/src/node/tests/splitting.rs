@@ -314,3 +314,27 @@ async fn the_next_root_leader_finishes_all_splits_that_are_under_way() {
     cluster.until("it has all groups", || cluster.running_node(leader).statuses().len() == 5).await;
     cluster.has_both(leader, &bucket, 3).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_full_disk_drops_the_links_of_a_split_at_once_and_keeps_an_upload_in_flight() {
+    let (cluster, bucket) = filled(NodeConfig::default()).await;
+    let [kept, moved] = kept_and_moved(&bucket);
+    let linked = cluster.put_blob(bucket.id, moved.as_str(), "moved".into()).await;
+    let in_flight = cluster.upload(bucket.id, kept.as_str(), "late".into()).await;
+    // The log's reserve is in use, but blobs still have room.
+    cluster.disks.iter().for_each(|disk| disk.set_capacity(disk.used() + (32 << 20)));
+    cluster.split_unshown().await;
+
+    // This outlasts the upload's pin.
+    sleep(Duration::from_secs(40)).await;
+    for at in 0..3 {
+        let host = cluster.host(at);
+        let has = async |group: GroupId, blob: BlobId| {
+            host.blobs().names(group, blob.0.to_be_bytes()[0]).await.unwrap().contains(&blob)
+        };
+        assert!(has(PARENT, in_flight).await, "node {at} has deleted the upload");
+        assert!(has(CHILD, linked).await && !has(PARENT, linked).await, "node {at}");
+    }
+    cluster.commit(bucket.id, kept.as_str(), in_flight, 4).await;
+    assert_eq!(cluster.get(0, bucket.id, kept.as_str(), ReadMode::Strong).await, Ok(Some("late".into())));
+}

@@ -28,9 +28,8 @@ use crate::member::NodeHealth;
 const SUSPECTS_MAX: usize = 50_000;
 /// A disk that clients keep busy takes longer for each step, and so gets longer pauses.
 const THROTTLE: Throttle = Throttle::Proportional(3);
-/// The grace period after a split while the disk is nearly full. Until the parent's links are gone, moving the new shard
-/// away frees no space. An upload is still protected by its pin.
-const GRACE_WHEN_FULL: Duration = Duration::from_secs(5);
+/// The interval while the disk is nearly full, so that a split is noticed before its new shard has moved away.
+const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(2);
 /// The least time between two checkpoints.
 const SAVE_GAP: Duration = Duration::from_secs(60);
 /// The first byte of the checkpoint file. A postcard record follows.
@@ -94,7 +93,8 @@ impl Worker for OrphanCollector {
         }
         self.state.searches.retain(|group, _| member.group(*group).is_ok());
         let mut suspects: usize = self.state.searches.values().map(OrphanSearch::suspects).sum();
-        let mut next = Next::Interval;
+        let is_urgent = self.health.is_disk_full() && INTERVAL_WHEN_FULL < self.settings.interval;
+        let mut next = if is_urgent { Next::After(INTERVAL_WHEN_FULL) } else { Next::Interval };
         for group in member.groups() {
             let began = Instant::now();
             match self.step(&group, &mut suspects).await {
@@ -129,9 +129,7 @@ impl OrphanCollector {
         }
         let before = search.suspects();
         let listed = (*suspects < SUSPECTS_MAX || before == 0) && search.list(custody, group, settings).await?;
-        let haste =
-            if self.health.is_disk_full() { settings.grace.saturating_sub(GRACE_WHEN_FULL) } else { Duration::ZERO };
-        let deleted = search.delete(custody, group, haste).await?;
+        let deleted = search.delete(custody, group, self.health.is_disk_full()).await?;
         self.stats.count_orphans(deleted.unwrap_or(0));
         *suspects = *suspects + search.suspects() - before;
         Ok(listed || deleted.is_some())

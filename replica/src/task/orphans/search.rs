@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::OrphanSettings;
 use crate::custody::{Custody, proof};
 use crate::group::RaftGroup;
+use crate::index::IndexError;
 
 /// A file that looks old must also stay unreferenced for this long in monotonic time: its age comes from the wall clock
 /// and the file system's clock, and either may jump.
@@ -19,6 +20,9 @@ const OBSERVATION: Duration = Duration::from_secs(3600);
 const NAMES_PER_STEP: usize = 1000;
 /// The number of files that one step deletes.
 const DELETIONS_PER_STEP: usize = 200;
+/// How long a nearly full disk keeps the parent's links after a split, for readers. Until they are gone, moving the new
+/// shard away frees no space.
+const LINK_GRACE_WHEN_FULL: Duration = Duration::from_secs(5);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What survives a restart.
@@ -38,10 +42,17 @@ pub(super) struct OrphanSearch {
     progress: SearchProgress,
     /// When the next search begins; `None` while one is under way, which includes waiting for its suspects.
     due: Option<Instant>,
-    /// When each suspect may be deleted.
-    suspects: BTreeMap<BlobId, Instant>,
+    suspects: BTreeMap<BlobId, Suspect>,
     /// After a failure, no step is taken before this.
     retry_at: Option<Instant>,
+}
+
+/// When a file without a row may be deleted.
+struct Suspect {
+    due: Instant,
+    /// While the disk is nearly full. It is earlier only for a file that the new shard of a split references. That file's
+    /// entry is committed, so it is not an upload in flight, and the proof gives the new shard its own link first.
+    due_when_full: Instant,
 }
 
 impl OrphanSearch {
@@ -117,26 +128,43 @@ impl OrphanSearch {
                     OBSERVATION.min(settings.upload_max)
                 }
             };
-            let due = Instant::now() + wait;
-            for blob in names {
-                self.suspects.entry(blob).and_modify(|earlier| *earlier = due.min(*earlier)).or_insert(due);
-            }
+            self.suspect(custody, group, names, wait).map_err(|error| error.to_string())?;
         }
         Ok(is_listing)
     }
 
-    /// Deletes some of the suspects that are due, which after a split they are sooner by `haste`. Returns their number, or
-    /// `None` if no suspect was resolved.
-    pub async fn delete(
+    /// Makes files due after `wait`, unless they are due earlier already.
+    fn suspect(
         &mut self,
         custody: &Custody,
         group: &RaftGroup,
-        haste: Duration,
-    ) -> Result<Option<u64>, String> {
+        blobs: Vec<BlobId>,
+        wait: Duration,
+    ) -> Result<(), IndexError> {
+        let now = Instant::now();
+        let due = now + wait;
+        let child = group.index().last_split().and_then(|split| custody.member.group(split.child).ok());
+        for blob in blobs {
+            let suspect = self.suspects.entry(blob).or_insert(Suspect { due, due_when_full: due });
+            suspect.due = suspect.due.min(due);
+            suspect.due_when_full = suspect.due_when_full.min(due);
+            if let Some(child) = &child
+                && child.index().references(blob)? > 0
+            {
+                suspect.due_when_full = suspect.due_when_full.min(now + LINK_GRACE_WHEN_FULL);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes some of the suspects that are due. Returns their number, or `None` if no suspect was resolved.
+    pub async fn delete(&mut self, custody: &Custody, group: &RaftGroup, is_full: bool) -> Result<Option<u64>, String> {
         let (now, before) = (Instant::now(), self.suspects.len());
-        let until = if self.progress.after_split { now + haste } else { now };
-        let due = self.suspects.iter().filter(|(_, due)| **due <= until).map(|(blob, _)| *blob);
-        let due: Vec<BlobId> = due.take(DELETIONS_PER_STEP).collect();
+        let due = self
+            .suspects
+            .iter()
+            .filter(|(_, suspect)| now >= if is_full { suspect.due_when_full } else { suspect.due });
+        let due: Vec<BlobId> = due.map(|(blob, _)| *blob).take(DELETIONS_PER_STEP).collect();
         if due.is_empty() {
             return Ok(None);
         }
