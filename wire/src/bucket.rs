@@ -108,6 +108,14 @@ pub struct Bucket {
 }
 
 impl Bucket {
+    /// The tag, `true` or `false`, that states whether clients rely on RenameObject. It overrides what is known.
+    pub const RENAMES_TAG: &str = "holdfast.renames";
+
+    /// The value of [`RENAMES_TAG`](Self::RENAMES_TAG), if the bucket has it.
+    pub fn states_renames(&self) -> Option<bool> {
+        self.tag(Self::RENAMES_TAG)?.parse().ok()
+    }
+
     /// The value of one tag.
     pub fn tag(&self, name: &str) -> Option<&str> {
         self.tags.iter().find(|(tag, _)| tag == name).map(|(_, value)| value.as_str())

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::id::{GroupId, NodeId};
+use crate::id::{BucketId, GroupId, NodeId};
 use crate::trailing::TrailingField;
 
 /// The path for sending a [`SplitRequest`] to the root leader. The response is a
@@ -44,6 +44,8 @@ pub struct SplitPointQuery {
     pub shard: GroupId,
     /// Earlier releases know only [`SplitGoal::Rows`].
     pub goal: TrailingField<SplitGoal>,
+    /// Buckets with a lower ID are older than the marks that renames leave.
+    pub first_tracked: TrailingField<BucketId>,
 }
 
 /// The best point at which to split a shard.

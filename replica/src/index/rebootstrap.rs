@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::replication::ProgressSelection;
 
 use super::apply::{Draft, EntryChanges, EntryContext, offline};
 use super::engine::{Durability, KeySpace, Mutation};
 use super::key::{self, Table};
-use super::record::{self, ApplyProgress, RootRecord};
+use super::record::{self, ApplyProgress, RootRecord, Splits};
 use super::rows::GroupRows;
 use super::totals::BlobCount;
 use super::transplant::without_secrets;
@@ -38,7 +39,12 @@ impl Index {
             let mut root = (*root).clone();
             change(&mut root);
             batch.push(put(Table::Root, record::encode(&root)));
-            batch.push(Mutation::Remove(KeySpace::Records, whole(&key::table(Table::Splits))));
+            let splits = Splits::new(GroupId::default(), Vec::new(), self.first_tracked_bucket());
+            batch.push(if splits == Splits::default() {
+                Mutation::Remove(KeySpace::Records, whole(&key::table(Table::Splits)))
+            } else {
+                put(Table::Splits, record::encode(&splits))
+            });
         }
         let remotes = self.remotes();
         if !remotes.stores.is_empty() {

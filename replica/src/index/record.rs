@@ -122,19 +122,36 @@ pub struct Splits {
     /// No shard has ever had this ID or a higher one.
     pub next: GroupId,
     oldest: Option<ActiveSplit>,
-    /// Omitted while there are none, as always before format 5.
-    further: OmittedField<Vec<ActiveSplit>>,
+    /// Omitted while it is empty, as always before format 5.
+    extension: OmittedField<SplitsExtension>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct SplitsExtension {
+    further: Vec<ActiveSplit>,
+    first_tracked: BucketId,
 }
 
 impl Splits {
-    pub fn new(next: GroupId, mut under_way: Vec<ActiveSplit>) -> Self {
+    pub fn new(next: GroupId, mut under_way: Vec<ActiveSplit>, first_tracked: BucketId) -> Self {
         let oldest = (!under_way.is_empty()).then(|| under_way.remove(0));
-        Self { next, oldest, further: OmittedField((!under_way.is_empty()).then_some(under_way)) }
+        let extension = SplitsExtension { further: under_way, first_tracked };
+        Self { next, oldest, extension: OmittedField((extension != SplitsExtension::default()).then_some(extension)) }
+    }
+
+    /// The same record with other splits under way.
+    pub fn with(&self, under_way: Vec<ActiveSplit>) -> Self {
+        Self::new(self.next, under_way, self.first_tracked())
     }
 
     /// The splits that are under way, oldest first.
     pub fn under_way(&self) -> Vec<ActiveSplit> {
-        self.oldest.iter().chain(self.further.0.iter().flatten()).copied().collect()
+        self.oldest.iter().chain(self.extension.0.iter().flat_map(|extension| &extension.further)).copied().collect()
+    }
+
+    /// Buckets with a lower ID predate format 5, so they may have had renames that left no mark.
+    pub fn first_tracked(&self) -> BucketId {
+        self.extension.0.as_ref().map(|extension| extension.first_tracked).unwrap_or_default()
     }
 
     /// The ID of the next new shard. It is higher than that of any shard that has existed or was planned.

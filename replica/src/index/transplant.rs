@@ -146,7 +146,7 @@ impl Transplant {
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&root));
             } else if is(Table::Splits) {
                 let splits: Splits = read(&suffix, record::decode(&value))?;
-                chunk::put_row(&mut kept, space, &suffix, &record::encode(&Splits::new(splits.next, Vec::new())));
+                chunk::put_row(&mut kept, space, &suffix, &record::encode(&splits.with(Vec::new())));
             } else if is(Table::Site) {
                 let link = replication::suspend_site(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&link));

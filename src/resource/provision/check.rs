@@ -139,8 +139,11 @@ fn check_mode(bucket: &str, tag: &str, value: &str) -> Result<(), InvalidInput> 
     let (what, value, expected) = match tag {
         AckMode::TAG if AckMode::parse(value).is_none() => (tag, value, "majority, all or leader"),
         ReadMode::TAG if ReadMode::parse(value).is_none() => (tag, value, "strong, session or eventual"),
-        AckMode::TAG | ReadMode::TAG => return Ok(()),
-        _ if tag.starts_with("holdfast.") => ("a tag", tag, "holdfast.ack, holdfast.read, or another prefix"),
+        Bucket::RENAMES_TAG if value.parse::<bool>().is_err() => (tag, value, "true or false"),
+        AckMode::TAG | ReadMode::TAG | Bucket::RENAMES_TAG => return Ok(()),
+        _ if tag.starts_with("holdfast.") => {
+            ("a tag", tag, "holdfast.ack, holdfast.read, holdfast.renames, or another prefix")
+        }
         _ => return Ok(()),
     };
     Err(InvalidInput::Value { what: format!("{what} of bucket {bucket:?}"), value: value.to_owned(), expected })

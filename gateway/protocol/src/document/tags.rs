@@ -1,8 +1,8 @@
-//! Object and bucket tags: S3's validation rules, and the two bucket tags that Holdfast interprets.
+//! Object and bucket tags: S3's validation rules, and the bucket tags that Holdfast interprets.
 
 use std::collections::BTreeSet;
 
-use holdfast_wire::bucket::{AckMode, ReadMode};
+use holdfast_wire::bucket::{AckMode, Bucket, ReadMode};
 use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use s3s::dto::{Tag, TagSet};
@@ -76,8 +76,12 @@ pub fn of_bucket(set: TagSet) -> S3Result<Vec<(String, String)>> {
         let valid = match name.as_str() {
             AckMode::TAG => AckMode::parse(value).is_some(),
             ReadMode::TAG => ReadMode::parse(value).is_some(),
+            Bucket::RENAMES_TAG => value.parse::<bool>().is_ok(),
             other if other.starts_with("holdfast.") => {
-                return Err(s3_error!(InvalidTag, "Unknown reserved tag {name}: use holdfast.ack or holdfast.read"));
+                return Err(s3_error!(
+                    InvalidTag,
+                    "Unknown reserved tag {name}: use holdfast.ack, holdfast.read or holdfast.renames"
+                ));
             }
             _ => true,
         };
@@ -171,9 +175,14 @@ mod tests {
     fn mode_tags_must_name_modes() {
         assert!(of_bucket(set("holdfast.ack", "leader")).is_ok());
         assert!(of_bucket(set("holdfast.read", "eventual")).is_ok());
-        for (name, value) in
-            [("holdfast.ack", "eventual"), ("holdfast.read", ""), ("holdfast.mode", "x"), ("aws:x", "y")]
-        {
+        assert!(of_bucket(set("holdfast.renames", "false")).is_ok());
+        for (name, value) in [
+            ("holdfast.renames", "yes"),
+            ("holdfast.ack", "eventual"),
+            ("holdfast.read", ""),
+            ("holdfast.mode", "x"),
+            ("aws:x", "y"),
+        ] {
             assert_eq!(of_bucket(set(name, value)).unwrap_err().code(), &S3ErrorCode::InvalidTag);
         }
     }

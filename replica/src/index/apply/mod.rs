@@ -101,7 +101,8 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::CodedWrite(coded) => code::write(draft, *coded),
         Command::PinnedWrite(pinned) => pin::write(draft, *pinned),
         Command::Resume => replication::history::resume(draft),
-        Command::RaiseFormat { .. } | Command::Finalize { .. } => Ok(CommandOutcome::Done),
+        Command::RaiseFormat { .. } => Ok(CommandOutcome::Done),
+        Command::Finalize { .. } => Ok(split::finalize(draft)),
     }
 }
 

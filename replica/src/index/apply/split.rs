@@ -1,7 +1,7 @@
 //! Shard splits: the commands of the root group, and those in the shard's own log.
 
 use holdfast_wire::format::EARLY_SPLIT_FORMAT;
-use holdfast_wire::id::GroupId;
+use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::split::{SPLITS_MAX, Split, SplitRefusal};
 
@@ -46,6 +46,16 @@ pub fn split(draft: &mut Draft<'_>, child: GroupId, round: u64) -> CommandOutcom
     CommandOutcome::Done
 }
 
+/// Precedes a raise of the format. The root group notes which buckets existed before renames left a mark.
+pub fn finalize(draft: &mut Draft<'_>) -> CommandOutcome {
+    let next_bucket = draft.root().next_bucket;
+    if draft.format() < EARLY_SPLIT_FORMAT && next_bucket > BucketId(1) {
+        let splits = draft.splits();
+        draft.put_splits(Splits::new(splits.next, splits.under_way(), next_bucket));
+    }
+    CommandOutcome::Done
+}
+
 /// Root: starts splitting a shard at the hash `at`.
 pub fn begin(draft: &mut Draft<'_>, group: GroupId, at: u64) -> Result<CommandOutcome, RootRefusal> {
     let (map, splits) = (draft.root().layout.map, draft.splits());
@@ -63,7 +73,7 @@ pub fn begin(draft: &mut Draft<'_>, group: GroupId, at: u64) -> Result<CommandOu
 
     let child = splits.next_child(&map);
     under_way.push(ActiveSplit { split: Split { parent: group, child, at }, round: 0 });
-    draft.put_splits(Splits::new(GroupId(child.0 + 1), under_way));
+    draft.put_splits(Splits::new(GroupId(child.0 + 1), under_way, splits.first_tracked()));
     Ok(CommandOutcome::Done)
 }
 
@@ -87,7 +97,7 @@ pub fn cut(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
         return CommandOutcome::None;
     };
     active.round = draft.place.position.index;
-    draft.put_splits(Splits::new(splits.next, under_way));
+    draft.put_splits(splits.with(under_way));
     CommandOutcome::Done
 }
 
@@ -100,7 +110,7 @@ pub fn give_up(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
     };
 
     under_way.remove(at);
-    draft.put_splits(Splits::new(splits.next, under_way));
+    draft.put_splits(splits.with(under_way));
     CommandOutcome::Done
 }
 
@@ -118,6 +128,6 @@ pub fn end(draft: &mut Draft<'_>, child: GroupId) -> CommandOutcome {
         return CommandOutcome::None;
     }
     change_layout(draft, root, |place| place.group == split.parent);
-    draft.put_splits(Splits::new(splits.next, under_way));
+    draft.put_splits(splits.with(under_way));
     CommandOutcome::Done
 }

@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use holdfast_wire::erasure::ShardCoding;
-use holdfast_wire::id::{BlobId, Epoch, GroupId};
+use holdfast_wire::id::{BlobId, BucketId, Epoch, GroupId};
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::split::{Prepared, Split};
 use holdfast_wire::usage::QuotaShare;
@@ -309,6 +309,11 @@ impl Index {
     pub fn next_shard(&self) -> GroupId {
         let splits = self.0.state.read().resident.splits.clone();
         splits.next_child(&self.layout().map)
+    }
+
+    /// Root: the first bucket of which all renames have left a mark.
+    pub fn first_tracked_bucket(&self) -> BucketId {
+        self.0.state.read().resident.splits.first_tracked()
     }
 
     /// Root: the shard whose split has to end before that of `group` can begin.

@@ -26,9 +26,15 @@ const ROW_BYTES: u64 = 1024;
 const RECENT_MS: u64 = 10 * 60 * 1000;
 
 /// Finds the hash at which the new shard should begin, or `None` if no point serves the `goal`. Scans every key.
-pub fn middle(reader: &IndexReader, goal: SplitGoal, now_ms: u64) -> Result<Option<SplitPoint>, IndexError> {
+/// `first_tracked` is the root group's [first tracked bucket](crate::index::Index::first_tracked_bucket).
+pub fn middle(
+    reader: &IndexReader,
+    goal: SplitGoal,
+    first_tracked: BucketId,
+    now_ms: u64,
+) -> Result<Option<SplitPoint>, IndexError> {
     let Some(range) = reader.range() else { return Ok(None) };
-    let spared = spared_buckets(reader, goal)?;
+    let spared = spared_buckets(reader, goal, first_tracked)?;
     let mut placements = Placements::default();
     let mut sample: BTreeMap<(u64, u64), (u64, u64)> = BTreeMap::new();
     let mut rows = 0u64;
@@ -75,7 +81,11 @@ fn weigh(suffix: &[u8], value: &[u8], goal: SplitGoal, now_ms: u64) -> Result<Op
 }
 
 /// The buckets whose directories stay whole, because clients may rely on RenameObject.
-fn spared_buckets(reader: &IndexReader, goal: SplitGoal) -> Result<BTreeSet<BucketId>, IndexError> {
+fn spared_buckets(
+    reader: &IndexReader,
+    goal: SplitGoal,
+    first_tracked: BucketId,
+) -> Result<BTreeSet<BucketId>, IndexError> {
     let mut spared = BTreeSet::new();
     if matches!(goal, SplitGoal::Rows | SplitGoal::Room) {
         return Ok(spared);
@@ -86,7 +96,8 @@ fn spared_buckets(reader: &IndexReader, goal: SplitGoal) -> Result<BTreeSet<Buck
         let bucket: Bucket = read(&suffix, record::decode(&value))?;
         // A standby cannot tell what clients do at the primary.
         let is_standby = SiteRole::of(&bucket).is_some_and(|role| !role.takes_writes());
-        spared.extend((is_standby || bucket.document(Document::Renames).is_some()).then_some(bucket.id));
+        let may_rename = is_standby || bucket.id < first_tracked || bucket.document(Document::Renames).is_some();
+        spared.extend(bucket.states_renames().unwrap_or(may_rename).then_some(bucket.id));
     }
     Ok(spared)
 }

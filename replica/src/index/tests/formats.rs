@@ -309,11 +309,11 @@ fn further_splits_follow_the_record_of_one_split() {
     let rows = [
         (vec![], "010700"),
         (vec![active(1, 5)], "01070101050900"),
-        (vec![active(1, 5), active(2, 6)], "01070101050900010102060900"),
+        (vec![active(1, 5), active(2, 6)], "0107010105090001010206090000"),
     ];
 
     for (under_way, bytes) in rows {
-        let encoded = encode(&Splits::new(GroupId(7), under_way.clone()));
+        let encoded = encode(&Splits::new(GroupId(7), under_way.clone(), BucketId(0)));
         assert_eq!(hex(&encoded), bytes);
         assert_eq!(decode::<Splits>(&encoded).unwrap().under_way(), under_way);
     }

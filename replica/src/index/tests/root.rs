@@ -515,3 +515,26 @@ fn the_splits_under_way_are_limited() {
     assert_eq!(cluster.apply(RootCommand::DropSplit { child: first_child }), CommandOutcome::Done);
     assert_eq!(cluster.plan_split(SPLITS_MAX as u32 + 1), CommandOutcome::Done);
 }
+
+#[test]
+fn finalizing_notes_which_buckets_may_have_had_renames_without_a_mark() {
+    let mut cluster = Cluster::new(3, &[1, 2, 3]);
+    let create_and_finalize = |cluster: &mut Cluster, name: &str| {
+        cluster.apply(RootCommand::CreateBucket {
+            name: name.parse().unwrap(),
+            owner: "me".to_owned(),
+            placement: Placement::Nested { arc: 0 },
+            tags: Vec::new(),
+            lock: false,
+            documents: Vec::new(),
+        });
+        cluster.log.apply(&cluster.index, 10, Command::Finalize { format: 5 });
+    };
+    create_and_finalize(&mut cluster, "older");
+    create_and_finalize(&mut cluster, "newer");
+    cluster.plan_split(1);
+    cluster.finish_split(GroupId(3));
+
+    let newer = cluster.index.bucket_named(&"newer".parse().unwrap()).unwrap();
+    assert_eq!(cluster.index.first_tracked_bucket(), newer.id);
+}

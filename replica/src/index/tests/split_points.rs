@@ -13,11 +13,12 @@ const HOUR_MS: u64 = 3_600_000;
 const OBJECTS: u128 = 40;
 
 /// A shard with many small, old objects in many directories, and large, new ones in `hot/`.
-fn filled(has_renames: bool) -> (Index, Bucket) {
+fn filled(has_renames: bool, tag: Option<&str>) -> (Index, Bucket) {
     let index = shard(Arc::new(MemoryEngine::new()));
     let mut log = Log::default();
     let mut bucket = Bucket { placement: Placement::Nested { arc: 0 }, ..bucket(1) };
     bucket.configuration.documents.extend(has_renames.then(|| (Document::Renames, String::new())));
+    bucket.tags.extend(tag.map(|value| (Bucket::RENAMES_TAG.to_owned(), value.to_owned())));
     log.apply(&index, 0, Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) });
     log.apply(&index, 0, Command::InstallBucket(bucket.clone()));
 
@@ -32,7 +33,7 @@ fn filled(has_renames: bool) -> (Index, Bucket) {
 
 /// How many objects of `hot/` a split would move, if there is a point for it.
 fn moved((index, bucket): &(Index, Bucket), goal: SplitGoal, now_ms: u64) -> Option<usize> {
-    let at = middle(&index.reader(), goal, now_ms).unwrap()?.at;
+    let at = middle(&index.reader(), goal, bucket.id, now_ms).unwrap()?.at;
     let point = |number: u128| placement::hash(bucket.id, bucket.placement, &key(&format!("hot/{number}")));
     Some((0..OBJECTS).filter(|number| point(*number) >= at).count())
 }
@@ -43,7 +44,7 @@ fn is_divided(moved: Option<usize>) -> bool {
 
 #[test]
 fn the_directory_with_the_bytes_and_the_writes_is_divided() {
-    let shard = filled(false);
+    let shard = filled(false, None);
     assert!(!is_divided(moved(&shard, SplitGoal::Rows, HOUR_MS)));
     for goal in [SplitGoal::Bytes, SplitGoal::Writes, SplitGoal::Room] {
         assert!(is_divided(moved(&shard, goal, HOUR_MS)), "{goal:?}");
@@ -53,8 +54,20 @@ fn the_directory_with_the_bytes_and_the_writes_is_divided() {
 
 #[test]
 fn a_directory_with_renames_is_divided_early_only_for_room() {
-    let shard = filled(true);
+    let shard = filled(true, None);
     assert_eq!(moved(&shard, SplitGoal::Bytes, HOUR_MS), None);
     assert_eq!(moved(&shard, SplitGoal::Writes, HOUR_MS), None);
     assert!(is_divided(moved(&shard, SplitGoal::Room, HOUR_MS)));
+}
+
+#[test]
+fn an_older_bucket_counts_as_one_with_renames_and_the_tag_overrides_everything() {
+    for (has_renames, is_older, tag, is_spared) in
+        [(false, true, None, true), (false, false, Some("true"), true), (true, true, Some("false"), false)]
+    {
+        let (index, bucket) = filled(has_renames, tag);
+        let first_tracked = BucketId(bucket.id.0 + u64::from(is_older));
+        let point = middle(&index.reader(), SplitGoal::Writes, first_tracked, HOUR_MS).unwrap();
+        assert_eq!(point.is_none(), is_spared, "{tag:?}");
+    }
 }

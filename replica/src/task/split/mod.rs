@@ -97,7 +97,9 @@ impl Splitting {
     pub async fn split_point(&self, query: SplitPointQuery) -> Result<Option<SplitPoint>, CallError> {
         let reader = self.coordinator.member.group(query.shard)?.index().reader();
         let now_ms = self.coordinator.member.now_ms();
-        let found = self.lane.run(move || index::middle(&reader, query.goal.0.unwrap_or_default(), now_ms)).await;
+        let goal = query.goal.0.unwrap_or_default();
+        let first_tracked = query.first_tracked.0.unwrap_or_default();
+        let found = self.lane.run(move || index::middle(&reader, goal, first_tracked, now_ms)).await;
         found.map_err(|error| CallError::Unavailable { reason: error.to_string() })
     }
 
@@ -122,7 +124,8 @@ impl Splitting {
         if let Some(shard) = root.index().split_obstacle(group) {
             return Ok(Err(SplitRefusal::UnderWay(shard)));
         }
-        let query = SplitPointQuery { shard: group, goal: TrailingField(Some(goal)) };
+        let first_tracked = TrailingField(Some(root.index().first_tracked_bucket()));
+        let query = SplitPointQuery { shard: group, goal: TrailingField(Some(goal)), first_tracked };
         // Ask the leader, because another replica may still be empty or may not have applied the last split.
         let find = |leader: Arc<NodeLink>, within| async move {
             match leader.local {
