@@ -106,13 +106,11 @@ impl IdentityView {
         is_open && self.is_local(group) == self.is_local(name)
     }
 
-    /// The lost groups that the user joins through their successors, or as a newcomer. The same change must suspend them.
+    /// The lost groups that the user joins through their successors. The same change must suspend them.
     pub fn inherited(&self, name: &str, memberships: &Memberships) -> BTreeSet<String> {
         let mut successors = memberships.successors.clone();
         successors.retain(|group, entry| self.denying_groups_at(name, entry).contains_key(group));
-
-        let is_joinable = |group: &&String| ldap::is_mapped_group(&self.now, group) && self.could_join(name, group);
-        successors.into_keys().chain(memberships.presumed.iter().filter(is_joinable).cloned()).collect()
+        successors.into_keys().collect()
     }
 
     /// The mapped groups in which the person was found, the inherited ones, and those of the user that the person has

@@ -42,7 +42,10 @@ impl LdapService {
             Err(error) => return Err(error),
         };
         let Ok(view) = self.view().await else { return Ok(refused("the cluster's identities are unavailable")) };
-        let memberships = lookup.memberships(&view, &person).await?;
+        let memberships = match lookup.memberships(&view, &person).await {
+            Err(error @ LdapError::DenialsInDoubt(_)) => return Ok(refused(&error.to_string())),
+            memberships => memberships?,
+        };
         let (now, admitted) = (&view.now, view.admit(&person, &memberships, |name| self.is_new_name(name)));
         let admitted = admitted.and_then(|it| match view.manages(&it.name) || view.admits_unchanged(&it) {
             true => Ok(it.name),
@@ -58,7 +61,7 @@ impl LdapService {
         for name in &groups {
             let is_suspended = ldap::mapping(now, name).is_ok_and(|it| it.is_some_and(|it| it.entry.is_suspended));
             let attached = now.groups.get(name).into_iter().flat_map(|group| group.policies.iter().cloned());
-            let is_inherited = memberships.successors.contains_key(name) || memberships.presumed.contains(name);
+            let is_inherited = memberships.successors.contains_key(name);
             if is_suspended || is_inherited { denials.extend(attached) } else { policies.extend(attached) }
         }
         if let Some(user) = &user {

@@ -82,6 +82,11 @@ pub enum LdapError {
          schema lacks one"
     )]
     Undefined { setting: &'static str, dn: Dn },
+    #[error(
+        "the group {0:?} has denials, and the directory does not show whether this new person is in it; restore the \
+         group, or run `holdfast group set NAME --ldap DN` or `holdfast group remove NAME`"
+    )]
+    DenialsInDoubt(String),
     #[error("more than one entry has the person's name or ID")]
     Ambiguous,
     #[error(

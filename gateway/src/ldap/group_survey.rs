@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | is found, under any name | follow its members | follow its members |
 //! | cannot be checked | stay until `ldap-stale-max` | stay |
-//! | is lost | end | stay, and pass to newcomers and to the members of a successor at its DN |
+//! | is lost | end | stay, and pass to the members of a successor at its DN |
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,6 @@ impl GroupUsage {
             let Some(memberships) = survey.memberships() else { continue };
             usage.matched.extend(view.mapped(&survey.name, &memberships.found).into_keys());
             usage.unconfirmed.extend(memberships.unconfirmed.iter().chain(memberships.successors.keys()).cloned());
-            usage.unconfirmed.extend(memberships.presumed.iter().cloned());
         }
         usage
     }
@@ -89,7 +88,7 @@ impl GroupSurvey {
     }
 
     /// The consequences. A mapping that was changed since the round began is left to the next round. `surveyed` has the
-    /// users that the round has looked up.
+    /// users about whom the round has no doubt.
     pub fn changes(&self, view: &IdentityView, surveyed: &BTreeSet<&str>) -> Vec<IdentityChange> {
         let is_unchanged = ldap::mapping(&view.now, &self.name).ok().flatten().as_ref() == Some(&self.mapping);
         if !is_unchanged || !view.manages(&self.name) {
@@ -102,7 +101,7 @@ impl GroupSurvey {
         }
 
         match self.verdict {
-            // Somebody who has signed in during the round may have joined for the denials alone.
+            // Any other member may have joined through a successor, for the denials alone.
             Verdict::Confirmed if next.entry.is_suspended && self.has_other_members(view, surveyed) => {}
             Verdict::Confirmed => {
                 next.entry.deadline_ms = None;

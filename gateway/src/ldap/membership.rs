@@ -30,8 +30,6 @@ pub struct Memberships {
     pub unconfirmed: BTreeSet<String>,
     /// The lost groups with denials that the user is not in yet, each with the successor that has the person.
     pub successors: BTreeMap<String, DirectoryGroup>,
-    /// The lost groups with denials to which a newcomer may belong.
-    pub presumed: BTreeSet<String>,
 }
 
 /// Why a mapping has no entry.
@@ -66,7 +64,7 @@ impl Lookup<'_> {
         let name = user.as_ref().map_or(&person.name, |(name, _)| name);
         memberships.successors = self.successors(view, name, &memberships.found).await?;
         if user.as_ref().is_none_or(|(_, link)| link.state != LdapState::Active) {
-            memberships.presumed = self.presumed(view, name, person, &memberships.found).await?;
+            self.confirm_newcomer(view, name, person, &memberships).await?;
         }
         let Some((user, _)) = user else { return Ok(memberships) };
 
@@ -84,32 +82,26 @@ impl Lookup<'_> {
         Ok(memberships)
     }
 
-    /// Fails at a group that is not lost and cannot be checked, because whoever joins it would get its grants too.
-    async fn presumed(
+    /// Fails unless each group with denials either gets the person as a member, or shows that it lacks them.
+    async fn confirm_newcomer(
         &self,
         view: &IdentityView,
         user: &str,
         person: &Person,
-        found: &[DirectoryGroup],
-    ) -> Result<BTreeSet<String>, LdapError> {
-        let mapped = view.mapped(user, found);
-        let mut presumed = BTreeSet::new();
+        memberships: &Memberships,
+    ) -> Result<(), LdapError> {
+        let mapped = view.mapped(user, &memberships.found);
         for (name, mapping) in view.denying_groups(user) {
-            if mapped.contains_key(&name) {
+            if mapped.contains_key(&name) || memberships.successors.contains_key(&name) {
                 continue;
             }
-            match self.locate(&mapping).await? {
-                Ok(group) if self.reach(&group.dn).await? != FilterReach::Excluded => {
-                    if !self.lacks(&group.dn, person).await? {
-                        return Err(LdapError::Undefined { setting: "ldap-group-filter", dn: group.dn });
-                    }
-                }
-                Ok(_) | Err(_) => {
-                    presumed.insert(name);
-                }
+            match self.has_left(person, &mapping).await {
+                Ok(true) => {}
+                Err(error) if error.is_outage() => return Err(error),
+                Ok(false) | Err(_) => return Err(LdapError::DenialsInDoubt(name)),
             }
         }
-        Ok(presumed)
+        Ok(())
     }
 
     /// An entry at the DN of a mapping is a successor only if the mapped entry is lost, and not merely renamed.
@@ -142,15 +134,12 @@ impl Lookup<'_> {
         self.search_groups(&self.config.group_filter.of(&person.name, &person.spelled_dn)).await
     }
 
+    /// The negated filter matches only if the server can evaluate the filter (RFC 4511, 4.5.1.7).
     async fn has_left(&self, person: &Person, mapping: &LdapMapping) -> Result<bool, LdapError> {
         let Ok(group) = self.locate(mapping).await? else { return Ok(false) };
-        Ok(self.lacks(&group.dn, person).await? && self.reach(&group.dn).await? != FilterReach::Excluded)
-    }
 
-    /// The negated filter matches only if the server can evaluate the filter (RFC 4511, 4.5.1.7).
-    async fn lacks(&self, group: &Dn, person: &Person) -> Result<bool, LdapError> {
         let filter = format!("(!{})", self.config.group_filter.of(&person.name, &person.spelled_dn));
-        self.entry_matches(group, &filter).await
+        Ok(self.entry_matches(&group.dn, &filter).await? && self.reach(&group.dn).await? != FilterReach::Excluded)
     }
 
     /// The entry of a mapping: the one with its ID if that is known, and otherwise the one at its DN.

@@ -64,7 +64,7 @@ impl RoundReport {
             count => format!("{count} mapped groups are not confirmed, such as {name:?}"),
         };
         Some(format!(
-            "{groups}: {why}. Its denials stay in force; correct the directory, or run `holdfast group set NAME --ldap DN` \
+            "{groups}: {why}. Its denials stay in force and keep new users out; correct the directory, or run `holdfast group set NAME --ldap DN` \
              or `holdfast group remove NAME`"
         ))
     }
@@ -141,7 +141,8 @@ impl LdapService {
         }
 
         // A suspended group grants again only after those who have left it are out.
-        let surveyed: BTreeSet<&str> = surveys.iter().map(|survey| survey.name.as_str()).collect();
+        let certain = surveys.iter().filter(|survey| survey.doubt().is_none());
+        let surveyed: BTreeSet<&str> = certain.map(|survey| survey.name.as_str()).collect();
         for batch in groups.chunks(BATCH) {
             was_primary &= self.store_groups(batch, &surveyed).await?;
         }

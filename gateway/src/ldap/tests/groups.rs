@@ -213,43 +213,38 @@ async fn a_new_user_gets_the_denials_of_a_lost_group_without_members_until_it_re
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newcomer_gets_the_denials_of_a_lost_group_until_it_shows_its_members() {
-    for (has_round, is_member) in [(false, true), (true, true), (true, false)] {
+async fn nobody_new_signs_in_while_a_group_with_denials_is_in_doubt() {
+    // Hiding the unit loses the group, and hiding only the group leaves it unconfirmed.
+    for (hidden, has_round) in [(UNIT, false), (UNIT, true), (TEMPS, false)] {
         let world = World::with_temps().await;
         world.hire(&person_dn("cai"), "cai");
         world.members("readers", &["ann", "bob", "cai"]);
-        if is_member {
-            world.set_members(TEMPS, &["ann", "cai"]);
-        }
-        world.directory.0.lock().hidden = Some(UNIT);
+        world.set_members(TEMPS, &["ann", "cai"]);
+        world.directory.0.lock().hidden = Some(hidden);
         if has_round {
             world.group_doubts().await;
         }
 
-        world.session("cai").await.unwrap();
-        world.give_key("cai");
-        assert_eq!(world.applied("cai").await, Applied::Denial);
-        world.group_doubts().await;
-        assert_eq!((world.applied("cai").await, world.applied("bob").await), (Applied::Denial, Applied::Nothing));
+        assert_eq!(world.session("cai").await.err(), Some(SignInError::Denied), "{hidden}");
+        assert!(world.service.check("cai").await.unwrap().refusal.unwrap().contains("\"temps\" has denials"));
+        world.session("bob").await.unwrap();
+        assert_eq!(world.applied("bob").await, Applied::Nothing);
 
         world.directory.0.lock().hidden = None;
+        world.session("cai").await.unwrap();
+        world.give_key("cai");
         assert_eq!(world.group_doubts().await, "");
-        assert_eq!(world.applied("cai").await, if is_member { Applied::DenialAndGrant } else { Applied::Nothing });
+        assert_eq!(world.applied("cai").await, Applied::DenialAndGrant);
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_newcomer_cannot_sign_in_while_a_group_with_denials_cannot_be_checked() {
-    let world = World::with_temps().await;
+async fn a_lost_group_without_denials_keeps_nobody_out() {
+    let world = World::with_keys(&["ann"]).await;
+    world.round().await.unwrap();
+    world.directory.delete(&format!("cn=writers,{GROUPS}"));
     world.hire(&person_dn("cai"), "cai");
-    world.members("readers", &["ann", "bob", "cai"]);
-    world.set_members(TEMPS, &["ann", "cai"]);
-
-    world.directory.0.lock().hidden = Some(TEMPS);
-    assert_eq!(world.session("cai").await.err(), Some(SignInError::Denied));
-    world.session("bob").await.unwrap();
-
-    world.directory.0.lock().hidden = None;
+    world.members("readers", &["ann", "cai"]);
     world.session("cai").await.unwrap();
 }
 
