@@ -100,7 +100,8 @@ impl Admin {
         if now.keys.contains_key(id) {
             was_revoked && self.stored_secret(now, id).as_deref() != Some(secret)
         } else {
-            was_revoked || was_replaced
+            // A full record must not keep an operator from replacing the secret of a key that exists.
+            was_revoked || was_replaced || revoked.is_incomplete(user)
         }
     }
 

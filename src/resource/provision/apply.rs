@@ -338,7 +338,7 @@ fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) ->
         secret.is_some_and(|secret| admin.would_revive(now, &revoked, &entry.user, &entry.access_key, secret))
     };
     let note = |KeyEntry { access_key, user, .. }: &KeyEntry| {
-        if revoked.is_incomplete(user) {
+        if revoked.is_incomplete(user) && !now.keys.contains_key(access_key) {
             return format!(
                 "key {access_key} may have been revoked, because the record of the removed keys of user {user} is full \
                  or unreadable; remove it from the file, or create it with `holdfast key create`"
@@ -401,13 +401,22 @@ fn identity_changes(
             changes.extend(tenant::limit(&assigned, &name, &LimitsSpec { requests, bandwidth, buckets, bytes })?);
         }
     }
-    for key in spec.keys.iter().filter(|key| !revoked.contains(key)) {
-        changes.extend(key_change(admin, now, key)?);
+    for key in &spec.keys {
+        // An existing key keeps its secret, but the file may still disable or restrict it.
+        let is_revoked = revoked.contains(&key);
+        if !is_revoked || now.keys.get(&key.access_key).is_some_and(|stored| stored.user == key.user) {
+            changes.extend(key_change(admin, now, key, is_revoked)?);
+        }
     }
     Ok(changes)
 }
 
-fn key_change(admin: &Admin, now: &Identities, spec: &KeyEntry) -> Result<Vec<IdentityChange>, AdminError> {
+fn key_change(
+    admin: &Admin,
+    now: &Identities,
+    spec: &KeyEntry,
+    keeps_secret: bool,
+) -> Result<Vec<IdentityChange>, AdminError> {
     let id = &spec.access_key;
     let missing = |element| ProvisionError::Incomplete { what: "key", name: id.clone(), element };
     let secret = spec.secret_key.as_deref().ok_or_else(|| missing("secret_key"))?;
@@ -418,7 +427,7 @@ fn key_change(admin: &Admin, now: &Identities, spec: &KeyEntry) -> Result<Vec<Id
     }
     let update = KeyUpdate {
         user: Some(&spec.user),
-        secret: Some(secret),
+        secret: (!keeps_secret).then_some(secret),
         enabled: spec.enabled,
         expires: spec.expires.as_deref(),
         policy: spec.policy.as_ref().map(Some),

@@ -27,8 +27,8 @@ pub enum RecordName<'a> {
     Original(&'a str),
     /// The path, tags and other details that the IAM API has set.
     Details { kind: EntityKind, name: &'a str },
-    /// The keys that were removed from the users of this name. It is named like their details, so that release 0.2.0
-    /// finds the same subject.
+    /// The declared and the removed keys of the users of this name. It is named like the details of a role: release 0.2.0
+    /// then replicates it together with the user, and does not report the user as different at two sites.
     RevokedKeys(&'a str),
     /// The link of this user to its entry in the LDAP directory.
     LdapUser(&'a str),
@@ -81,7 +81,7 @@ impl<'a> RecordName<'a> {
             Some(("details", rest)) => {
                 let (kind, name) = split_kind(rest)?;
                 match name.strip_suffix(REVOKED_KEYS) {
-                    Some(user) if kind == EntityKind::User => Self::RevokedKeys(user),
+                    Some(user) if kind == EntityKind::Role => Self::RevokedKeys(user),
                     _ => Self::Details { kind, name },
                 }
             }
@@ -114,9 +114,8 @@ impl<'a> RecordName<'a> {
                 Some(key @ Self::KeyPolicy(_)) => key.subject(),
                 _ => RecordSubject::Entity(EntityKind::Policy, policy),
             },
-            Self::RevokedKeys(name) | Self::LdapUser(name) | Self::LdapUserIndex { name, .. } => {
-                RecordSubject::Entity(EntityKind::User, name)
-            }
+            Self::RevokedKeys(name) => RecordSubject::Entity(EntityKind::Role, name),
+            Self::LdapUser(name) | Self::LdapUserIndex { name, .. } => RecordSubject::Entity(EntityKind::User, name),
             Self::LdapGroup(name) | Self::LdapGroupIndex { name, .. } => RecordSubject::Entity(EntityKind::Group, name),
             Self::Ended(_) | Self::LdapRound => RecordSubject::Cluster,
             Self::Accepted | Self::LdapValid | Self::TenantLimits(_) | Self::Unknown(_) => RecordSubject::AllIdentities,
@@ -146,7 +145,7 @@ impl fmt::Display for RecordName<'_> {
             Self::Accepted => f.write_str("holdfast,accepted"),
             Self::Original(policy) => write!(f, "holdfast,original,{policy}"),
             Self::Details { kind, name } => write!(f, "holdfast,details,{},{name}", kind.as_str()),
-            Self::RevokedKeys(user) => write!(f, "holdfast,details,user,{user}{REVOKED_KEYS}"),
+            Self::RevokedKeys(user) => write!(f, "holdfast,details,role,{user}{REVOKED_KEYS}"),
             Self::LdapUser(name) => write!(f, "holdfast,ldap-user,{name}"),
             Self::LdapUserIndex { key, name } => write!(f, "holdfast,ldap-user,{key},{name}"),
             Self::LdapGroup(name) => write!(f, "holdfast,ldap-group,{name}"),
@@ -266,7 +265,7 @@ mod tests {
             ("holdfast,original,p", Name::Original("p"), Entity(Policy, "p")),
             ("holdfast,original,holdfast,key,AK", Name::Original("holdfast,key,AK"), Entity(Key, "AK")),
             ("holdfast,details,policy,p", Name::Details { kind: Policy, name: "p" }, Entity(Policy, "p")),
-            ("holdfast,details,user,ann,revoked-keys", Name::RevokedKeys("ann"), Entity(User, "ann")),
+            ("holdfast,details,role,ann,revoked-keys", Name::RevokedKeys("ann"), Entity(Role, "ann")),
             ("holdfast,ldap-user,ann", Name::LdapUser("ann"), Entity(User, "ann")),
             ("holdfast,ldap-user,cn=a%2Cdc=org,ann", Name::LdapUserIndex { key, name: "ann" }, Entity(User, "ann")),
             ("holdfast,ldap-group,ops", Name::LdapGroup("ops"), Entity(Group, "ops")),

@@ -61,8 +61,8 @@ fn keys_and_records_stay_with_their_subjects() {
 
 #[test]
 fn the_revoked_keys_of_a_user_are_replicated_and_no_conflict() {
-    let east = site(None, vec![user("ann", &[]), user("bob", &[]), policy("holdfast,details,user,ann,revoked-keys")]);
-    let west = site(None, vec![user("ann", &[]), user("bob", &[]), policy("holdfast,details,user,bob,revoked-keys")]);
+    let east = site(None, vec![user("ann", &[]), user("bob", &[]), policy("holdfast,details,role,ann,revoked-keys")]);
+    let west = site(None, vec![user("ann", &[]), user("bob", &[]), policy("holdfast,details,role,bob,revoked-keys")]);
 
     let (planned, after) = plan(&west, &east, &scope(&[]));
     assert!(planned.differences.is_empty(), "{:?}", planned.differences);

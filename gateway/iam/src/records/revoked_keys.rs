@@ -5,7 +5,7 @@
 //! - `FINGERPRINT@CREATED`: a provision file has declared this secret for the key that was created at that time. It is
 //!   revoked as soon as that key is gone, whoever has removed it. Only operators add such words.
 //! - `FINGERPRINT`: any other key that was removed. Users can add these by rotating their own keys, so their number is
-//!   limited, and a full record covers every key of its user.
+//!   limited, and a full record keeps provisioning from creating keys for its user.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,21 +76,25 @@ pub struct RevokedKeys {
     fingerprints: BTreeSet<String>,
     /// For each declared fingerprint, the times at which its keys were created.
     declared: BTreeMap<String, BTreeSet<String>>,
-    /// The users whose records are full or cannot be read.
-    incomplete: BTreeSet<String>,
+    /// The users whose records are full.
+    full: BTreeSet<String>,
+    /// The users whose records cannot be read.
+    unreadable: BTreeSet<String>,
 }
 
 impl RevokedKeys {
     pub fn of(identities: &Identities) -> Self {
         let mut revoked = Self::default();
-        for (record, _) in identities.records_with_prefix(RecordName::Details { kind: EntityKind::User, name: "" }) {
+        for (record, _) in identities.records_with_prefix(RecordName::Details { kind: EntityKind::Role, name: "" }) {
             let RecordName::RevokedKeys(user) = record else { continue };
-            let text = read_text(identities, record).ok().flatten();
-            if text.as_deref().is_none_or(|text| undeclared(text).count() >= UNDECLARED_MAX) {
-                revoked.incomplete.insert(user.to_owned());
+            let Ok(Some(text)) = read_text(identities, record) else {
+                revoked.unreadable.insert(user.to_owned());
+                continue;
+            };
+            if undeclared(&text).count() >= UNDECLARED_MAX {
+                revoked.full.insert(user.to_owned());
             }
 
-            let text = text.unwrap_or_default();
             revoked.fingerprints.extend(undeclared(&text).map(str::to_owned));
             for (fingerprint, created) in text.split_whitespace().filter_map(|word| word.split_once('@')) {
                 revoked.declared.entry(fingerprint.to_owned()).or_default().insert(created.to_owned());
@@ -101,12 +105,12 @@ impl RevokedKeys {
 
     /// Whether a key with this fingerprint, which is meant for `user`, may have been revoked.
     pub fn covers(&self, user: &str, fingerprint: &str) -> bool {
-        self.fingerprints.contains(fingerprint) || self.is_incomplete(user)
+        self.fingerprints.contains(fingerprint) || self.unreadable.contains(user)
     }
 
-    /// Whether the record of `user` is full or unreadable, and therefore covers every key.
+    /// Whether the record of `user` is full or unreadable, so that any key that does not exist may have been revoked.
     pub fn is_incomplete(&self, user: &str) -> bool {
-        self.incomplete.contains(user)
+        self.full.contains(user) || self.unreadable.contains(user)
     }
 
     /// Whether a file has declared this fingerprint for another key than the present one, which was created at
@@ -126,15 +130,15 @@ mod tests {
     }
 
     #[test]
-    fn a_full_record_stops_growing_and_covers_every_key_of_its_user() {
+    fn a_full_record_stops_growing_and_counts_as_incomplete() {
         let fingerprints: Vec<String> = (0..3 * UNDECLARED_MAX).map(|number| number.to_string()).collect();
         let nearly_full = after_revoking(&Identities::default(), &fingerprints[..UNDECLARED_MAX - 1]);
-        assert!(!RevokedKeys::of(&nearly_full).covers("ann", "other"));
+        assert!(!RevokedKeys::of(&nearly_full).is_incomplete("ann"));
 
         let full = after_revoking(&nearly_full, &fingerprints);
         let revoked = RevokedKeys::of(&full);
-        assert!(fingerprints.iter().all(|fingerprint| revoked.covers("ann", fingerprint)));
-        assert!(!revoked.covers("bob", "other"));
+        assert!(fingerprints[..UNDECLARED_MAX].iter().all(|fingerprint| revoked.covers("bob", fingerprint)));
+        assert_eq!(["ann", "bob"].map(|user| revoked.is_incomplete(user)), [true, false]);
         assert_eq!(remember(&full, "ann", &["other".to_owned()]), None);
     }
 

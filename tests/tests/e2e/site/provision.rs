@@ -90,6 +90,13 @@ async fn neither_site_provisions_a_revoked_key_again() {
         must(output.contains("key ANN was revoked"), output)?;
         comes_to(&mut west.client_with(&renewed), list(BUCKET), 200, "").await?;
 
+        // The other fields of such an entry still apply.
+        let disabled =
+            format!("[[keys]]\nuser = 'ann'\naccess_key = 'ANN'\nsecret_key = '{}'\nenabled = false\n", ann.secret);
+        std::fs::write(west.cluster.dir().join("provision.toml"), disabled)?;
+        let result = west.json(PROVISION).await?;
+        must(result["changed"] == serde_json::json!(["key ANN"]), result.to_string())?;
+
         // A file may return to an earlier secret, but only while the key exists.
         let replaced = "the-third-secret-of-ann";
         provision_key(west, "", replaced).await?;
