@@ -7,7 +7,8 @@
 //! - Both halves of a split remember the outcomes of their parent, so a retry may get the outcome of another batch than
 //!   it has sent. That outcome names the shard that has applied it, and a shard never loses the start of its range. The
 //!   results are therefore those of the chunk's next keys in hash order from that start.
-//! - A key that an attempt must not delete keeps its place as a *placeholder*. A later attempt that may delete the key
+//! - A key that an attempt must not delete keeps its place as a [placeholder](DeleteKey::placeholder).
+//!   A later attempt that may delete the key
 //!   finds the placeholder's result, and sends the key as a chunk of its own.
 //!
 //! Until the cluster is finalized, the other attempt may reach a gateway of 0.2.0. The chunks are then those of that
@@ -16,8 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::condition::{UnmetCondition, WriteCondition};
-use holdfast_wire::id::{GroupId, ObjectKey, RequestId, Seq, VersionId};
+use holdfast_wire::id::{GroupId, RequestId};
 use holdfast_wire::request::{DeleteKey, Deleted, Refusal, Write};
 use holdfast_wire::transport::encode;
 
@@ -73,12 +73,6 @@ pub(super) struct Batch {
     pub shard: GroupId,
     chunk: usize,
     keys: Vec<usize>,
-}
-
-/// A delete that changes nothing and always ends with [`UnmetCondition::Missing`], because the root group has no objects.
-fn placeholder(key: ObjectKey) -> DeleteKey {
-    let version = VersionId::Of(Seq { group: GroupId::ROOT, index: 0 });
-    DeleteKey { key, version: Some(version), condition: WriteCondition { if_size: Some(0), ..Default::default() } }
 }
 
 impl Deletion {
@@ -179,7 +173,7 @@ impl Deletion {
     pub fn write(&self, bucket: &Bucket, batch: &Batch) -> Write {
         let delete = |at: &usize| match &self.entries[*at] {
             DeleteEntry { planned: Some(planned), .. } if self.awaits(batch.chunk, *at) => planned.clone(),
-            DeleteEntry { named, .. } => placeholder(named.key.clone()),
+            DeleteEntry { named, .. } => DeleteKey::placeholder(named.key.clone()),
         };
         let keys = batch.keys.iter().map(delete).collect();
         Write::Delete { bucket: bucket.id, keys, bypass_governance: self.bypass_governance }
@@ -217,7 +211,7 @@ impl Deletion {
             let result = match result {
                 Ok(deleted) => Ok(deleted),
                 Err(Refusal::WrongShard) => continue,
-                Err(Refusal::Condition(UnmetCondition::Missing)) if may_have_placeholders => {
+                Err(Refusal::NoSuchVersion) if may_have_placeholders => {
                     let id = batch.id.map(|id| id.derive(&encode(&at)));
                     self.chunks.push(Chunk { id, keys: vec![at], is_separate: true });
                     self.separated.insert(at);

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::ObjectPin;
 use crate::acl::Acl;
 use crate::bucket::AckMode;
-use crate::condition::{ReadCondition, UnmetCondition, WriteCondition};
+use crate::condition::{ETags, ReadCondition, UnmetCondition, WriteCondition};
 use crate::deleted::Undelete;
 use crate::encryption::Salt;
 use crate::encryption::rewrap::Rewrap;
@@ -184,6 +184,17 @@ impl DeleteKey {
     /// Targets the current version of the key.
     pub fn current(key: ObjectKey, condition: WriteCondition) -> Self {
         Self { key, version: None, condition }
+    }
+
+    /// Keeps a key's place in a batch. It changes nothing, and is the only delete that ends with
+    /// [`Refusal::NoSuchVersion`]. No client can express its condition, so older logs contain none.
+    pub fn placeholder(key: ObjectKey) -> Self {
+        let condition = WriteCondition { if_none_match: Some(ETags::Any), if_size: Some(0), ..Default::default() };
+        Self { key, version: Some(VersionId::Of(Seq::default())), condition }
+    }
+
+    pub fn is_placeholder(&self) -> bool {
+        self.version == Some(VersionId::Of(Seq::default())) && self.condition.if_none_match.is_some()
     }
 }
 

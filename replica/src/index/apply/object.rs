@@ -74,6 +74,9 @@ pub fn delete_one(
 ) -> Result<Deleted, ApplyError> {
     let DeleteKey { key, version, condition } = delete;
     held(draft, bucket, key)?;
+    if delete.is_placeholder() {
+        return Err(Refusal::NoSuchVersion.into());
+    }
     if let Some(id) = *version {
         let found = version::find(draft, bucket.id, key, id)?;
         let object = found.as_ref().map(|found| &found.object.summary).filter(|summary| !summary.marker);
