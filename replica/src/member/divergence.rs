@@ -45,12 +45,15 @@ impl Divergence {
 
     /// Reads the records of earlier runs. No group may start before this has succeeded.
     pub fn load(&self) -> io::Result<()> {
-        let bytes = file::read(&*self.files, &self.path)?.unwrap_or_default();
+        let Some(bytes) = file::read(&*self.files, &self.path)? else { return Ok(()) };
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a line is damaged");
         let text = String::from_utf8_lossy(&bytes);
-        let lines = text.strip_prefix(&self.heading).unwrap_or_default();
+        let Some(lines) = text.strip_prefix(&self.heading) else {
+            return if begins_with_identity(&text) { Ok(()) } else { Err(damaged()) };
+        };
 
         for line in lines.lines() {
-            self.load_line(line).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "a line is damaged"))?;
+            self.load_line(line).ok_or_else(damaged)?;
         }
         lines.clone_into(&mut self.saved.lock());
         if let Some(reason) = self.reason() {
@@ -132,6 +135,10 @@ impl Divergence {
 
     /// Records that `leader` lacks entries up to `applied`, which this replica has applied.
     pub fn record(&self, group: GroupId, leader: NodeId, applied: u64) {
+        if self.logs.read().contains_key(&group) {
+            return;
+        }
+
         self.logs.write().entry(group).or_insert_with(|| {
             let reason = format!(
                 "{DIVERGED} of group {group}: node {leader} lacks entries that were committed up to log index \
@@ -160,6 +167,11 @@ impl Divergence {
     }
 }
 
+fn begins_with_identity(text: &str) -> bool {
+    let words: Vec<&str> = text.split_once('\n').map_or("", |(first, _)| first).split(' ').collect();
+    matches!(words[..], ["cluster", id, "node", node] if u128::from_str_radix(id, 16).is_ok() && node.parse::<u64>().is_ok())
+}
+
 fn refuse_if_listed(reasons: &BTreeMap<GroupId, String>, group: GroupId) -> Result<(), CallError> {
     reasons.get(&group).map_or(Ok(()), |reason| Err(CallError::Unavailable { reason: reason.clone() }))
 }
@@ -176,23 +188,26 @@ mod tests {
 
     #[test]
     fn the_records_are_read_again_under_the_same_identity_only() {
+        const OLD: &str = "cluster 0a node 1\n";
         let files: Arc<dyn Files> = Arc::new(SimulatedFiles::new(1));
         files.create_dir_all(Path::new("/data")).unwrap();
         let open = |heading: &str| {
             let divergence = Divergence::new(files.clone(), Path::new("/data"), heading.to_owned());
             divergence.load().map(|()| divergence)
         };
-        let first = open("old\n").unwrap();
+        let first = open(OLD).unwrap();
         first.record(GroupId(1), NodeId(2), 7);
         first.record_state(GroupId(2), 32);
 
-        let again = open("old\n").unwrap();
+        let again = open(OLD).unwrap();
         assert_eq!([1, 2, 3].map(|group| again.check(GroupId(group)).is_err()), [true, true, false]);
         assert_eq!([1, 2, 3].map(|group| again.check_log(GroupId(group)).is_err()), [true, false, false]);
-        assert_eq!(open("salvaged\n").unwrap().reason(), None);
+        assert_eq!(open("cluster 0b node 1\n").unwrap().reason(), None);
 
-        file::replace(&*files, &first.path, b"old\nstate").unwrap();
-        assert!(open("old\n").is_err());
+        for damaged in [format!("{OLD}state").as_str(), "cluster 0a no", ""] {
+            file::replace(&*files, &first.path, damaged.as_bytes()).unwrap();
+            assert!(open(OLD).is_err(), "{damaged}");
+        }
     }
 
     #[test]
