@@ -91,7 +91,7 @@ pub struct ChangeCounts {
 
 /// A bucket's history in one shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShardHistory {
+pub struct HistoryState {
     /// The window in milliseconds; `None` while the rows of a history that was turned off are being erased.
     pub keep_ms: Option<u64>,
     /// The earliest time to which the shard can rewind.
@@ -105,7 +105,7 @@ pub struct ShardHistory {
     pub usage: HistoryUsage,
 }
 
-impl ShardHistory {
+impl HistoryState {
     /// The time up to which rows are no longer needed, inclusive.
     pub fn cutoff_ms(&self, now_ms: u64) -> u64 {
         self.keep_ms.map_or(u64::MAX, |keep_ms| now_ms.saturating_sub(keep_ms))
@@ -172,7 +172,7 @@ pub struct HistoryPosition {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HistoryResponse {
-    States(Vec<(BucketId, ShardHistory)>),
+    States(Vec<(BucketId, HistoryState)>),
     /// One entry for each slot.
     Activity(Vec<ChangeCounts>),
     Plan(RewindPlan),

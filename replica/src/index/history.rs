@@ -1,8 +1,8 @@
 //! Queries on the histories of buckets: their sizes, their activity, and the plan of a rewind.
 
 use holdfast_wire::history::{
-    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, PlannedStep, RewindPlan, RewindQuery,
-    RewindStep, SLOTS_MAX, ShardHistory,
+    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, HistoryState, PlannedStep, RewindPlan,
+    RewindQuery, RewindStep, SLOTS_MAX,
 };
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, PieceSource};
@@ -39,7 +39,7 @@ impl Index {
 }
 
 impl IndexReader {
-    pub fn history(&self, query: &HistoryQuery) -> Result<HistoryResponse, IndexError> {
+    pub fn query_history(&self, query: &HistoryQuery) -> Result<HistoryResponse, IndexError> {
         let rows = self.rows();
         let states = states(rows, query.bucket())?;
         let recording = states.first().map(|(_, history)| *history).filter(|history| history.keep_ms.is_some());
@@ -50,7 +50,7 @@ impl IndexReader {
             (HistoryQuery::Activity(query), Some(history)) => {
                 HistoryResponse::Activity(activity(rows, query, history.totals)?)
             }
-            (HistoryQuery::Plan(query), Some(ShardHistory { horizon_ms, .. })) if query.to_ms < horizon_ms => {
+            (HistoryQuery::Plan(query), Some(HistoryState { horizon_ms, .. })) if query.to_ms < horizon_ms => {
                 HistoryResponse::TooOld { horizon_ms }
             }
             (HistoryQuery::Plan(query), Some(history)) => HistoryResponse::Plan(plan(rows, query, history.latest_ms)?),
@@ -59,7 +59,7 @@ impl IndexReader {
 }
 
 /// The history of one bucket, or of all.
-pub fn states(rows: GroupRows<'_>, only: Option<BucketId>) -> Result<Vec<(BucketId, ShardHistory)>, IndexError> {
+pub fn states(rows: GroupRows<'_>, only: Option<BucketId>) -> Result<Vec<(BucketId, HistoryState)>, IndexError> {
     let prefix = only.map_or(key::table(Table::Histories), |bucket| key::bucket(Table::Histories, bucket));
     let mut states = Vec::new();
     for row in rows.under(&prefix) {

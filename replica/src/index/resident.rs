@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
-use holdfast_wire::history::ShardHistory;
+use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
@@ -49,7 +49,7 @@ pub struct Resident {
     /// Empty in the root group.
     pub feeds: BTreeMap<BucketId, Feed>,
     /// Empty in the root group.
-    pub histories: BTreeMap<BucketId, ShardHistory>,
+    pub histories: BTreeMap<BucketId, HistoryState>,
     /// Empty in the root group.
     pub coding: Arc<ShardCoding>,
     /// Off in shards.
@@ -78,7 +78,7 @@ pub struct ResidentChanges {
     /// Changed feeds; `None` removes one.
     pub feeds: BTreeMap<BucketId, Option<Feed>>,
     /// Changed histories; `None` removes one.
-    pub histories: BTreeMap<BucketId, Option<ShardHistory>>,
+    pub histories: BTreeMap<BucketId, Option<HistoryState>>,
     pub coding: Option<ShardCoding>,
     pub erasure: Option<ErasureSetting>,
     /// `Some(None)` removes the link.

@@ -208,7 +208,7 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
             done(Response::Deleted(Box::new(page)))
         }
         Read::History(query) => {
-            done(Response::History(Box::new(reader.history(&query).map_err(CallError::unavailable)?)))
+            done(Response::History(Box::new(reader.query_history(&query).map_err(CallError::unavailable)?)))
         }
         Read::Seals { bucket, after } => {
             done(Response::Seals(reader.seals(bucket, &after).map_err(CallError::unavailable)?))

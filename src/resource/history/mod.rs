@@ -13,7 +13,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::format::REWIND_FORMAT;
 use holdfast_wire::history::{
-    DAYS_MAX, HistoryChange, HistoryQuery, HistoryResponse, HistoryUsage, HistoryWindow, ShardHistory,
+    DAYS_MAX, HistoryChange, HistoryQuery, HistoryResponse, HistoryState, HistoryUsage, HistoryWindow,
 };
 use holdfast_wire::id::BucketId;
 use holdfast_wire::request::{NotRead, Read, Response};
@@ -85,7 +85,7 @@ pub struct HistoryTotals {
 }
 
 impl HistoryTotals {
-    fn add(&mut self, shard: ShardHistory) {
+    fn add(&mut self, shard: HistoryState) {
         self.usage = self.usage.plus(shard.usage);
         self.horizon_ms = self.horizon_ms.max(shard.horizon_ms);
         self.latest_ms = self.latest_ms.max(shard.latest_ms);

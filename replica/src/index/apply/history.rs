@@ -5,7 +5,7 @@
 //! [`LastChanges`](Table::LastChanges) links a key's changes, and keeps their times from going backwards.
 //! [`Activity`](Table::Activity) has the running totals at the start of every second with a change.
 
-use holdfast_wire::history::{HistoryUsage, HistoryWindow, ShardHistory};
+use holdfast_wire::history::{HistoryState, HistoryUsage, HistoryWindow};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
 
@@ -23,7 +23,7 @@ const SECOND_MS: u64 = 1000;
 /// Follows the window of a bucket that is being installed or removed.
 pub fn configure(draft: &mut Draft<'_>, bucket: BucketId, window: Option<HistoryWindow>) {
     let before = draft.history(bucket).unwrap_or_default();
-    let mut history = ShardHistory { keep_ms: window.map(HistoryWindow::ms), ..before };
+    let mut history = HistoryState { keep_ms: window.map(HistoryWindow::ms), ..before };
     if history == before {
         return;
     }
@@ -141,7 +141,7 @@ pub fn usage_of(object: &Object) -> HistoryUsage {
     HistoryUsage { objects: 1, bytes: object.summary.size, changes: 0 }
 }
 
-fn include(history: &mut ShardHistory, time_ms: u64) {
+fn include(history: &mut HistoryState, time_ms: u64) {
     history.oldest_ms = Some(history.oldest_ms.map_or(time_ms, |oldest_ms| oldest_ms.min(time_ms)));
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_wire::deleted::RetainedUsage;
 use holdfast_wire::erasure::{CodeWidth, CodedUsage};
-use holdfast_wire::history::{HistoryUsage, ShardHistory};
+use holdfast_wire::history::{HistoryState, HistoryUsage};
 use holdfast_wire::id::{BlobId, BucketId};
 use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
@@ -216,8 +216,8 @@ impl Half {
     }
 
     /// This half's part of a history of the unsplit shard. Both halves keep the horizon.
-    pub fn history_of(&self, bucket: BucketId, history: ShardHistory) -> ShardHistory {
-        ShardHistory { usage: self.histories.get(&bucket).copied().unwrap_or_default(), ..history }
+    pub fn history_of(&self, bucket: BucketId, history: HistoryState) -> HistoryState {
+        HistoryState { usage: self.histories.get(&bucket).copied().unwrap_or_default(), ..history }
     }
 
     /// Builds the mutation that sets or removes one of its rows.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::erasure::{CodeWidth, CodedUsage};
-use holdfast_wire::history::ShardHistory;
+use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, Epoch};
 use holdfast_wire::object::PieceSource;
 use holdfast_wire::placement::HashRange;
@@ -28,7 +28,7 @@ pub(in crate::index) struct PartBuilder {
     /// The number of inline bodies that are referenced and have not arrived. Each has a placeholder in the engine.
     awaited_bodies: u64,
     /// The histories of the unsplit shard.
-    histories: BTreeMap<BucketId, ShardHistory>,
+    histories: BTreeMap<BucketId, HistoryState>,
 }
 
 impl PartBuilder {

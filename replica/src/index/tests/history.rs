@@ -28,7 +28,7 @@ const START_MS: u64 = 100_000;
 pub fn plan(index: &Index, mut query: RewindQuery) -> Result<Vec<PlannedStep>, HistoryResponse> {
     let mut steps = Vec::new();
     loop {
-        let page = match index.reader().history(&HistoryQuery::Plan(query.clone())).unwrap() {
+        let page = match index.reader().query_history(&HistoryQuery::Plan(query.clone())).unwrap() {
             HistoryResponse::Plan(page) => page,
             other => return Err(other),
         };
@@ -109,7 +109,7 @@ impl Shard {
     }
 
     fn usage(&self) -> Option<HistoryUsage> {
-        let response = self.index.reader().history(&HistoryQuery::States(Some(BUCKET))).unwrap();
+        let response = self.index.reader().query_history(&HistoryQuery::States(Some(BUCKET))).unwrap();
         let HistoryResponse::States(states) = response else { panic!("{response:?}") };
         states.first().map(|(_, history)| history.usage)
     }
@@ -317,7 +317,7 @@ fn a_plan_reads_only_later_changes_and_follows_its_filters() {
         shard.apply(put(name, inline("2")));
     }
 
-    let first_page = shard.index.reader().history(&HistoryQuery::Plan(to(before_ms))).unwrap();
+    let first_page = shard.index.reader().query_history(&HistoryQuery::Plan(to(before_ms))).unwrap();
     assert!(matches!(first_page, HistoryResponse::Plan(page) if page.steps.len() == 2 && page.next.is_none()));
     let keys = |query| Vec::from_iter(plan(&shard.index, query).unwrap().into_iter().map(|planned| planned.step.key));
     assert_eq!(keys(RewindQuery { keep_new: true, ..to(before_ms) }), [key("old/3")]);
@@ -335,7 +335,7 @@ fn activity_counts_an_overwrite_as_one_write() {
 
     let counts = |slot_ms, slots| {
         let query = HistoryQuery::Activity(ActivityQuery { bucket: BUCKET, from_ms: START_MS, slot_ms, slots });
-        let HistoryResponse::Activity(counts) = shard.index.reader().history(&query).unwrap() else {
+        let HistoryResponse::Activity(counts) = shard.index.reader().query_history(&query).unwrap() else {
             panic!("it is off")
         };
         Vec::from_iter(counts.into_iter().map(|counts| (counts.writes, counts.deletes)))

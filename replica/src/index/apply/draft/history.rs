@@ -1,6 +1,6 @@
 //! An entry's changes to the states of the buckets' histories.
 
-use holdfast_wire::history::ShardHistory;
+use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::BucketId;
 
 use super::Draft;
@@ -9,19 +9,19 @@ use crate::index::record;
 
 impl Draft<'_> {
     /// The bucket's history, even if it is off and being erased.
-    pub fn history(&self, bucket: BucketId) -> Option<ShardHistory> {
+    pub fn history(&self, bucket: BucketId) -> Option<HistoryState> {
         match self.changes.resident.histories.get(&bucket) {
             Some(changed) => *changed,
             None => self.resident.histories.get(&bucket).copied(),
         }
     }
 
-    pub fn put_history(&mut self, bucket: BucketId, history: Option<ShardHistory>) {
+    pub fn put_history(&mut self, bucket: BucketId, history: Option<HistoryState>) {
         self.changes.resident.histories.insert(bucket, history);
     }
 
     /// Updates the bucket's history, if it has one.
-    pub fn change_history(&mut self, bucket: BucketId, change: impl FnOnce(&mut ShardHistory)) {
+    pub fn change_history(&mut self, bucket: BucketId, change: impl FnOnce(&mut HistoryState)) {
         if let Some(mut history) = self.history(bucket) {
             change(&mut history);
             self.put_history(bucket, Some(history));
