@@ -353,7 +353,7 @@ fn a_bucket_gets_its_turn_behind_the_backlog_of_another() {
     let buckets = vec![BucketId(2), BucketId(3)];
     shard.log.apply(&shard.index, 10 * DAY, Command::ReindexSeveral { buckets, limit: 1000 });
 
-    let mut sweep = crate::index::ExpirySweep::default();
+    let mut sweep = ExpirySweep::default();
     let mut left = Vec::new();
     for _ in 0..3 {
         let runs = sweep.step(&shard.index.reader(), 10 * DAY, 10).unwrap();
