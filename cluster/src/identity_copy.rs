@@ -4,7 +4,7 @@
 
 use holdfast_wire::identity::{Identities, IdentityUpdate};
 use holdfast_wire::request::{Response, RootRequest, TrailingField};
-use holdfast_wire::site::{SiteLink, SiteSettings};
+use holdfast_wire::site::{SiteLink, SiteQuery, SiteReading, SiteSettings};
 use parking_lot::Mutex;
 
 #[derive(Default)]
@@ -58,6 +58,23 @@ impl IdentityCopy {
             let Response::SiteSettings(settings, update) = response else { break };
             if let Some(identities) = self.update(&base, *update) {
                 return Ok(Some(SiteSettings { identities, ..*settings }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`read_settings`](Self::read_settings), with only the buckets that `query` selects.
+    pub async fn read_site<E, F: Future<Output = Result<Response, E>>>(
+        &self,
+        query: &SiteQuery,
+        ask: impl Fn(RootRequest) -> F,
+    ) -> Result<Option<SiteReading>, E> {
+        for base in self.bases() {
+            let response = ask(RootRequest::ReadSite { copy: base.stamp(), query: query.clone() }).await?;
+            let Response::SiteReading(mut reading, update) = response else { break };
+            if let Some(identities) = self.update(&base, *update) {
+                reading.settings.identities = identities;
+                return Ok(Some(*reading));
             }
         }
         Ok(None)

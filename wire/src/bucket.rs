@@ -131,6 +131,20 @@ impl Bucket {
         self.configuration.documents.get(&kind).map(String::as_str)
     }
 
+    /// A copy without tags and lifecycle rules, and with only these documents.
+    pub fn outline(&self, kept: &[Document]) -> Self {
+        let Configuration { versioning, lock, quota, relations, .. } = &self.configuration;
+        let configuration = Configuration {
+            versioning: *versioning,
+            lock: *lock,
+            lifecycle: None,
+            quota: *quota,
+            documents: kept.iter().filter_map(|kind| Some((*kind, self.document(*kind)?.to_owned()))).collect(),
+            relations: relations.clone(),
+        };
+        Self { name: self.name.clone(), owner: self.owner.clone(), tags: Vec::new(), configuration, ..*self }
+    }
+
     /// Whether its objects are in a remote store.
     pub fn is_remote(&self) -> bool {
         self.configuration.relations.remote.is_some()

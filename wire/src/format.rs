@@ -84,3 +84,5 @@ pub const EARLY_SPLIT_FORMAT: u8 = 5;
 pub const LIST_SHARDS_FORMAT: u8 = 5;
 /// Users and roles are assigned to tenants, and tenants have limits.
 pub const TENANT_FORMAT: u8 = 5;
+/// Two sites exchange only what has changed, report once for all buckets, and switch roles in one row.
+pub const SITE_CHANGES_FORMAT: u8 = 5;

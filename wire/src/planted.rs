@@ -182,11 +182,13 @@ pub enum PlantedBug {
     HistoryLostInSplit,
     /// A rewind follows every change of a key after the time, not only the first.
     LaterChangeRewound,
+    /// The changes that a primary site sends lack the buckets that it has deleted.
+    RemovalLost,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 89] = [
+    pub const ALL: [(&'static str, Self); 90] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -276,6 +278,7 @@ impl PlantedBug {
         ("removal-unkept", Self::RemovalUnkept),
         ("history-lost-in-split", Self::HistoryLostInSplit),
         ("later-change-rewound", Self::LaterChangeRewound),
+        ("removal-lost", Self::RemovalLost),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

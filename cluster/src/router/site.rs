@@ -1,7 +1,8 @@
 //! Reads and changes the root group's record of a pair of sites. Reads are always strong.
 
+use holdfast_wire::format::SITE_CHANGES_FORMAT;
 use holdfast_wire::request::{Response, RootRequest, TrailingField};
-use holdfast_wire::site::{SiteChange, SiteLink, SiteSettings};
+use holdfast_wire::site::{SiteChange, SiteLink, SiteProgress, SiteQuery, SiteReading, SiteSettings};
 
 use super::identities::unexpected_response;
 use super::{RouteError, Router};
@@ -21,6 +22,32 @@ impl Router {
         let deadline = self.core.deadline();
         let read = self.identity_copy().read_settings(|request| self.core.ask_root(request, deadline)).await?;
         read.ok_or_else(unexpected_response)
+    }
+
+    /// The cluster's data format as the nodes have reported it; 0 if none has.
+    pub fn site_format(&self) -> u8 {
+        let view = self.core.view();
+        view.nodes().filter_map(|node| node.heard.as_ref()?.heartbeat.cluster_format).max().unwrap_or(0)
+    }
+
+    /// Whether the root group understands [`read_site`](Self::read_site).
+    pub fn has_site_changes(&self) -> bool {
+        self.site_format() >= SITE_CHANGES_FORMAT
+    }
+
+    /// The link, all identities and the selected buckets at one log index.
+    pub async fn read_site(&self, query: SiteQuery) -> Result<SiteReading, RouteError> {
+        let deadline = self.core.deadline();
+        let read = self.identity_copy().read_site(&query, |request| self.core.ask_root(request, deadline));
+        Box::pin(read).await?.ok_or_else(unexpected_response)
+    }
+
+    /// `None` until the cluster has format 5.
+    pub async fn site_progress(&self) -> Result<Option<SiteProgress>, RouteError> {
+        if !self.has_site_changes() {
+            return Ok(None);
+        }
+        Ok(Some(self.read_site(SiteQuery::Link).await?.progress))
     }
 
     /// Changes the link, and returns it once every shard has the site's buckets; `None` if there is no link any more.

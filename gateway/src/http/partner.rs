@@ -34,7 +34,7 @@ async fn run_for_site(shared: &GatewayShared, call: &Call, body: Body) -> S3Resu
     let (Some(site), Some(key)) = (&shared.site, call.who().and_then(permanent_key)) else {
         return Err(s3_error!(AccessDenied));
     };
-    let served = site.serve(key, body).await?;
+    let served = site.serve(key, &call.head.headers, body).await?;
     call.notes().site_call = served.audited.map(|name| (name, served.is_refused));
     served.response
 }

@@ -11,6 +11,7 @@ use holdfast_wire::id::{BucketId, BucketName, GroupId};
 use holdfast_wire::identity::IdentityStamp;
 use holdfast_wire::replication::ProgressSelection;
 use holdfast_wire::request::{Response, RootRefusal};
+use holdfast_wire::site::SiteQuery;
 use tokio::time::Instant;
 
 use super::Coordinator;
@@ -100,6 +101,18 @@ pub async fn site_settings(
     deadline: Instant,
 ) -> Result<Response, CallError> {
     super::identities::read_settings(fresh(coordinator, deadline).await?.index(), copy)
+}
+
+pub async fn site(
+    coordinator: &Coordinator,
+    copy: IdentityStamp,
+    query: SiteQuery,
+    deadline: Instant,
+) -> Result<Response, CallError> {
+    let root = fresh(coordinator, deadline).await?;
+    let mut reading = root.index().read_site(&query).map_err(CallError::unavailable)?.ok_or(CallError::NotFresh)?;
+    let update = root.index().identity_update(&std::mem::take(&mut reading.settings.identities), copy);
+    Ok(Response::SiteReading(Box::new(reading), Box::new(update)))
 }
 
 pub async fn remotes(coordinator: &Coordinator, known: u64, deadline: Instant) -> Result<Response, CallError> {

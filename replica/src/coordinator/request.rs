@@ -38,6 +38,7 @@ fn dispatch(
         RootRequest::BucketPage(query, detail) => reads::bucket_page(coordinator, query, detail, deadline).boxed(),
         RootRequest::Identities { known, copy } => reads::identities(coordinator, known, copy.0, deadline).boxed(),
         RootRequest::SiteSettings { copy } => reads::site_settings(coordinator, copy, deadline).boxed(),
+        RootRequest::ReadSite { copy, query } => reads::site(coordinator, copy, query, deadline).boxed(),
         RootRequest::Remotes { known } => reads::remotes(coordinator, known, deadline).boxed(),
         RootRequest::Migrations(bucket) => reads::migrations(coordinator, bucket, deadline).boxed(),
         RootRequest::Replications(selection) => reads::replications(coordinator, selection, deadline).boxed(),

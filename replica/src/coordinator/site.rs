@@ -42,7 +42,8 @@ pub(super) async fn change(
         (None, SiteChange::Stop { .. } | SiteChange::Sync) => return Ok(Response::Site(None)),
         (None, _) => return refused(SiteRefusal::NotPaired),
     }
-    let (is_routine, is_adoption) = (change.is_routine(), matches!(change, SiteChange::Adopt(_)));
+    let (is_routine, is_adoption) =
+        (change.is_routine(), matches!(change, SiteChange::Adopt(_) | SiteChange::AdoptPages(_)));
     let shared = if is_routine { SharedQuotas::new() } else { shared_quotas(coordinator, &root.index().buckets()) };
     match propose(&coordinator.member, Some(request), RootCommand::ChangeSite(change), deadline).await? {
         CommandOutcome::Done => {}

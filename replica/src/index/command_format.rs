@@ -10,8 +10,8 @@ use holdfast_wire::encryption::format::is_kms_default;
 use holdfast_wire::feed::{FeedChange, FeedSettings};
 use holdfast_wire::format::{
     EARLY_SPLIT_FORMAT, EXTENDED_FEED_FORMAT, HISTORY_FORMAT, IDENTITY_ROWS_FORMAT, KMS_FORMAT, LIFECYCLE_TURNS_FORMAT,
-    LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_FORMAT, STATED_DEFAULTS_FORMAT,
-    VOTER_BATCH_FORMAT,
+    LOCKED_MOVE_FORMAT, NEWEST, OWNER_FORMAT, PIN_FORMAT, REWIND_FORMAT, SITE_CHANGES_FORMAT, SITE_FORMAT,
+    STATED_DEFAULTS_FORMAT, VOTER_BATCH_FORMAT,
 };
 use holdfast_wire::identity::{IdentityChange, IdentityEdit};
 use holdfast_wire::placement::Placement;
@@ -115,8 +115,7 @@ fn of_root(command: &RootCommand) -> u8 {
         | RootCommand::EndSplit { .. } => 2,
         RootCommand::SetErasure { .. } | RootCommand::SetReplicas { .. } | RootCommand::RaiseKmsFormat => 3,
         RootCommand::SetVotersOfGroups { .. } => VOTER_BATCH_FORMAT,
-        RootCommand::ChangeSite(SiteChange::Adopt(adoption)) => of_identities(&adoption.identities).max(SITE_FORMAT),
-        RootCommand::ChangeSite(_) => SITE_FORMAT,
+        RootCommand::ChangeSite(change) => of_site_change(change),
         RootCommand::ChangeIdentities { changes, .. } => of_identities(changes),
         RootCommand::EditIdentities { edits, .. } => {
             edits.iter().map(IdentityEdit::format).fold(IDENTITY_ROWS_FORMAT, u8::max)
@@ -126,6 +125,39 @@ fn of_root(command: &RootCommand) -> u8 {
 
 fn of_identities(changes: &[IdentityChange]) -> u8 {
     changes.iter().map(IdentityChange::format).fold(1, u8::max)
+}
+
+fn of_site_change(change: &SiteChange) -> u8 {
+    match change {
+        SiteChange::Adopt(adoption) => {
+            let buckets = adoption.buckets.iter().map(|bucket| bucket.access.format());
+            buckets.fold(SITE_FORMAT, u8::max).max(of_identities(&adoption.identities))
+        }
+        SiteChange::Accept { .. }
+        | SiteChange::Start { .. }
+        | SiteChange::SetScope(_)
+        | SiteChange::ExcludeHere(_)
+        | SiteChange::Stop { .. }
+        | SiteChange::Save(_)
+        | SiteChange::SaveCheck(_)
+        | SiteChange::Meet { .. }
+        | SiteChange::Confirm(_)
+        | SiteChange::Hear { .. }
+        | SiteChange::BeginDemote
+        | SiteChange::CancelDemote { .. }
+        | SiteChange::EndDemote { .. }
+        | SiteChange::Grant { .. }
+        | SiteChange::Promote { .. }
+        | SiteChange::Fence
+        | SiteChange::Reseal { .. }
+        | SiteChange::Sync
+        | SiteChange::Release { .. } => SITE_FORMAT,
+        SiteChange::Stage(_)
+        | SiteChange::AdoptPages(_)
+        | SiteChange::AwaitCopies
+        | SiteChange::SetCopies { .. }
+        | SiteChange::ConfirmPages { .. } => SITE_CHANGES_FORMAT,
+    }
 }
 
 fn of_bucket_change(change: &BucketChange) -> u8 {

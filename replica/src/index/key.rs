@@ -46,6 +46,8 @@
 //! 5f  RetiredEras  bucket name                                     the highest era of deleted buckets (root)
 //! 54  Site         –                                               the link to another site (root)
 //! 55  IdentityRows kind u8 | SHA-256 of the name                   the version, an entity or a group's member (root)
+//! 56  SiteProgress –                                               the state of the exchange with the other site (root)
+//! 57  SiteStage    – or bucket name                                the mark of the stage, or a bucket or its removal (root)
 //! 60  Changes      bucket u64 | index u64 | number u16             ordinal, change
 //! 61  Feeds        bucket u64                                      extent and size of the bucket's changes
 //! 62  Cursors      bucket u64                                      the readers' cursors, size of their parked changes

@@ -42,6 +42,7 @@ mod requests;
 mod resident;
 mod rows;
 mod seals;
+mod site;
 mod snapshot;
 mod split;
 mod tally;

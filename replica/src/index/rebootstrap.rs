@@ -52,6 +52,7 @@ impl Index {
         }
         if let Some(link) = self.site() {
             batch.push(put(Table::Site, record::encode(&replication::suspend_site((*link).clone()))));
+            batch.push(Mutation::Remove(KeySpace::Records, whole(&key::table(Table::SiteProgress))));
         }
         for row in GroupRows::new(&*self.0.engine, prefix).under(&key::table(Table::Allowances)) {
             batch.push(Mutation::Remove(KeySpace::Records, whole(&row?.0)));

@@ -9,7 +9,7 @@ use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
-use holdfast_wire::site::SiteLink;
+use holdfast_wire::site::{SiteLink, SiteProgress};
 use holdfast_wire::split::Split;
 
 use super::feed::Feed;
@@ -17,6 +17,7 @@ use super::identities::{self, IdentityLayout};
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
 use super::rows::{GroupRows, read};
+use super::site::{ChangeLog, MemberIndex};
 use super::{IndexError, history};
 
 /// A group's buckets, usage and metadata.
@@ -56,6 +57,11 @@ pub struct Resident {
     pub erasure: ErasureSetting,
     /// The link to another site. `None` in shards.
     pub site: Option<Arc<SiteLink>>,
+    pub site_progress: Arc<SiteProgress>,
+    /// Empty in shards.
+    pub members: MemberIndex,
+    /// It differs between replicas, so `apply` must not read it.
+    pub site_changes: ChangeLog,
 }
 
 /// An entry's changes to [`Resident`]. A field that is `None` is unchanged.
@@ -83,6 +89,7 @@ pub struct ResidentChanges {
     pub erasure: Option<ErasureSetting>,
     /// `Some(None)` removes the link.
     pub site: Option<Option<Arc<SiteLink>>>,
+    pub site_progress: Option<Arc<SiteProgress>>,
 }
 
 impl Resident {
@@ -101,6 +108,7 @@ impl Resident {
             coding: rows.record(&key::table(Table::Coding))?,
             erasure: rows.record(&key::table(Table::Erasure))?,
             site: Some(rows.record(&key::table(Table::Site))?.map(Arc::new)),
+            site_progress: rows.record(&key::table(Table::SiteProgress))?.map(Arc::new),
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
@@ -125,8 +133,44 @@ impl Resident {
         Ok(resident)
     }
 
+    pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
+        self.buckets.get(&id).cloned()
+    }
+
+    pub fn bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {
+        self.bucket(*self.names.get(name)?)
+    }
+
+    /// Updates the root group's indexes for changes that are about to be applied.
+    fn index_members(&mut self, changes: &ResidentChanges) {
+        let version = changes.site.as_ref().and_then(|link| Some(link.as_ref()?.changed));
+        let new_version = match &self.site {
+            Some(before) => version.filter(|version| *version != before.changed),
+            None => {
+                self.site_changes = ChangeLog::beginning_at(version.unwrap_or(0));
+                None
+            }
+        };
+
+        for (id, after) in &changes.buckets {
+            let before = self.buckets.get(id);
+            if let Some(before) = before {
+                self.members.remove(before);
+            }
+            if let Some(after) = after {
+                self.members.add(after);
+            }
+            if let Some((index, bucket)) = new_version.zip(after.as_ref().or(before)) {
+                self.site_changes.record(index, bucket.name.clone());
+            }
+        }
+    }
+
     /// Applies an entry's changes.
     pub fn adopt(&mut self, changes: ResidentChanges) {
+        if self.root.is_some() || changes.root.is_some() {
+            self.index_members(&changes);
+        }
         for (id, bucket) in changes.buckets {
             if let Some(old) = self.buckets.remove(&id) {
                 self.names.remove(&old.name);
@@ -173,6 +217,9 @@ impl Resident {
         }
         if let Some(site) = changes.site {
             self.site = site;
+        }
+        if let Some(progress) = changes.site_progress {
+            self.site_progress = progress;
         }
         if let Some(remotes) = changes.remotes {
             self.remotes = remotes;

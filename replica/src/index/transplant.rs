@@ -150,6 +150,8 @@ impl Transplant {
             } else if is(Table::Site) {
                 let link = replication::suspend_site(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&link));
+            } else if matches!(Table::of(&suffix), Some(Table::SiteProgress | Table::SiteStage)) {
+                // They describe an exchange of the cluster that is gone.
             } else if is(Table::Remotes) {
                 let remotes = without_secrets(read(&suffix, record::decode(&value))?);
                 chunk::put_row(&mut kept, space, &suffix, &record::encode(&remotes));

@@ -43,6 +43,7 @@ impl RecordedRequests {
                 | RootRequest::Migrations(_)
                 | RootRequest::Replications(_)
                 | RootRequest::SiteSettings { .. }
+                | RootRequest::ReadSite { .. }
                 | RootRequest::Erasure => {}
                 _ => self.root_changes += 1,
             },

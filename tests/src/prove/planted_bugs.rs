@@ -129,6 +129,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::StandbyChanges
         | PlantedBug::ObjectOvertakes
         | PlantedBug::StandbyCached
+        | PlantedBug::RemovalLost
         | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts

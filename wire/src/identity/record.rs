@@ -6,6 +6,7 @@
 use std::fmt;
 
 use super::{EntityKind, Identities, IdentityChange};
+use crate::format::TENANT_FORMAT;
 
 /// Follows the user in the name of [`RecordName::RevokedKeys`].
 const REVOKED_KEYS: &str = ",revoked-keys";
@@ -120,6 +121,11 @@ impl<'a> RecordName<'a> {
             Self::Ended(_) | Self::LdapRound => RecordSubject::Cluster,
             Self::Accepted | Self::LdapValid | Self::TenantLimits(_) | Self::Unknown(_) => RecordSubject::AllIdentities,
         }
+    }
+
+    /// The oldest [data format](crate::format) that has the record.
+    pub fn format(self) -> u8 {
+        if matches!(self, Self::TenantOf(_) | Self::TenantLimits(_)) { TENANT_FORMAT } else { 1 }
     }
 
     /// The change that stores `text` as it is under this name, or removes the record.

@@ -139,10 +139,7 @@ impl IdentityChange {
     /// The oldest format that has this change.
     pub fn format(&self) -> u8 {
         let Self::Policy(name, _) = self else { return 1 };
-        match RecordName::parse(name) {
-            Some(RecordName::TenantOf(_) | RecordName::TenantLimits(_)) => TENANT_FORMAT,
-            _ => 1,
-        }
+        RecordName::parse(name).map_or(1, RecordName::format)
     }
 }
 

@@ -29,8 +29,8 @@ use crate::migration::{KeyStates, Migration};
 use crate::object::{Object, Part, Upload};
 use crate::remote::Remotes;
 use crate::replication::{DatedRecords, KeyView, ReplicationProgress, VersionDelivery};
-use crate::site::{SiteLink, SiteSettings};
-pub use crate::trailing::TrailingField;
+use crate::site::{SiteLink, SiteReading, SiteSettings};
+pub use crate::trailing::{OmittedField, TrailingField};
 use crate::usage::BucketUsage;
 
 #[expect(clippy::large_enum_variant, reason = "made once, moved once; most requests are of the large kinds")]
@@ -210,4 +210,6 @@ pub enum Response {
     BucketSummaries(BucketPage<BucketSummary>),
     /// To [`RootRequest::BucketPage`].
     BucketPage(BucketPage<Bucket>),
+    /// To [`RootRequest::ReadSite`]. The settings have no identities; those follow from the update.
+    SiteReading(Box<SiteReading>, Box<IdentityUpdate>),
 }

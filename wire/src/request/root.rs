@@ -15,7 +15,7 @@ use crate::migration::MigrationChange;
 use crate::placement::Placement;
 use crate::remote::{Remote, RemoteRefusal};
 use crate::replication::{ProgressSelection, ReplicationChange, ReplicationRefusal};
-use crate::site::{SiteChange, SiteRefusal};
+use crate::site::{SiteChange, SiteQuery, SiteRefusal};
 use crate::split::SplitRefusal;
 use crate::trailing::TrailingField;
 use crate::usage::QuotaShare;
@@ -214,6 +214,12 @@ pub enum RootRequest {
     BucketSummaries(BucketQuery),
     /// One page of buckets (linearizable). Release 0.2.0 cannot read it.
     BucketPage(BucketQuery, BucketDetail),
+    /// Like [`SiteSettings`](Self::SiteSettings), with only some buckets. Requires format 5.
+    ReadSite {
+        /// The caller's copy of the identities.
+        copy: IdentityStamp,
+        query: SiteQuery,
+    },
 }
 
 /// The reason why the root group rejects a request.

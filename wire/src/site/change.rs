@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessSettings, CrossReference, PATTERNS_MAX, SettingsVersion, SiteBucket, SiteCheckState, SiteJobLease, SitePeer,
-    SiteScope,
+    AccessSettings, CrossReference, PATTERNS_MAX, PagedAdoption, SettingsVersion, SiteBucket, SiteCheckState,
+    SiteJobLease, SitePeer, SiteScope, StagedPage,
 };
 use crate::id::{BucketId, BucketName, ClusterId};
 use crate::identity::IdentityChange;
@@ -94,6 +94,23 @@ pub enum SiteChange {
         from: ClusterId,
         complete_ms: BTreeMap<BucketName, u64>,
     },
+    /// Stores a page for a later [`AdoptPages`](Self::AdoptPages). This and the following changes require format 5.
+    Stage(Box<StagedPage>),
+    /// Like [`Adopt`](Self::Adopt), for a transfer in pages.
+    AdoptPages(Box<PagedAdoption>),
+    /// Sets [`awaits_copies`](super::SiteProgress::awaits_copies).
+    AwaitCopies,
+    /// Records the [partners](SiteConfirmation::partners) of a staged page, ahead of its confirmation.
+    SetCopies {
+        standby: ClusterId,
+        partners: Vec<(BucketId, BucketId)>,
+    },
+    /// Like [`Confirm`](Self::Confirm), for a transfer in pages.
+    ConfirmPages {
+        confirmation: SiteConfirmation,
+        /// Whether the transfer began with [`AwaitCopies`](Self::AwaitCopies).
+        was_awaited: bool,
+    },
 }
 
 impl SiteChange {
@@ -101,7 +118,13 @@ impl SiteChange {
     pub fn is_routine(&self) -> bool {
         matches!(
             self,
-            Self::Save(_) | Self::SaveCheck(_) | Self::Meet { .. } | Self::Hear { .. } | Self::Release { .. }
+            Self::Save(_)
+                | Self::SaveCheck(_)
+                | Self::Meet { .. }
+                | Self::Hear { .. }
+                | Self::Release { .. }
+                | Self::Stage(_)
+                | Self::AwaitCopies
         )
     }
 }
@@ -209,4 +232,6 @@ pub enum SiteRefusal {
          for it first"
     )]
     Undelivered,
+    #[error("the standby does not have the version on which the changes are based")]
+    UnknownBase,
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
+use crate::bucket::Bucket;
 use crate::id::BucketName;
 use crate::identity::{EntityKind, Identities, IdentityChange, RecordName};
 use crate::replication::SiteRole;
@@ -16,18 +17,31 @@ impl SiteSettings {
         let hold = |theirs: &SiteBucket| {
             let behind_ms = *snapshot.behind.get(&theirs.name)?;
             let ours = own.get(&theirs.name).filter(|ours| theirs.is_copied_by(snapshot.from, ours))?;
-            let access = AccessSettings::of(ours);
-            let is_changed = access.owner != theirs.access.owner || access.documents != theirs.access.documents;
-            // Nobody could read a fenced copy, so a rejoin is a grant too.
-            let rejoins = SiteRole::of(ours) == Some(SiteRole::Fenced);
-            let until_ms = match grants || is_changed || rejoins {
-                true => behind_ms,
-                false => *self.link.as_ref()?.held.get(&theirs.name)?,
+            let until_ms = if grants || may_open(ours, Some(theirs)) {
+                behind_ms
+            } else {
+                *self.link.as_ref()?.held.get(&theirs.name)?
             };
             Some((theirs.name.clone(), until_ms))
         };
         snapshot.buckets.iter().filter_map(hold).collect()
     }
+
+    /// Whether some user or role may be allowed more after these changes to the site's identities.
+    pub fn may_grant(&self, changes: &[IdentityChange]) -> bool {
+        let Ok(after) = self.identities.change(changes.to_vec()) else { return true };
+        changes.iter().any(|change| may_grant(change, &self.identities, &after))
+    }
+}
+
+/// Whether an adoption may let more callers read the copy `ours`. `theirs` is `None` if its settings have not changed.
+pub fn may_open(ours: &Bucket, theirs: Option<&SiteBucket>) -> bool {
+    let differs = |theirs: &SiteBucket| {
+        let access = AccessSettings::of(ours);
+        access.owner != theirs.access.owner || access.documents != theirs.access.documents
+    };
+    // Nobody could read a fenced copy, so a rejoin is a grant too.
+    SiteRole::of(ours) == Some(SiteRole::Fenced) || theirs.is_some_and(differs)
 }
 
 /// Whether some user or role may be allowed more after the change. Losing a policy or a group can end a denial.

@@ -1,7 +1,8 @@
 //! A pair of sites: two clusters that share their buckets, identities and bucket settings. One of them writes at a time.
 //!
 //! Objects travel by the [replication](crate::replication) of each bucket. Everything else travels as a
-//! [`SiteSnapshot`], which is the whole state at one root log index, so repeats and losses are harmless.
+//! [`SiteSnapshot`], which is the whole state at one root log index, so repeats and losses are harmless. Between two sites
+//! with format 5, a [`BucketTransfer`] replaces its buckets by those that have changed.
 //!
 //! | record | holds | stored in |
 //! |---|---|---|
@@ -14,12 +15,16 @@
 
 mod change;
 mod check;
+mod formats;
 mod gateway;
 mod hold;
 mod link;
 mod member;
+mod pages;
 mod partial;
 mod plan;
+mod progress;
+mod query;
 mod scope;
 mod snapshot;
 #[cfg(test)]
@@ -28,8 +33,15 @@ mod tests;
 pub use self::change::{GrantErasure, SiteAdoption, SiteChange, SiteConfirmation, SiteRefusal};
 pub use self::check::{SiteCheckState, SiteCheckSummary};
 pub use self::gateway::GatewayProfile;
+pub use self::hold::may_open;
 pub use self::link::{SettingsVersion, SiteJobLease, SiteLink, SitePeer};
 pub use self::member::{SiteMember, UnpairedReason};
+pub use self::pages::{
+    BucketTransfer, ChangePage, PAGE_BUCKETS, PAGE_BYTES, PageBudget, PageCursor, PageStart, PagedAdoption, StageMark,
+    StagedPage,
+};
 pub use self::plan::{AdoptionPlan, Presence, SettingKind, SiteDifference};
+pub use self::progress::{PartnerState, SiteProgress};
+pub use self::query::{SiteQuery, SiteReading};
 pub use self::scope::{CrossReference, PATTERNS_MAX, SITE_USER, SiteScope};
 pub use self::snapshot::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{SettingsVersion, SiteConfirmation, SiteLink, SiteMember, SiteScope, UnpairedReason};
 use crate::bucket::Bucket;
@@ -66,13 +67,15 @@ pub struct AccessSettings {
 }
 
 impl AccessSettings {
-    pub const DOCUMENTS: [Document; 6] = [
+    pub const DOCUMENTS: [Document; 8] = [
         Document::Policy,
         Document::Cors,
         Document::Website,
         Document::PublicAccessBlock,
         Document::OwnershipControls,
         Document::Acl,
+        Document::MfaDelete,
+        Document::KeptMarkers,
     ];
 
     pub fn of(bucket: &Bucket) -> Self {
@@ -97,6 +100,17 @@ impl AccessSettings {
 }
 
 impl SiteBucket {
+    /// A hash of a member's settings that is the same at both sites; `None` for any other bucket. It leaves out what a
+    /// standby may keep: the versioning, and whether Object Lock is enabled.
+    pub fn digest_of(bucket: &Bucket) -> Option<u64> {
+        let origin = SiteMember::of(bucket)?.origin;
+        let configuration = &bucket.configuration;
+        let retention = configuration.lock.and_then(|lock| lock.default);
+        let shared = (retention, &configuration.lifecycle, bucket.document(Document::Encryption));
+        let settings = (&bucket.name, origin, AccessSettings::of(bucket), shared);
+        Some(xxh3_64(&postcard::to_stdvec(&settings).expect("settings are always encodable")))
+    }
+
     fn of(bucket: &Bucket, member: SiteMember) -> Self {
         Self {
             name: bucket.name.clone(),

@@ -17,7 +17,9 @@ use holdfast_wire::identity::{AccessKey, IdentityChange, User};
 use holdfast_wire::remote::{self, Remote};
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::seam::OsRandom;
-use holdfast_wire::site::{SITE_USER, SiteAdoption, SiteChange, SiteConfirmation, SiteLink, SiteScope};
+use holdfast_wire::site::{
+    BucketTransfer, PagedAdoption, SITE_USER, SiteChange, SiteConfirmation, SiteLink, SiteScope,
+};
 use tokio::time::{sleep, timeout};
 
 use super::*;
@@ -245,8 +247,10 @@ async fn a_grant_does_not_expose_an_object_whose_delete_is_on_its_way() {
     // A hold that nothing ends.
     snapshot.identities = west.link().await.scope.shared(&west.router.site_settings().await.unwrap().identities);
     let adoption = west.router.site_settings().await.unwrap().plan(&snapshot).adoption;
-    let held = [("photos".parse().unwrap(), u64::MAX)].into();
-    west.router.change_site(SiteChange::Adopt(Box::new(SiteAdoption { held, ..adoption }))).await.unwrap();
+    let behind = [("photos".parse().unwrap(), u64::MAX)].into();
+    let transfer = BucketTransfer { base: Some(snapshot.version), ..BucketTransfer::default() };
+    let paged = PagedAdoption { adoption, transfer, behind, grants: true };
+    west.router.change_site(SiteChange::AdoptPages(Box::new(paged))).await.unwrap();
     assert_eq!((west.as_user("GET", "/photos").await, west.as_user("GET", "/photos/secret").await), (503, 503));
     assert_eq!((west.as_root("GET", "/photos").await, west.as_user("GET", "/quiet").await), (200, 200));
     east.send_settings().await;

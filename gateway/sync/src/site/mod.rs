@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! job ─▶ send ─▶ partner ═▶ POST /?site ─▶ server ─▶ receive ─▶ the standby's root group
+//!          ╰─▶ pages, if both sites have format 5       ╰─▶ staging
 //!
 //! start    pairs two sites, or changes what they share, unless there are conflicts
 //! check    finds out whether a failover would work, and changes nothing
@@ -23,6 +24,7 @@ mod gateways;
 mod grants;
 mod holds;
 mod job;
+mod pages;
 mod partner;
 mod promote;
 pub(crate) mod protocol;
@@ -33,6 +35,7 @@ mod rejoin;
 mod secrets;
 mod send;
 mod server;
+mod staging;
 mod start;
 mod status;
 mod switch;
@@ -42,7 +45,7 @@ use std::sync::Arc;
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::site::{SiteChange, SiteLink};
+use holdfast_wire::site::{SiteChange, SiteLink, SiteQuery, SiteSettings};
 use parking_lot::Mutex;
 
 pub use self::check::{SiteCheckDepth, SiteCheckJob, SiteCheckReport, is_known_ready};
@@ -96,6 +99,16 @@ impl SiteReplicator {
     /// Reads the link from the root group.
     async fn link(&self) -> Result<SiteLink, SiteError> {
         self.router().site().await?.ok_or(SiteError::NotPaired)
+    }
+
+    /// All settings, for a comparison that changes nothing. The buckets may be later than the link.
+    async fn compared_settings(&self) -> Result<SiteSettings, RouteError> {
+        if !self.router().has_site_changes() {
+            return self.router().site_settings().await;
+        }
+
+        let settings = self.router().read_site(SiteQuery::Link).await?.settings;
+        Ok(SiteSettings { buckets: self.router().buckets().await?, ..settings })
     }
 
     /// Returns the link once every shard enforces it.

@@ -9,11 +9,13 @@ use holdfast_gateway_store::remote::RemoteStore;
 use holdfast_gateway_store::remote::request::OutgoingRequest;
 use holdfast_gateway_store::{RemoteError, RemoteRequestError};
 use holdfast_wire::id::ClusterId;
-use holdfast_wire::site::SitePeer;
-use http::Method;
+use holdfast_wire::site::{PartnerState, SitePeer};
+use http::{HeaderValue, Method};
 use tokio::time::timeout;
 
-use super::protocol::{self, InvalidSiteMessage, SiteAnswer, SiteCall, SiteRequest, SiteResponse, UNREADABLE};
+use super::protocol::{
+    self, InvalidSiteMessage, READS_STATE, SiteAnswer, SiteCall, SiteRequest, SiteResponse, UNREADABLE,
+};
 use super::{SiteError, SiteReplicator};
 
 /// How long a call without a snapshot may take. A site that is gone may drop packets.
@@ -71,14 +73,28 @@ impl SitePartner {
         }
     }
 
+    /// Like [`probe`](Self::probe). The state of a site that runs release 0.2.0 is the default.
+    pub async fn probe_state(&self) -> Result<(SitePeer, PartnerState), SiteError> {
+        let outgoing = request().header(READS_STATE, HeaderValue::from_static("1"));
+        let response = self.send(SiteCall::Probe, outgoing).await?;
+        Ok((response.report, response.state.0.unwrap_or_default()))
+    }
+
     /// Sends a call once. A refusal is an error.
     pub async fn call(&self, call: SiteCall) -> Result<(SitePeer, SiteAnswer), SiteError> {
+        let response = self.send(call, request()).await?;
+        Ok((response.report, response.answer.map_err(SiteError::Partner)?))
+    }
+
+    async fn send(&self, call: SiteCall, outgoing: OutgoingRequest) -> Result<SiteResponse, SiteError> {
         let (has_secrets, limit) = match call {
             SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) => (false, CONTACT_TIMEOUT),
             SiteCall::Rehearse | SiteCall::Survey | SiteCall::Grant(_) => (false, WORK_TIMEOUT),
             SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => (false, WORK_TIMEOUT),
             SiteCall::Preview(_) | SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => (true, WORK_TIMEOUT),
-            SiteCall::Pull(_) => (true, WORK_TIMEOUT + transfer_time(SITE_BYTES)),
+            SiteCall::Copies(_) | SiteCall::OwnBuckets => (false, WORK_TIMEOUT),
+            SiteCall::Stage(_) | SiteCall::AdoptPages(..) => (true, WORK_TIMEOUT),
+            SiteCall::Pull(_) | SiteCall::PullPage(..) => (true, WORK_TIMEOUT + transfer_time(SITE_BYTES)),
         };
         if has_secrets && !self.is_confidential() {
             return Err(SiteError::NotConfidential(self.remote.clone()));
@@ -88,15 +104,18 @@ impl SitePartner {
             return Err(SiteError::TooLarge { len: body.len(), max: SITE_BYTES });
         }
         let limit = limit + transfer_time(body.len());
-        let outgoing = OutgoingRequest::new(Method::POST, "", "").with("site", "");
         let sent = timeout(limit, Box::pin(self.store.probe_within(&outgoing, body, limit, SITE_BYTES))).await;
         let body = sent.map_err(|_| RemoteError::Timeout)?.map_err(of_remote)?.ok_or(SiteError::Unsupported)?;
         match protocol::decode(&body) {
-            Ok(SiteResponse { report, answer }) => Ok((report, answer.map_err(SiteError::Partner)?)),
+            Ok(response) => Ok(response),
             Err(InvalidSiteMessage::Foreign) => Err(SiteError::Unsupported),
             Err(error) => Err(RemoteError::invalid_response(error.to_string()).into()),
         }
     }
+}
+
+fn request() -> OutgoingRequest {
+    OutgoingRequest::new(Method::POST, "", "").with("site", "")
 }
 
 fn transfer_time(len: usize) -> Duration {

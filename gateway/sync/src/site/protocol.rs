@@ -12,14 +12,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::{Era, SiteId};
-use holdfast_wire::site::{SettingsVersion, SitePeer, SiteSnapshot};
+use holdfast_wire::request::OmittedField;
+use holdfast_wire::site::{
+    BucketTransfer, ChangePage, PageCursor, PartnerState, SettingsVersion, SiteBucket, SitePeer, SiteSnapshot,
+    StagedPage,
+};
+use http::HeaderName;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::check::SiteSurvey;
 use super::default_keys::{DefaultKey, KEYS_PER_CALL};
 use super::gateways::SiteGateways;
-use super::secrets::{PlainChanges, PlainSnapshot};
+use super::secrets::{PlainChanges, PlainSettings, PlainSnapshot};
 use crate::replication::protocol::validate::TIME_MAX_MS;
 
 const MAGIC: &[u8] = b"HFS";
@@ -27,6 +32,9 @@ const VERSION: u8 = 1;
 
 /// The S3 error code for a body that is damaged, or of another version of the protocol.
 pub const UNREADABLE: &str = "InvalidSiteRequest";
+
+/// The header with which a caller says that it can read [`SiteResponse::state`]. Release 0.2.0 ignores it.
+pub const READS_STATE: HeaderName = HeaderName::from_static("x-amz-meta-holdfast-state");
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SiteRequest {
@@ -66,6 +74,16 @@ pub enum SiteCall {
     TryKeys(Vec<DefaultKey>),
     /// Has the site send [`TryKeys`](Self::TryKeys) back, and return the answer. Release 0.2.0 cannot read it.
     TryKeysAtCaller(Vec<DefaultKey>),
+    /// This and the following calls pass only between two sites with format 5.
+    Stage(Box<StagedPage>),
+    /// Like [`Adopt`](Self::Adopt), with the last page of a transfer.
+    AdoptPages(Box<PlainSettings>, BucketTransfer),
+    /// Asks for the IDs of the copies of these names. The answer is [`SiteAnswer::Adopted`].
+    Copies(BTreeSet<BucketName>),
+    /// Asks for the names of the buckets that are not members. Only those can be conflicts.
+    OwnBuckets,
+    /// Like [`Pull`](Self::Pull), for the first page or the one at a cursor.
+    PullPage(SitePeer, Option<PageCursor>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -74,6 +92,8 @@ pub struct SiteResponse {
     pub report: SitePeer,
     /// A refusal is a text for the caller's operator.
     pub answer: Result<SiteAnswer, String>,
+    /// Only in the response to a probe that has the header [`READS_STATE`].
+    pub state: OmittedField<PartnerState>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -97,6 +117,17 @@ pub enum SiteAnswer {
     Described(SiteGateways),
     /// For each key, why it cannot be used.
     KeysTried(Vec<Option<String>>),
+    PagesAdopted {
+        /// Like [`Adopted`](Self::Adopted), for the last page.
+        copies: Vec<(SiteId, BucketId)>,
+        /// See [`SiteReading::digest`](holdfast_wire::site::SiteReading::digest).
+        digest: u64,
+    },
+    /// The standby has not taken the transfer, and needs one of all buckets.
+    NeedsAllBuckets,
+    OwnBuckets(BTreeSet<BucketName>),
+    /// Only the last page has identities.
+    Page(Box<PlainSnapshot>, ChangePage),
 }
 
 /// The reason why a message is not used.
@@ -148,8 +179,14 @@ impl SiteRequest {
             SiteCall::Preview(snapshot) | SiteCall::Adopt(snapshot) => validate_snapshot(snapshot.view(), self.from),
             SiteCall::AdoptChanges(changes) => validate_snapshot(&changes.bare, self.from),
             SiteCall::Grant(era) => in_range(*era, 0),
-            SiteCall::Pull(report) if report.cluster != self.from => Err(InvalidSiteMessage::Sender),
-            SiteCall::Pull(report) => in_range(report.era, 0),
+            SiteCall::Pull(report) | SiteCall::PullPage(report, _) if report.cluster != self.from => {
+                Err(InvalidSiteMessage::Sender)
+            }
+            SiteCall::Pull(report) | SiteCall::PullPage(report, _) => in_range(report.era, 0),
+            SiteCall::Stage(page) if page.from != self.from => Err(InvalidSiteMessage::Sender),
+            SiteCall::Stage(page) => validate_buckets(&page.buckets),
+            SiteCall::AdoptPages(settings, _) => validate_snapshot(settings.view(), self.from),
+            SiteCall::Copies(_) | SiteCall::OwnBuckets => Ok(()),
         }
     }
 }
@@ -160,8 +197,12 @@ pub fn validate_snapshot(snapshot: &SiteSnapshot, from: ClusterId) -> Result<(),
     }
     in_range(snapshot.version.era, snapshot.read_ms)?;
     snapshot.behind.values().try_for_each(|time_ms| in_range(snapshot.version.era, *time_ms))?;
+    validate_buckets(&snapshot.buckets)
+}
+
+fn validate_buckets(buckets: &[SiteBucket]) -> Result<(), InvalidSiteMessage> {
     let mut names = BTreeSet::new();
-    for bucket in &snapshot.buckets {
+    for bucket in buckets {
         in_range(bucket.era, bucket.created_ms)?;
         if !names.insert(&bucket.name) {
             return Err(InvalidSiteMessage::Duplicate);
@@ -192,6 +233,18 @@ mod tests {
         assert_eq!(read(&[&body[..], &[0][..]].concat()), Err(InvalidSiteMessage::Undecodable));
         assert_eq!(read(b"HFS\x02"), Err(InvalidSiteMessage::Version(2)));
         assert_eq!(read(b"<ok/>"), Err(InvalidSiteMessage::Foreign));
+    }
+
+    #[test]
+    fn a_response_without_a_state_has_the_bytes_of_release_0_2_0() {
+        let report = holdfast_wire::site::SiteLink::new(String::new(), String::new(), 0).report(ClusterId(2));
+        let released = encode(&(&report, Ok::<_, String>(SiteAnswer::Done)));
+        for state in [None, Some(PartnerState { format: 5, ..PartnerState::default() })] {
+            let answer = Ok(SiteAnswer::Done);
+            let body = encode(&SiteResponse { report: report.clone(), answer, state: OmittedField(state) });
+            assert_eq!(body == released, state.is_none());
+            assert_eq!(decode::<SiteResponse>(&body).unwrap().state.0, state);
+        }
     }
 
     #[test]

@@ -7,24 +7,18 @@ use super::secrets::{PlainChanges, PlainSnapshot};
 use super::{SiteError, SiteReplicator, conflicts, grants};
 
 /// How often an adoption is planned again because another change has come first.
-const ATTEMPTS: u32 = 10;
+pub(super) const ATTEMPTS: u32 = 10;
 
 impl SiteReplicator {
     /// Lists the conflicts with a primary whose root access key ID is `root_key`, and changes nothing.
     pub(super) async fn preview(&self, snapshot: &PlainSnapshot, root_key: &str) -> Result<SiteAnswer, SiteError> {
-        let (own, plan) = self.plan(snapshot).await?;
+        let own = self.compared_settings().await?;
+        let plan = self.plan(&own, snapshot);
         Ok(SiteAnswer::Previewed { conflicts: self.conflicts(&own, &plan, root_key), pairs: plan.adopted_pairs })
     }
 
-    /// Only the first snapshot is refused for conflicts. Later ones may carry revocations, which must not wait.
     pub(super) async fn adopt(&self, snapshot: &PlainSnapshot, root_key: &str) -> Result<SiteAnswer, SiteError> {
-        let adopted = self.commit(snapshot, |own, plan| {
-            let is_first = own.link.as_ref().is_some_and(SiteLink::is_waiting);
-            match if is_first { self.conflicts(own, &plan, root_key) } else { Vec::new() } {
-                conflicts if conflicts.is_empty() => Ok(plan.adoption),
-                conflicts => Err(SiteError::Conflicts(conflicts)),
-            }
-        });
+        let adopted = self.commit(snapshot, |own, plan| self.without_conflicts(own, plan, root_key));
         match adopted.await {
             Ok(_) => Ok(SiteAnswer::Adopted(self.router().site_settings().await?.standbys())),
             Err(SiteError::Refused(SiteRefusal::Outdated)) => Ok(SiteAnswer::Outdated),
@@ -54,8 +48,8 @@ impl SiteReplicator {
         decide: impl Fn(&SiteSettings, AdoptionPlan) -> Result<SiteAdoption, SiteError>,
     ) -> Result<SiteLink, SiteError> {
         for attempt in 1..=ATTEMPTS {
-            let (own, plan) = self.plan(snapshot).await?;
-            let mut adoption = decide(&own, plan)?;
+            let own = self.router().site_settings().await?;
+            let mut adoption = decide(&own, self.plan(&own, snapshot))?;
             grants::erase(&own, &mut adoption);
             // Whoever keeps changing a bucket must not delay a revocation for ever.
             if attempt == ATTEMPTS {
@@ -69,10 +63,20 @@ impl SiteReplicator {
         Err(SiteRefusal::Moved.into())
     }
 
-    pub(super) async fn plan(&self, snapshot: &PlainSnapshot) -> Result<(SiteSettings, AdoptionPlan), SiteError> {
-        let own = self.router().site_settings().await?;
-        let plan = own.plan(&snapshot.seal(&self.seal, &*self.replicator.seams().random, &own.identities));
-        Ok((own, plan))
+    pub(super) fn plan(&self, own: &SiteSettings, snapshot: &PlainSnapshot) -> AdoptionPlan {
+        own.plan(&snapshot.seal(&self.seal, &*self.replicator.seams().random, &own.identities))
+    }
+
+    /// Only the first snapshot is refused for conflicts. Later ones may carry revocations, which must not wait.
+    pub(super) fn without_conflicts(
+        &self,
+        own: &SiteSettings,
+        plan: AdoptionPlan,
+        root_key: &str,
+    ) -> Result<SiteAdoption, SiteError> {
+        let is_first = own.link.as_ref().is_some_and(SiteLink::is_waiting);
+        let conflicts = if is_first { self.conflicts(own, &plan, root_key) } else { Vec::new() };
+        if conflicts.is_empty() { Ok(plan.adoption) } else { Err(SiteError::Conflicts(conflicts)) }
     }
 
     fn conflicts(&self, own: &SiteSettings, plan: &AdoptionPlan, root_key: &str) -> Vec<String> {

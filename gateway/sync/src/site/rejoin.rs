@@ -3,17 +3,22 @@
 //! The replicated part of a fenced site does not change, so the comparison stays true for as long as it takes. The site
 //! and its buckets then follow in one step, so no bucket takes versions under the old settings.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::join;
 use holdfast_gateway_store::RemoteError;
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::format::SITE_CHANGES_FORMAT;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::site::{AdoptionPlan, SiteAdoption, SiteChange, SiteLink, SiteMember, SiteRefusal, SiteSettings};
+use holdfast_wire::site::{
+    AdoptionPlan, SiteAdoption, SiteBucket, SiteChange, SiteLink, SiteMember, SitePeer, SiteRefusal, SiteSettings,
+};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
+use super::partner::SitePartner;
 use super::protocol::{SiteAnswer, SiteCall, validate_snapshot};
 use super::secrets::PlainSnapshot;
 use super::{SiteDemotion, SiteError, SiteReplicator};
@@ -32,8 +37,9 @@ impl SiteReplicator {
     ) -> Result<SiteDemotion, SiteError> {
         // The comparison would miss a write to a shard that is not fenced yet.
         let link = self.transition(SiteChange::Sync).await?;
-        let snapshot = self.pull(&link).await?;
-        let (own, plan) = self.plan(&snapshot).await?;
+        let (snapshot, _) = Box::pin(self.pull(&link)).await?;
+        let own = self.compared_settings().await?;
+        let plan = self.plan(&own, &snapshot);
         // A bucket that the primary no longer has is kept as it is, so none of its versions is lost.
         let is_compared =
             |bucket: &&Bucket| SiteMember::of(bucket).is_some() && !plan.adoption.missing.contains(&bucket.id);
@@ -62,27 +68,29 @@ impl SiteReplicator {
         Ok(SiteDemotion { outcome: DemotionOutcome::Rejoined, differences, buckets, warnings: Vec::new() })
     }
 
-    /// Fetches the snapshot of the new primary.
-    async fn pull(&self, link: &SiteLink) -> Result<PlainSnapshot, SiteError> {
+    /// Fetches the snapshot of the new primary, and returns whether it came in pages.
+    async fn pull(&self, link: &SiteLink) -> Result<(PlainSnapshot, bool), SiteError> {
         if link.role != SiteRole::Fenced {
             return Err(SiteRefusal::Role(link.role).into());
         }
         let partner = self.partner_now(&link.remote).await?;
-        let primary = partner.probe().await?;
+        let (primary, state) = partner.probe_state().await?;
         if primary.role != SiteRole::Primary {
             return Err(SiteError::NotPrimary(primary.role));
         }
         if primary.era < link.era {
             return Err(SiteError::PartnerBehind { ours: link.era, theirs: primary.era });
         }
-        let (report, SiteAnswer::Snapshot(snapshot)) =
-            partner.call(SiteCall::Pull(link.report(self.cluster()?))).await?
-        else {
+
+        let own = link.report(self.cluster()?);
+        if self.router().has_site_changes() && state.format >= SITE_CHANGES_FORMAT {
+            return Ok((pull_pages(&partner, own).await?, true));
+        }
+        let (report, SiteAnswer::Snapshot(snapshot)) = partner.call(SiteCall::Pull(own)).await? else {
             return Err(SiteError::unexpected_response());
         };
-        validate_snapshot(snapshot.view(), report.cluster)
-            .map_err(|it| RemoteError::invalid_response(it.to_string()))?;
-        Ok(*snapshot)
+        validate(&snapshot, &report)?;
+        Ok((*snapshot, false))
     }
 
     async fn compare_bucket(
@@ -110,14 +118,50 @@ impl SiteReplicator {
     /// Rejoins, unless the primary has changed since `compared` was fetched. The comparison may have taken hours, so a
     /// new snapshot is adopted, or keys that were revoked meanwhile would work again.
     async fn follow(&self, compared: &PlainSnapshot) -> Result<(), SiteError> {
-        let snapshot = self.pull(&self.link().await?).await?;
+        let (snapshot, is_paged) = Box::pin(self.pull(&self.link().await?)).await?;
         let (before, now) = (compared.view(), snapshot.view());
         if (now.from, now.version.era) != (before.from, before.version.era) {
             return Err(SiteRefusal::EraOver(before.version.era).into());
         }
+        if is_paged {
+            return Box::pin(self.rejoin_in_pages(snapshot)).await;
+        }
         let rejoin = |_: &SiteSettings, plan: AdoptionPlan| Ok(SiteAdoption { rejoin: true, ..plan.adoption });
         self.commit(&snapshot, rejoin).await.map(drop)
     }
+}
+
+/// Adds up the pages of all buckets. `own` is this site's report.
+async fn pull_pages(partner: &SitePartner, own: SitePeer) -> Result<PlainSnapshot, SiteError> {
+    let mut buckets = BTreeMap::<BucketName, SiteBucket>::new();
+    let mut cursor = None;
+    let mut sender = None;
+    loop {
+        let (report, SiteAnswer::Page(mut snapshot, page)) =
+            partner.call(SiteCall::PullPage(own.clone(), cursor)).await?
+        else {
+            return Err(SiteError::unexpected_response());
+        };
+        validate(&snapshot, &report)?;
+        let this_sender = (snapshot.view().from, snapshot.view().version.era);
+        if *sender.get_or_insert(this_sender) != this_sender {
+            return Err(SiteError::Interrupted);
+        }
+
+        for name in &page.removed {
+            buckets.remove(name);
+        }
+        buckets.extend(snapshot.replace_buckets(Vec::new()).into_iter().map(|bucket| (bucket.name.clone(), bucket)));
+        cursor = page.next;
+        if cursor.is_none() {
+            snapshot.replace_buckets(buckets.into_values().collect());
+            return Ok(*snapshot);
+        }
+    }
+}
+
+fn validate(snapshot: &PlainSnapshot, sender: &SitePeer) -> Result<(), RemoteError> {
+    validate_snapshot(snapshot.view(), sender.cluster).map_err(|error| RemoteError::invalid_response(error.to_string()))
 }
 
 /// The name of the bucket that keeps the versions of `bucket`: `PREFIX-BUCKET`. If that is too long, its end is replaced

@@ -7,7 +7,7 @@ use holdfast_gateway_iam::records;
 use holdfast_wire::encryption::secrets::Seal;
 use holdfast_wire::identity::{Identities, IdentityChange, IdentityEdit};
 use holdfast_wire::seam::Random;
-use holdfast_wire::site::{SettingsVersion, SiteSnapshot};
+use holdfast_wire::site::{SettingsVersion, SiteBucket, SiteSnapshot};
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, Zeroizing};
 
@@ -30,6 +30,11 @@ impl PlainSnapshot {
         snapshot
     }
 
+    /// Replaces the buckets, and returns the previous ones.
+    pub fn replace_buckets(&mut self, buckets: Vec<SiteBucket>) -> Vec<SiteBucket> {
+        std::mem::replace(&mut self.0.buckets, buckets)
+    }
+
     /// For everything but the secrets.
     pub fn view(&self) -> &SiteSnapshot {
         &self.0
@@ -46,9 +51,17 @@ pub struct PlainChanges {
 }
 
 impl PlainChanges {
-    /// `before` are the primary's identities at `base`, and `after` those that belong to `bare`.
-    pub fn open(base: SettingsVersion, bare: SiteSnapshot, [before, after]: [&Identities; 2], seal: &Seal) -> Self {
-        let mut changes = bare.scope.shared_changes(before, after);
+    /// `before` are the primary's identities at `base`, and `after` those that belong to `bare`. The standby gets
+    /// only what `format` has.
+    pub fn open(
+        base: SettingsVersion,
+        bare: SiteSnapshot,
+        [before, after]: [&Identities; 2],
+        format: u8,
+        seal: &Seal,
+    ) -> Self {
+        let bare = bare.limited_to(format);
+        let mut changes = bare.scope.changes_for(format, before, after);
         for (id, secret) in changes.iter_mut().filter_map(secret_of) {
             *secret = seal.open(&records::context_of(after, id), secret).unwrap_or_default();
         }
@@ -65,6 +78,23 @@ impl PlainChanges {
             *secret = stored_form(seal, random, own, id, &records::context_of(&after, id), &plain);
         }
         Some(changes)
+    }
+}
+
+/// The identities in either form, with the buckets of a last page.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum PlainSettings {
+    Whole(PlainSnapshot),
+    Changes(PlainChanges),
+}
+
+impl PlainSettings {
+    /// For everything but the identities.
+    pub fn view(&self) -> &SiteSnapshot {
+        match self {
+            Self::Whole(snapshot) => snapshot.view(),
+            Self::Changes(changes) => &changes.bare,
+        }
     }
 }
 

@@ -8,14 +8,17 @@
 //! Either way it then ends the standby's [holds](super::holds) that are no longer needed.
 //!
 //! If the standby has the snapshot that this gateway sent last, the next one has only the changes to the identities.
+//! If both sites have format 5, the buckets travel in [pages](super::pages). Otherwise the standby gets format 4.
 
 use std::time::Duration;
 
+use holdfast_wire::format::{SITE_CHANGES_FORMAT, SITE_FORMAT};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{SettingsVersion, SiteChange, SiteLink, SitePeer, SiteRefusal, SiteSettings, SiteSnapshot};
 use tokio::time::timeout;
 
+use super::pages::first_page;
 use super::partner::SitePartner;
 use super::protocol::{SiteAnswer, SiteCall};
 use super::secrets::{PlainChanges, PlainSnapshot};
@@ -33,9 +36,9 @@ pub(super) enum Heartbeat {
 
 /// The last snapshot that a standby has taken from this gateway.
 pub(super) struct SentSnapshot {
-    version: SettingsVersion,
+    pub version: SettingsVersion,
     /// Local and replicated ones.
-    identities: Identities,
+    pub identities: Identities,
 }
 
 impl SiteReplicator {
@@ -48,9 +51,15 @@ impl SiteReplicator {
         heartbeat: Heartbeat,
     ) -> Result<SiteLink, SiteError> {
         let (own, partner) = (self.cluster()?, self.partner(&link.remote).await?);
+        let stored = self.router().site_progress().await?;
         // A standby that comes back may have lost the cluster secret with which it had encrypted the keys.
-        let report = partner.probe().await.inspect_err(|_| *self.sent.lock() = None)?;
-        let is_lacking = link.needs_snapshot(&report) || link.partner != Some(report.cluster);
+        let (report, state) = partner.probe_state().await.inspect_err(|_| *self.sent.lock() = None)?;
+        let paged = stored.as_ref().filter(|_| state.format >= SITE_CHANGES_FORMAT);
+        let has_other_form = match paged {
+            Some(progress) => !progress.is_paged || !state.is_paged || progress.awaits_copies,
+            None => stored.as_ref().is_some_and(|progress| progress.is_paged),
+        };
+        let is_lacking = link.needs_snapshot(&report) || link.partner != Some(report.cluster) || has_other_form;
         if report.follows(own) && report.era <= link.era && is_lacking {
             // The link was read before the probe, so a concurrent exchange cannot look like a rollback.
             let follows_an_interruption = self.sent.lock().is_none();
@@ -59,7 +68,11 @@ impl SiteReplicator {
             } else if follows_an_interruption && link.role == SiteRole::Primary {
                 Box::pin(self.find_gaps(report.cluster)).await?;
             }
-            return match Box::pin(self.send_snapshot(&partner, report)).await {
+            let sent = match paged.map(|progress| first_page(&link, progress, &report, state)) {
+                Some(start) => Box::pin(self.send_pages(&partner, report, start)).await,
+                None => Box::pin(self.send_snapshot(&partner, report)).await,
+            };
+            return match sent {
                 Err(SiteError::Refused(SiteRefusal::Role(_))) => self.link().await,
                 result => result,
             };
@@ -96,11 +109,11 @@ impl SiteReplicator {
         if link.role.sends() { Box::pin(self.exchange(link, read_ms, Heartbeat::Send)).await } else { Ok(link) }
     }
 
-    async fn send_snapshot(&self, partner: &SitePartner, report: SitePeer) -> Result<SiteLink, SiteError> {
-        let held_before = report.held.clone();
+    /// Sends a snapshot with all buckets, and with nothing that release 0.2.0 lacks.
+    async fn send_snapshot(&self, partner: &SitePartner, probed: SitePeer) -> Result<SiteLink, SiteError> {
         // It is kept only after a success, so that the whole snapshot follows any failure.
-        let base = self.sent.lock().take().filter(|sent| report.adopted == Some(sent.version));
-        let (settings, bare) = self.offer_bare(report).await?;
+        let base = self.sent.lock().take().filter(|sent| probed.adopted == Some(sent.version));
+        let (settings, bare) = self.offer_bare(probed.clone()).await?;
         let version = bare.version;
         match Box::pin(self.deliver(partner, &settings, &bare, base)).await? {
             (report, _) if !report.follows(settings.cluster) => {
@@ -109,16 +122,27 @@ impl SiteReplicator {
             (report, SiteAnswer::Adopted(standbys)) if report.adopted >= Some(version) => {
                 *self.sent.lock() = Some(SentSnapshot { version, identities: settings.identities.clone() });
                 let confirmation = settings.confirmation(&bare, report.cluster, standbys);
-                // Otherwise the lag would be zero although the standby refuses reads.
-                if report.held != held_before {
-                    self.transition(SiteChange::Meet { report, offer: None }).await?;
-                }
-                let link = self.transition(SiteChange::Confirm(confirmation)).await?;
-                Box::pin(self.release(partner, link)).await
+                Box::pin(self.confirm(partner, SiteChange::Confirm(confirmation), &probed, report)).await
             }
             (_, SiteAnswer::Outdated) => self.link().await,
             _ => Err(SiteError::unexpected_response()),
         }
+    }
+
+    /// Records an adoption. The standby has made the report `probed` before it, and `report` afterwards.
+    pub(super) async fn confirm(
+        &self,
+        partner: &SitePartner,
+        confirmation: SiteChange,
+        probed: &SitePeer,
+        report: SitePeer,
+    ) -> Result<SiteLink, SiteError> {
+        // Otherwise the lag would be zero although the standby refuses reads.
+        if report.held != probed.held {
+            self.transition(SiteChange::Meet { report, offer: None }).await?;
+        }
+        let link = self.transition(confirmation).await?;
+        Box::pin(self.release(partner, link)).await
     }
 
     /// Sends the changes since `base` if the standby takes them, and otherwise the whole snapshot. A demotion always
@@ -132,39 +156,51 @@ impl SiteReplicator {
     ) -> Result<(SitePeer, SiteAnswer), SiteError> {
         let is_primary = settings.link.as_ref().is_some_and(|link| link.role == SiteRole::Primary);
         if let Some(base) = base.filter(|_| is_primary) {
-            let changes =
-                PlainChanges::open(base.version, bare.clone(), [&base.identities, &settings.identities], &self.seal);
+            let identities = [&base.identities, &settings.identities];
+            let changes = PlainChanges::open(base.version, bare.clone(), identities, SITE_FORMAT, &self.seal);
             match partner.call(SiteCall::AdoptChanges(Box::new(changes))).await? {
                 (_, SiteAnswer::NeedsSnapshot) => {}
                 answered => return Ok(answered),
             }
         }
-        partner.call(SiteCall::Adopt(Box::new(self.whole_snapshot(settings, bare.clone())))).await
+        let snapshot = self.whole_snapshot(&settings.identities, bare.clone(), SITE_FORMAT);
+        partner.call(SiteCall::Adopt(Box::new(snapshot))).await
     }
 
-    fn whole_snapshot(&self, settings: &SiteSettings, bare: SiteSnapshot) -> PlainSnapshot {
-        let identities = bare.scope.shared(&settings.identities);
-        PlainSnapshot::open(SiteSnapshot { identities, ..bare }, &self.seal)
+    /// Adds the replicated part of `identities`, and leaves out whatever `format` lacks.
+    pub(super) fn whole_snapshot(&self, identities: &Identities, bare: SiteSnapshot, format: u8) -> PlainSnapshot {
+        let identities = bare.scope.shared(identities);
+        PlainSnapshot::open(SiteSnapshot { identities, ..bare }.limited_to(format), &self.seal)
     }
 
-    /// Reads the snapshot for the site that has made `report`. Its version is stored before it leaves, so that a
-    /// standby with a later one proves a rollback. Fails with [`SiteRefusal::Role`] unless this site still sends.
+    /// Reads the snapshot for the site that has made `report`. Fails with [`SiteRefusal::Role`] unless this site still
+    /// sends.
     pub(super) async fn offer(&self, report: SitePeer) -> Result<PlainSnapshot, SiteError> {
         let (settings, bare) = self.offer_bare(report).await?;
-        Ok(self.whole_snapshot(&settings, bare))
+        Ok(self.whole_snapshot(&settings.identities, bare, SITE_FORMAT))
     }
 
     /// Like [`offer`](Self::offer), and leaves the identities in the settings.
     async fn offer_bare(&self, report: SitePeer) -> Result<(SiteSettings, SiteSnapshot), SiteError> {
         let (read_ms, settings) = (self.now_ms(), self.router().site_settings().await?);
         let role = settings.link.as_ref().ok_or(SiteError::NotPaired)?.role;
-        let mut snapshot = settings.bare_snapshot(read_ms).ok_or(SiteRefusal::Role(role))?;
-        snapshot.behind = Box::pin(self.behind(&settings.buckets, report.cluster)).await;
+        let snapshot = settings.bare_snapshot(read_ms).ok_or(SiteRefusal::Role(role))?;
+        Ok((settings, Box::pin(self.announce_offer(snapshot, report)).await?))
+    }
+
+    /// Adds the buckets that are behind to a snapshot for the site that has made `report`. Its version is stored before
+    /// it leaves, so that a standby with a later one proves a rollback.
+    pub(super) async fn announce_offer(
+        &self,
+        mut snapshot: SiteSnapshot,
+        report: SitePeer,
+    ) -> Result<SiteSnapshot, SiteError> {
+        snapshot.behind = Box::pin(self.behind(&self.router().buckets().await?, report.cluster)).await;
         let link = self.transition(SiteChange::Meet { report, offer: Some(snapshot.version) }).await?;
         if !link.role.sends() {
             return Err(SiteRefusal::Role(link.role).into());
         }
-        Ok((settings, snapshot))
+        Ok(snapshot)
     }
 
     /// Fences a primary whose partner responds and has a later era or later settings. A gateway does so before it first

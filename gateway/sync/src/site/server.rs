@@ -9,12 +9,15 @@
 use holdfast_cluster::router::RouteError;
 use holdfast_gateway_protocol::document_limits::SITE_BYTES;
 use holdfast_gateway_protocol::error::{custom, of_route};
-use holdfast_wire::site::{SiteChange, SiteLink, SiteRefusal};
-use http::{HeaderValue, Response, StatusCode, header};
+use holdfast_wire::request::OmittedField;
+use holdfast_wire::site::{PartnerState, SiteChange, SiteLink, SiteRefusal};
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body_util::{BodyExt, Limited};
 use s3s::{Body, S3Error, S3Result, s3_error};
 
-use super::protocol::{self, InvalidSiteMessage, SiteAnswer, SiteCall, SiteRequest, SiteResponse, UNREADABLE};
+use super::protocol::{
+    self, InvalidSiteMessage, READS_STATE, SiteAnswer, SiteCall, SiteRequest, SiteResponse, UNREADABLE,
+};
 use super::{SiteError, SiteReplicator};
 
 /// The outcome of a request that was signed with the site key.
@@ -28,7 +31,7 @@ pub struct ServedCall {
 
 impl SiteReplicator {
     /// Runs a request whose signature has been verified. `key` must not be the temporary key of a session.
-    pub async fn serve(&self, key: &str, body: Body) -> S3Result<ServedCall> {
+    pub async fn serve(&self, key: &str, headers: &HeaderMap, body: Body) -> S3Result<ServedCall> {
         let link = self.router().site().await.map_err(of_route)?;
         let link = link.filter(|link| link.key == key).ok_or_else(denial)?;
         let request = read(body).await.map_err(|error| {
@@ -40,11 +43,12 @@ impl SiteReplicator {
             SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => None,
             SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
-            SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => Some("adopt"),
+            SiteCall::Stage(_) | SiteCall::Copies(_) | SiteCall::OwnBuckets => None,
+            SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) | SiteCall::AdoptPages(..) => Some("adopt"),
             SiteCall::Grant(_) => Some("grant"),
-            SiteCall::Pull(_) => Some("pull"),
+            SiteCall::Pull(_) | SiteCall::PullPage(..) => Some("pull"),
         };
-        let responded = Box::pin(self.respond(link, request)).await;
+        let responded = Box::pin(self.respond(link, request, headers.contains_key(READS_STATE))).await;
         let is_refused = responded.as_ref().is_ok_and(|response| response.answer.is_err());
         let response = responded.map(|response| {
             let mut response = Response::new(Body::from(protocol::encode(&response)));
@@ -54,17 +58,24 @@ impl SiteReplicator {
         Ok(ServedCall { response, audited, is_refused })
     }
 
-    async fn respond(&self, link: SiteLink, request: SiteRequest) -> S3Result<SiteResponse> {
+    async fn respond(&self, link: SiteLink, request: SiteRequest, reads_state: bool) -> S3Result<SiteResponse> {
         let cluster = self.cluster().map_err(of_route)?;
         if matches!(request.call, SiteCall::Probe) {
-            return Ok(SiteResponse { report: link.report(cluster), answer: Ok(SiteAnswer::Done) });
+            let state = if reads_state { Some(self.state().await.map_err(of_route)?) } else { None };
+            let answer = Ok(SiteAnswer::Done);
+            return Ok(SiteResponse { report: link.report(cluster), answer, state: OmittedField(state) });
         }
         let answer = match self.run(&link, request).await {
             Err(SiteError::Route(error)) if !matches!(error, RouteError::Root(_)) => return Err(of_route(error)),
             answer => answer.map_err(|error| error.to_string()),
         };
         let link = self.router().site().await.map_err(of_route)?.ok_or_else(denial)?;
-        Ok(SiteResponse { report: link.report(cluster), answer })
+        Ok(SiteResponse { report: link.report(cluster), answer, state: OmittedField(None) })
+    }
+
+    async fn state(&self) -> Result<PartnerState, RouteError> {
+        let format = self.router().site_format();
+        Ok(self.router().site_progress().await?.unwrap_or_default().state(format))
     }
 
     async fn run(&self, link: &SiteLink, request: SiteRequest) -> Result<SiteAnswer, SiteError> {
@@ -74,11 +85,20 @@ impl SiteReplicator {
             SiteCall::Heartbeat { version, read_ms } => SiteChange::Hear { from, version, read_ms },
             SiteCall::Release(complete_ms) => SiteChange::Release { from, complete_ms },
             SiteCall::Grant(era) => SiteChange::Grant { to: from, era },
-            SiteCall::Preview(_) if !link.report(self.cluster()?).follows(from) => {
+            SiteCall::Preview(_) | SiteCall::OwnBuckets | SiteCall::Copies(_) | SiteCall::Stage(_)
+                if !link.report(self.cluster()?).follows(from) =>
+            {
                 return Err(SiteRefusal::NotWaiting.into());
             }
             SiteCall::Preview(snapshot) => return self.preview(&snapshot, &root_key).await,
             SiteCall::Adopt(snapshot) => return self.adopt(&snapshot, &root_key).await,
+            SiteCall::Stage(page) => return self.stage(*page).await,
+            SiteCall::AdoptPages(settings, transfer) => {
+                return Box::pin(self.adopt_pages(&settings, &transfer, &root_key)).await;
+            }
+            SiteCall::Copies(names) => return Ok(SiteAnswer::Adopted(self.copies(names).await?.settings.standbys())),
+            SiteCall::OwnBuckets => return self.own_buckets().await,
+            SiteCall::PullPage(report, cursor) => return Box::pin(self.offer_page(link, report, cursor)).await,
             SiteCall::AdoptChanges(changes) => return self.adopt_changes(&changes).await,
             SiteCall::Rehearse
             | SiteCall::Survey

@@ -1,10 +1,11 @@
 //! Pairs two sites, changes what they share, and ends the pairing.
 
 use holdfast_cluster::router::RouteError;
+use holdfast_wire::format::{SITE_CHANGES_FORMAT, SITE_FORMAT};
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
-    SiteChange, SiteLink, SiteMember, SitePeer, SiteRefusal, SiteScope, SiteSettings, UnpairedReason,
+    SiteChange, SiteLink, SiteMember, SitePeer, SiteRefusal, SiteScope, SiteSettings, SiteSnapshot, UnpairedReason,
 };
 
 use super::partner::SitePartner;
@@ -82,7 +83,7 @@ impl SiteReplicator {
 
     /// Pairs the sites unless there are conflicts. A site that is already paired keeps its role and its scope.
     pub async fn start(&self, request: &SiteStart) -> Result<ScopeChange, SiteError> {
-        let settings = self.router().site_settings().await?;
+        let settings = self.compared_settings().await?;
         match &settings.link {
             // Two sites that wait for each other could both become the primary of the same era.
             Some(link) if link.is_waiting() => return Err(SiteError::HasAccepted),
@@ -137,7 +138,7 @@ impl SiteReplicator {
     /// Replaces a primary's scope. The standby is asked for conflicts only if a pattern is removed, so that a bucket
     /// can be excluded while the standby is down.
     pub async fn set_scope(&self, scope: SiteScope, adopt: bool, dry_run: bool) -> Result<ScopeChange, SiteError> {
-        let settings = self.router().site_settings().await?;
+        let settings = self.compared_settings().await?;
         let link = settings.link.as_ref().ok_or(SiteError::NotPaired)?;
         match link.role {
             SiteRole::Primary => {}
@@ -200,7 +201,8 @@ impl SiteReplicator {
         let mut change = ScopeChange::foreseen(settings, standby.map(|(_, report)| report), scope);
         change.conflicts = conflicts::of_site("primary", scope, &settings.identities, key);
         if let Some((partner, report)) = standby {
-            let snapshot = PlainSnapshot::open(settings.preview(report.cluster, scope, self.now_ms()), &self.seal);
+            let preview = settings.preview(report.cluster, scope, self.now_ms());
+            let snapshot = PlainSnapshot::open(Box::pin(self.narrowed(preview, partner)).await?, &self.seal);
             let (_, SiteAnswer::Previewed { conflicts, pairs }) =
                 partner.call(SiteCall::Preview(Box::new(snapshot))).await?
             else {
@@ -211,6 +213,25 @@ impl SiteReplicator {
             change.adopted = pairs;
         }
         Ok(if change.conflicts.is_empty() { change } else { change.refused() })
+    }
+
+    /// Leaves in a preview what the standby can read, and from format 5 on only the buckets that may be conflicts.
+    async fn narrowed(&self, mut preview: SiteSnapshot, partner: &SitePartner) -> Result<SiteSnapshot, SiteError> {
+        let (_, state) = partner.probe_state().await?;
+        if !self.router().has_site_changes() || state.format < SITE_CHANGES_FORMAT {
+            return Ok(preview.limited_to(SITE_FORMAT));
+        }
+
+        let (_, SiteAnswer::OwnBuckets(names)) = partner.call(SiteCall::OwnBuckets).await? else {
+            return Err(SiteError::unexpected_response());
+        };
+        preview.buckets.retain(|bucket| names.contains(&bucket.name));
+        // No setting of a bucket is a conflict.
+        for bucket in &mut preview.buckets {
+            bucket.access.documents.clear();
+            bucket.shared.lifecycle = None;
+        }
+        Ok(preview)
     }
 
     /// Sends the settings at once, and returns why the other site does not have them.

@@ -8,7 +8,7 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::replication::{ProgressSelection, ReplicationBacklog, ReplicationLink, ReplicationProgress};
-use holdfast_wire::site::{SiteLink, SiteMember, UnpairedReason};
+use holdfast_wire::site::{SiteLink, SiteMember, SiteQuery, SiteReading, UnpairedReason};
 
 /// How long the shards' leaders have to report their backlogs.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,6 +25,8 @@ pub struct SiteStatus {
     pub unpaired: Vec<(BucketName, UnpairedReason)>,
     /// The copies of buckets that the primary no longer replicates.
     pub detached: Vec<BucketName>,
+    /// What a primary keeps from its standby because of that site's data format.
+    pub withheld: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,8 +71,19 @@ pub async fn status(router: &Router, now_ms: u64) -> Result<Option<SiteStatus>, 
         excluded: names(&|bucket| link.scope.excludes(bucket.name.as_str()) && !SiteMember::is_detached(bucket)),
         unpaired,
         detached: names(&SiteMember::is_detached),
+        withheld: withheld(router).await?,
         link,
     }))
+}
+
+async fn withheld(router: &Router) -> Result<Option<String>, RouteError> {
+    if !router.has_site_changes() {
+        return Ok(None);
+    }
+
+    let SiteReading { settings, progress, .. } = router.read_site(SiteQuery::Link).await?;
+    let link = settings.link.as_ref().filter(|link| link.role.sends() && link.adopted.is_some() && !progress.is_paged);
+    Ok(link.and_then(|link| link.scope.withheld(&settings.identities)))
 }
 
 /// The backlog of each bucket, as [`Router::replication_backlog`] returns it.

@@ -3,6 +3,7 @@
 mod blobs;
 mod history;
 mod identities;
+mod site;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

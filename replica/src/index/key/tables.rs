@@ -77,6 +77,10 @@ pub enum Table {
     Site = 0x54,
     /// The identities, one in each row, once they have outgrown [`Table::Identities`].
     IdentityRows = 0x55,
+    /// What a site with format 5 stores besides its link.
+    SiteProgress = 0x56,
+    /// The pages of buckets that a standby site has received and not adopted yet.
+    SiteStage = 0x57,
     /// The highest era of the deleted buckets of each name.
     RetiredEras = 0x5f,
     /// The changes of buckets that have a feed.
@@ -144,6 +148,8 @@ impl Table {
         Self::Erasure,
         Self::Site,
         Self::IdentityRows,
+        Self::SiteProgress,
+        Self::SiteStage,
         Self::RetiredEras,
         Self::Changes,
         Self::Feeds,

@@ -72,6 +72,8 @@ impl Placements {
             | Table::Migrations
             | Table::Erasure
             | Table::Site
+            | Table::SiteProgress
+            | Table::SiteStage
             | Table::RetiredEras
             | Table::Replications => Ok(RowOwner::Parent),
             Table::History | Table::LastChanges if PlantedBug::HistoryLostInSplit.is_planted() => Ok(RowOwner::Parent),

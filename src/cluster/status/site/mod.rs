@@ -56,7 +56,7 @@ pub struct SiteView {
     pub last_contact: Option<String>,
     /// The time since then, or since the site got its role if that is shorter.
     pub contact_age_seconds: f64,
-    /// Why the settings or the objects of a bucket cannot be sent.
+    /// Why settings or the objects of a bucket cannot be sent.
     pub error: Option<String>,
     /// The number of buckets that are replicated with the site.
     pub paired_buckets: u64,
@@ -172,7 +172,13 @@ impl SiteView {
             complete: link.complete_ms.is_some() && incomplete_buckets.is_empty(),
             last_contact: link.contact_ms.map(timestamp::format),
             contact_age_seconds: seconds(now_ms.saturating_sub(link.contact_ms.unwrap_or(0).max(link.since_ms))),
-            error: link.job.error.clone().or_else(|| link.job.waiting.clone()).or_else(of_bucket),
+            error: link
+                .job
+                .error
+                .clone()
+                .or_else(|| link.job.waiting.clone())
+                .or_else(of_bucket)
+                .or_else(|| status.withheld.clone()),
             paired_buckets: members.iter().filter(|member| !unpaired.contains(&member.name)).count() as u64,
             incomplete_buckets,
             unpaired_buckets,

@@ -15,7 +15,10 @@ pub fn paired(role: SiteRole) -> SiteView {
         ..SiteLink::new("west".to_owned(), "key".to_owned(), 0)
     };
     let (members, excluded, unpaired, detached) = Default::default();
-    SiteView::of(&SiteStatus { link, settings_lag_ms: 0, members, excluded, unpaired, detached }, NOW_MS)
+    SiteView::of(
+        &SiteStatus { link, settings_lag_ms: 0, members, excluded, unpaired, detached, withheld: None },
+        NOW_MS,
+    )
 }
 
 fn diagnosed(site: SiteView) -> ClusterStatus {

@@ -122,6 +122,7 @@ fn judge_status(status: &SiteStatus, report: &mut SiteCheckReport) {
         let list = if *reason == UnpairedReason::Detached { &mut report.warnings } else { &mut report.problems };
         list.push(format!("bucket {name} is neither paired nor excluded: {reason}"));
     }
+    report.problems.extend(status.withheld.clone());
     if !status.excluded.is_empty() {
         let names: Vec<String> = status.excluded.iter().map(ToString::to_string).collect();
         report.warnings.push(format!("excluded buckets do not fail over: {}", summary(&names)));

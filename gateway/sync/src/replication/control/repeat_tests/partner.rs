@@ -66,5 +66,9 @@ fn respond_as_site(role: SiteRole, body: &[u8]) -> Bytes {
         adopted: Some(SettingsVersion::default()),
         ..SiteLink::new("east".to_owned(), ACCESS_KEY.to_owned(), 0)
     };
-    protocol::encode(&SiteResponse { report: link.report(PARTNER.cluster), answer: Ok(SiteAnswer::Done) })
+    protocol::encode(&SiteResponse {
+        report: link.report(PARTNER.cluster),
+        answer: Ok(SiteAnswer::Done),
+        state: Default::default(),
+    })
 }

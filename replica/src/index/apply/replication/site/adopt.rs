@@ -12,24 +12,22 @@ use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{Era, SiteId, SiteRole};
 use holdfast_wire::site::{GrantErasure, SiteAdoption, SiteBucket, SiteMember, SiteRefusal};
 
-use super::{Decision, LinkedSite, check_patterns};
+use super::{Decision, LinkedSite, SiteError, check_patterns};
 
 impl LinkedSite<'_, '_> {
     pub(super) fn adopt(&mut self, adoption: SiteAdoption) -> Decision {
-        let SiteAdoption {
-            from,
-            version,
-            read_ms,
-            rejoin,
-            expect,
-            scope,
-            identities,
-            skipped_keys,
-            buckets,
-            missing,
-            erasures,
-            held,
-        } = adoption;
+        if !self.admit_adoption(&adoption)? {
+            return Ok(());
+        }
+
+        self.set_paged(false);
+        self.link.blocked.clear();
+        self.take_settings(adoption)
+    }
+
+    /// Returns `false` if the adoption has fenced the site, or the site is no standby.
+    pub(super) fn admit_adoption(&mut self, adoption: &SiteAdoption) -> Result<bool, SiteError> {
+        let SiteAdoption { from, version, read_ms, rejoin, expect, .. } = *adoption;
         let compared = (self.link.changed, self.draft.identities().version);
         if from == self.cluster() {
             return Err(SiteRefusal::SameCluster.into());
@@ -39,7 +37,7 @@ impl LinkedSite<'_, '_> {
         } else {
             self.hear(from, version, read_ms)?;
             if self.link.role != SiteRole::Standby {
-                return Ok(());
+                return Ok(false);
             }
         }
         if version.era < self.link.era || version.era > Era::MAX {
@@ -51,8 +49,27 @@ impl LinkedSite<'_, '_> {
         if expect != compared {
             return Err(SiteRefusal::Moved.into());
         }
-        check_patterns(&scope)?;
-        self.check_key(&scope)?;
+        check_patterns(&adoption.scope)?;
+        self.check_key(&adoption.scope)?;
+        Ok(true)
+    }
+
+    /// Applies an adoption that has been admitted.
+    pub(super) fn take_settings(&mut self, adoption: SiteAdoption) -> Decision {
+        let SiteAdoption {
+            from,
+            version,
+            read_ms,
+            rejoin,
+            expect: _,
+            scope,
+            identities,
+            skipped_keys,
+            buckets,
+            missing,
+            erasures,
+            held,
+        } = adoption;
         if rejoin || self.link.is_waiting() {
             self.take_role(SiteRole::Standby);
             (self.link.complete_ms, self.link.partner_report) = (None, None);
@@ -63,7 +80,6 @@ impl LinkedSite<'_, '_> {
         (link.adopted, link.contact_ms, link.wants_snapshot) = (Some(version), Some(now_ms), false);
         (link.scope, link.skipped_keys, link.complete_ms) = (scope, skipped_keys, link.complete_ms.max(Some(read_ms)));
         link.held = held;
-        link.blocked.clear();
         if !(rejoin && PlantedBug::RejoinKeepsKeys.is_planted()) {
             self.adopt_identities(identities, rejoin)?;
         }

@@ -29,7 +29,7 @@ fn review_all(
 ) -> Result<CommandOutcome, SiteError> {
     let Some(link) = draft.site().filter(|link| !link.is_waiting()).cloned() else { return Ok(outcome) };
     let (identities, buckets) = (draft.changed_identities(), draft.changed_buckets());
-    let mut site = LinkedSite { draft: &mut *draft, link };
+    let mut site = LinkedSite::new(&mut *draft, link);
     if let Some(after) = identities {
         site.review_identities(&after, named)?;
     }
@@ -112,6 +112,10 @@ impl LinkedSite<'_, '_> {
         let was_member = SiteMember::of(removed).is_some();
         if !self.link.role.sends() {
             self.link.wants_snapshot |= was_member || self.link.blocked.contains(&removed.name);
+            // A transfer of the changes has only those unchanged buckets that the standby names.
+            if was_member && self.progress.is_paged {
+                self.link.blocked.insert(removed.name.clone());
+            }
         } else if was_member {
             self.touch();
         }

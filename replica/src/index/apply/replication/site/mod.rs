@@ -4,6 +4,7 @@
 mod adopt;
 pub mod guard;
 mod members;
+mod pages;
 mod switch;
 
 use holdfast_wire::id::ClusterId;
@@ -12,8 +13,8 @@ use holdfast_wire::remote::{Remote, RemoteRefusal};
 use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::{
-    PATTERNS_MAX, SiteChange, SiteCheckState, SiteConfirmation, SiteJobLease, SiteLink, SitePeer, SiteRefusal,
-    SiteScope,
+    PATTERNS_MAX, SiteChange, SiteCheckState, SiteConfirmation, SiteJobLease, SiteLink, SitePeer, SiteProgress,
+    SiteRefusal, SiteScope,
 };
 
 use crate::index::IndexError;
@@ -53,6 +54,7 @@ type Decision = Result<(), SiteError>;
 struct LinkedSite<'d, 'a> {
     draft: &'d mut Draft<'a>,
     link: SiteLink,
+    progress: SiteProgress,
 }
 
 pub fn change(draft: &mut Draft<'_>, change: SiteChange) -> Result<CommandOutcome, IndexError> {
@@ -81,7 +83,7 @@ fn decide(draft: &mut Draft<'_>, change: SiteChange) -> Decision {
         (None, SiteChange::Stop { .. } | SiteChange::Sync) => return Ok(()),
         (None, _) => return Err(SiteRefusal::NotPaired.into()),
     };
-    let mut site = LinkedSite { draft, link };
+    let mut site = LinkedSite::new(draft, link);
     match change {
         SiteChange::Stop { force } => return site.stop(force),
         SiteChange::Accept { remote, key } => site.connect(remote, key),
@@ -91,7 +93,12 @@ fn decide(draft: &mut Draft<'_>, change: SiteChange) -> Decision {
         SiteChange::Save(lease) => site.save(lease),
         SiteChange::SaveCheck(check) => site.save_check(*check),
         SiteChange::Meet { report, offer } => site.meet(report, offer),
-        SiteChange::Confirm(confirmation) => site.confirm(confirmation),
+        SiteChange::Confirm(confirmation) => site.confirm(confirmation).map(|()| site.set_paged(false)),
+        SiteChange::ConfirmPages { confirmation, was_awaited } => site.confirm_pages(confirmation, was_awaited),
+        SiteChange::AwaitCopies => site.await_copies(),
+        SiteChange::SetCopies { standby, partners } => site.set_copies(standby, partners),
+        SiteChange::Stage(page) => site.stage(*page),
+        SiteChange::AdoptPages(paged) => site.adopt_pages(*paged),
         SiteChange::Hear { from, version, read_ms } => site.hear(from, version, read_ms),
         SiteChange::Adopt(adoption) => site.adopt(*adoption),
         SiteChange::Release { from, complete_ms } => site.release(from, &complete_ms),
@@ -108,8 +115,14 @@ fn decide(draft: &mut Draft<'_>, change: SiteChange) -> Decision {
     Ok(())
 }
 
-impl LinkedSite<'_, '_> {
+impl<'d, 'a> LinkedSite<'d, 'a> {
+    fn new(draft: &'d mut Draft<'a>, link: SiteLink) -> Self {
+        let progress = draft.site_progress().clone();
+        Self { draft, link, progress }
+    }
+
     fn store(self) {
+        self.draft.put_site_progress(self.progress);
         if self.draft.site() != Some(&self.link) {
             self.draft.put_site(Some(self.link));
         }
@@ -214,6 +227,8 @@ impl LinkedSite<'_, '_> {
         for (bucket, _) in self.members() {
             self.unpair(&bucket, force)?;
         }
+        self.clear_stage()?;
+        self.draft.put_site_progress(SiteProgress::default());
         self.draft.put_site(None);
         Ok(())
     }

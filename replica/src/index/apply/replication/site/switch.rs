@@ -88,6 +88,12 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn begin_demote(&mut self) -> Decision {
         self.require(&[SiteRole::Primary])?;
+        // The other site would take over without these records, and then remove them here.
+        if !self.progress.is_paged
+            && let Some(text) = self.link.scope.withheld(self.draft.identities())
+        {
+            return Err(SiteRefusal::TooEarly(text).into());
+        }
         if self.draft.format() >= BUSY_DEMOTION_FORMAT {
             self.check_passes()?;
         } else {

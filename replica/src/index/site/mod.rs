@@ -1,0 +1,107 @@
+//! The root group's reads for a pair of sites with format 5, and the indexes in memory that make them cheap.
+
+mod changes;
+mod members;
+
+use std::collections::BTreeMap;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::BucketName;
+use holdfast_wire::replication::SiteId;
+use holdfast_wire::site::{AccessSettings, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings, StageMark};
+
+pub use self::changes::ChangeLog;
+pub use self::members::MemberIndex;
+use super::key::{self, Table};
+use super::resident::Resident;
+use super::rows::{GroupRows, read};
+use super::{Index, IndexError, record};
+
+/// The buckets of a transfer by name; `None` stands for a removal.
+pub type TransferredBuckets = BTreeMap<BucketName, Option<SiteBucket>>;
+
+impl Index {
+    /// `None` before genesis and in shards.
+    pub fn read_site(&self, query: &SiteQuery) -> Result<Option<SiteReading>, IndexError> {
+        // The stage is checked again when it is adopted, so it need not be of the same log index as the rest.
+        let staged = match query {
+            SiteQuery::Affected { stage, .. } => staged(self.reader().rows(), *stage)?,
+            _ => None,
+        };
+
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        let Some(cluster) = resident.root.as_ref().and_then(|root| root.cluster) else { return Ok(None) };
+        let mut reading = SiteReading {
+            settings: SiteSettings {
+                cluster,
+                link: resident.site.as_deref().cloned(),
+                identities: (*resident.identities).clone(),
+                buckets: Vec::new(),
+            },
+            progress: (*resident.site_progress).clone(),
+            digest: resident.members.digest,
+            page: None,
+            staged: None,
+        };
+        match query {
+            SiteQuery::Link => {}
+            SiteQuery::Page(start) => reading.page = changes::page(resident, start, &mut reading.settings.buckets),
+            SiteQuery::Affected { has_all, origins, .. } => {
+                if let Some(staged) = staged {
+                    select_affected(resident, staged, origins, *has_all, &mut reading);
+                }
+            }
+            SiteQuery::Named(names) => {
+                let found = names.iter().filter_map(|name| resident.bucket_named(name));
+                reading.settings.buckets = found.map(|bucket| bucket.outline(&[])).collect();
+            }
+        }
+        Ok(Some(reading))
+    }
+}
+
+/// The staged buckets; `None` unless the stage has this mark. A transfer without a mark has none.
+pub fn staged(rows: GroupRows<'_>, mark: Option<StageMark>) -> Result<Option<TransferredBuckets>, IndexError> {
+    let mut buckets = TransferredBuckets::new();
+    let table = key::table(Table::SiteStage);
+    if mark.is_none() {
+        return Ok(Some(buckets));
+    }
+    if rows.record::<StageMark>(&table)? != mark {
+        return Ok(None);
+    }
+
+    for row in rows.under(&table).skip(1) {
+        let (suffix, value) = row?;
+        let (name, bucket): (BucketName, Option<SiteBucket>) = read(&suffix, record::decode(&value))?;
+        buckets.insert(name, bucket);
+    }
+    Ok(Some(buckets))
+}
+
+/// See [`SiteQuery::Affected`].
+fn select_affected(
+    resident: &Resident,
+    mut staged: TransferredBuckets,
+    last: &BTreeMap<BucketName, Option<SiteId>>,
+    has_all: bool,
+    reading: &mut SiteReading,
+) {
+    staged.retain(|name, _| !last.contains_key(name));
+    let mut origins = last.clone();
+    origins.extend(staged.iter().map(|(name, bucket)| (name.clone(), bucket.as_ref().map(|it| it.member.origin))));
+
+    let is_leaving = |bucket: &Bucket| {
+        SiteMember::of(bucket).is_some_and(|own| origins.get(&bucket.name).copied().flatten() != Some(own.origin))
+    };
+    let candidates: Vec<&BucketName> = if has_all { resident.names.keys().collect() } else { origins.keys().collect() };
+    let leaving = candidates.into_iter().filter_map(|name| resident.bucket_named(name)).filter(|it| is_leaving(it));
+    let others = resident.members.others.iter().filter_map(|id| resident.bucket(*id));
+    let with_access =
+        |bucket: &Bucket| Bucket { tags: bucket.tags.clone(), ..bucket.outline(&AccessSettings::DOCUMENTS) };
+    let buckets: Vec<Bucket> = others.chain(leaving).map(|bucket| with_access(&bucket)).collect();
+
+    reading.staged = Some(buckets.iter().filter_map(|bucket| staged.remove(&bucket.name).flatten()).collect());
+    reading.settings.buckets = buckets;
+}

@@ -1,0 +1,55 @@
+//! Reads of a root group with format 5 that select buckets, so that their cost does not depend on the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{BucketTransfer, ChangePage, PageStart, SiteBucket, SiteProgress, SiteSettings, StageMark};
+use crate::id::BucketName;
+use crate::replication::SiteId;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SiteQuery {
+    /// No bucket.
+    Link,
+    /// At a primary, a page of its members.
+    Page(PageStart),
+    /// At a standby, the buckets that are not members, and the members that a transfer would detach. They have only
+    /// their access settings.
+    Affected {
+        stage: Option<StageMark>,
+        /// Whether the transfer names every member of the primary.
+        has_all: bool,
+        /// The names in its last page, each with the origin of its bucket unless that was removed.
+        origins: BTreeMap<BucketName, Option<SiteId>>,
+    },
+    /// These buckets, without their documents.
+    Named(BTreeSet<BucketName>),
+}
+
+impl SiteQuery {
+    /// Selects what the adoption of a transfer with these buckets in its last page has to be planned for.
+    pub fn affected_by(transfer: &BucketTransfer, last: &[SiteBucket]) -> Self {
+        let removed = transfer.removed.iter().map(|name| (name.clone(), None));
+        let present = last.iter().map(|bucket| (bucket.name.clone(), Some(bucket.member.origin)));
+        Self::Affected {
+            stage: transfer.stage,
+            has_all: transfer.base.is_none(),
+            origins: removed.chain(present).collect(),
+        }
+    }
+}
+
+/// The response to a [`SiteQuery`], at one log index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SiteReading {
+    /// It has the selected buckets.
+    pub settings: SiteSettings,
+    pub progress: SiteProgress,
+    /// The sum of the [digests](SiteBucket::digest_of) of all members.
+    pub digest: u64,
+    /// For [`SiteQuery::Page`], unless the replica does not know the changes after its cursor.
+    pub page: Option<ChangePage>,
+    /// For [`SiteQuery::Affected`], the staged buckets that have the names of selected ones, unless the stage is gone.
+    pub staged: Option<Vec<SiteBucket>>,
+}
