@@ -184,11 +184,13 @@ pub enum PlantedBug {
     LaterChangeRewound,
     /// The changes that a primary site sends lack the buckets that it has deleted.
     RemovalLost,
+    /// A shard leaves a backlog out of the feeds in which replication has work.
+    BacklogOmitted,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 90] = [
+    pub const ALL: [(&'static str, Self); 91] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -279,6 +281,7 @@ impl PlantedBug {
         ("history-lost-in-split", Self::HistoryLostInSplit),
         ("later-change-rewound", Self::LaterChangeRewound),
         ("removal-lost", Self::RemovalLost),
+        ("backlog-omitted", Self::BacklogOmitted),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::{Assignment, FeedRequest, FeedResponse, Pull, SenderId, ShardFeeds};
+use holdfast_wire::feed::{Assignment, FeedRequest, FeedResponse, FeedSelection, Pull, SenderId, ShardFeeds};
 use holdfast_wire::id::{BucketId, GroupId, NodeId};
 use holdfast_wire::request::{Request, Response};
 use holdfast_wire::service::Body;
@@ -76,6 +76,20 @@ impl Router {
         bucket: Option<BucketId>,
         within: Duration,
     ) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
+        self.ask_for_feeds(&|group| FeedRequest::Status { group, bucket }, within).await
+    }
+
+    /// The reports of the shards that respond. The cluster must have format 5.
+    pub async fn select_feeds(&self, selection: &FeedSelection, within: Duration) -> Vec<ShardFeeds> {
+        let request = |group| FeedRequest::Select { group, selection: selection.clone() };
+        self.ask_for_feeds(&request, within).await.into_iter().filter_map(|(_, feeds)| feeds.ok()).collect()
+    }
+
+    async fn ask_for_feeds(
+        &self,
+        request: &(dyn Fn(GroupId) -> FeedRequest + Sync),
+        within: Duration,
+    ) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
         let deadline = Instant::now() + within;
         let shards: Vec<GroupId> = self.core.view().map().shards().map(|place| place.group).collect();
         let ask = |group| async move {
@@ -83,7 +97,7 @@ impl Router {
                 return (group, Err(CallError::NotLeader { leader: None }));
             }
             let call = |link: Arc<NodeLink>, within| async move {
-                match call(&link, FeedRequest::Status { group, bucket }, within).await? {
+                match call(&link, request(group), within).await? {
                     FeedResponse::Status(feeds) => Ok(feeds),
                     _ => Err(unexpected()),
                 }

@@ -136,7 +136,7 @@ pub async fn replications(
     deadline: Instant,
 ) -> Result<Response, CallError> {
     let root = fresh(coordinator, deadline).await?;
-    root.index().reader().replications(selection).map(Response::Replications).map_err(CallError::unavailable)
+    root.index().replications(selection).map(Response::Replications).map_err(CallError::unavailable)
 }
 
 pub async fn erasure(coordinator: &Coordinator, deadline: Instant) -> Result<Response, CallError> {

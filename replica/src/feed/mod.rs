@@ -8,8 +8,10 @@ pub mod leases;
 use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::{Assignment, ReaderRef, ShardFeeds};
+use holdfast_wire::feed::{Assignment, FeedSelection, FeedStatus, ReaderRef, ShardFeeds};
 use holdfast_wire::id::{BucketId, GroupId};
+use holdfast_wire::placement::HashRange;
+use holdfast_wire::site::NAMED_MEMBERS_MAX;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -61,7 +63,7 @@ impl Feeds {
     pub fn with_work(&self) -> Vec<Assignment> {
         let mut assignments = Vec::new();
         for group in self.led() {
-            for (id, feed) in group.index().feeds() {
+            for (id, feed) in group.index().active_feeds() {
                 let Some(bucket) = group.index().bucket(id) else { continue };
                 let readers = readers_with_work(group.id(), id, &feed);
                 assignments.extend(readers.map(|reader| Assignment { reader, bucket_name: bucket.name.clone() }));
@@ -81,8 +83,28 @@ impl Feeds {
 
     /// The state of a shard's feeds, or of `only` one.
     pub fn status(&self, group: &RaftGroup, only: Option<BucketId>) -> Result<ShardFeeds, CallError> {
-        let (range, mut feeds) =
-            group.index().feed_statuses(only, self.member.now_ms()).map_err(CallError::unavailable)?;
+        let statuses = group.index().feed_statuses(only, self.member.now_ms());
+        Ok(self.with_errors(group, statuses.map_err(CallError::unavailable)?))
+    }
+
+    /// The state of some of a shard's feeds.
+    pub fn select(&self, group: &RaftGroup, selection: FeedSelection) -> Result<ShardFeeds, CallError> {
+        let index = group.index();
+        let buckets = match selection {
+            FeedSelection::Replicating => index.replicating_feeds(),
+            FeedSelection::Of(buckets) => buckets,
+        };
+        // The range is read last. A split only shrinks it, so the selection has covered it.
+        let statuses = index.statuses_of_feeds(buckets, self.member.now_ms());
+        Ok(self.with_errors(group, statuses.map_err(CallError::unavailable)?))
+    }
+
+    /// The state of the feeds that may have metrics.
+    pub fn notable(&self, group: &RaftGroup) -> Result<ShardFeeds, CallError> {
+        self.select(group, FeedSelection::Of(group.index().notable_feeds(NAMED_MEMBERS_MAX)))
+    }
+
+    fn with_errors(&self, group: &RaftGroup, (range, mut feeds): (HashRange, Vec<FeedStatus>)) -> ShardFeeds {
         for feed in &mut feeds {
             for status in &mut feed.readers {
                 let reader = ReaderRef { group: group.id(), bucket: feed.bucket, name: status.name.clone() };
@@ -90,7 +112,7 @@ impl Feeds {
                 status.error = self.leases.lock().error(&reader).filter(|_| waiting);
             }
         }
-        Ok(ShardFeeds { group: group.id(), range, limit: self.limit(), feeds })
+        ShardFeeds { group: group.id(), range, limit: self.limit(), feeds }
     }
 }
 

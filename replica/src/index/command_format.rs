@@ -156,7 +156,11 @@ fn of_site_change(change: &SiteChange) -> u8 {
         | SiteChange::AdoptPages(_)
         | SiteChange::AwaitCopies
         | SiteChange::SetCopies { .. }
-        | SiteChange::ConfirmPages { .. } => SITE_CHANGES_FORMAT,
+        | SiteChange::ConfirmPages { .. }
+        | SiteChange::Recall { .. }
+        | SiteChange::Vouch { .. }
+        | SiteChange::HearReport { .. }
+        | SiteChange::ConfirmReport { .. } => SITE_CHANGES_FORMAT,
     }
 }
 

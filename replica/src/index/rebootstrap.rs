@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::GroupId;
-use holdfast_wire::replication::ProgressSelection;
 
 use super::apply::{Draft, EntryChanges, EntryContext, offline};
 use super::engine::{Durability, KeySpace, Mutation};
@@ -66,7 +65,7 @@ impl Index {
                 batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&bucket)));
             }
         }
-        for progress in self.reader().replications(ProgressSelection::All)?.into_iter().map(replication::restored) {
+        for progress in self.reader().stored_replications()?.into_iter().map(replication::restored) {
             let suffix = key::bucket(Table::Replications, progress.bucket);
             batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&progress)));
         }

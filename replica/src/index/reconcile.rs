@@ -23,7 +23,7 @@ pub fn reconcile_buckets(root: &Index, shards: &[Index], now_ms: u64) -> Result<
     for replaced in root.buckets().iter().filter(|bucket| !live.contains_key(&bucket.id)) {
         root.edit(now_ms, |draft| {
             draft.remove(key::bucket(Table::Migrations, replaced.id));
-            draft.remove(key::bucket(Table::Replications, replaced.id));
+            draft.remove_progress(replaced.id);
             draft.remove_bucket(replaced.id);
             Ok(())
         })?;

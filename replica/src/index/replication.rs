@@ -8,11 +8,10 @@ use holdfast_wire::id::{BucketId, ObjectKey, VersionId};
 use holdfast_wire::object::Object;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    DatedRecords, Era, KeyView, ListRecords, ProgressSelection, ReadPoint, ReplicationLink, ReplicationProgress,
-    VersionDelivery,
+    DatedRecords, Era, KeyView, ListRecords, ReadPoint, ReplicationLink, ReplicationProgress, VersionDelivery,
 };
 use holdfast_wire::request::TrailingField;
-use holdfast_wire::site::{SiteLink, SiteMember, SiteSettings};
+use holdfast_wire::site::{SiteLink, SiteSettings};
 
 use super::delivery::Deliveries;
 use super::engine::KeySpace;
@@ -22,24 +21,12 @@ use super::rows::read;
 use super::{Index, IndexError, record, versions};
 
 impl IndexReader {
-    /// Root: the progress of replicated buckets.
-    pub fn replications(&self, selection: ProgressSelection) -> Result<Vec<ReplicationProgress>, IndexError> {
-        let prefix = match selection {
-            ProgressSelection::Of(bucket) => key::bucket(Table::Replications, bucket),
-            ProgressSelection::All | ProgressSelection::Due(_) => key::table(Table::Replications),
-        };
+    /// Root: the stored progress of all replicated buckets.
+    pub(super) fn stored_replications(&self) -> Result<Vec<ReplicationProgress>, IndexError> {
         let mut records = Vec::new();
-        for row in self.rows().under(&prefix) {
+        for row in self.rows().under(&key::table(Table::Replications)) {
             let (suffix, value) = row?;
-            let progress: ReplicationProgress = read(&suffix, record::decode(&value))?;
-            let is_selected = match selection {
-                ProgressSelection::Due(now_ms) => {
-                    (progress.worker.is_some() || progress.due_ms <= now_ms)
-                        && self.stored_bucket(progress.bucket)?.as_ref().is_some_and(has_job)
-                }
-                ProgressSelection::All | ProgressSelection::Of(_) => true,
-            };
-            records.extend(is_selected.then_some(progress));
+            records.push(read(&suffix, record::decode(&value))?);
         }
         Ok(records)
     }
@@ -117,12 +104,6 @@ impl Index {
             buckets: buckets.map(|bucket| (**bucket).clone()).collect(),
         })
     }
-}
-
-/// A member of a pair of sites has nobody to report to until the other site has created its copy.
-fn has_job(bucket: &Bucket) -> bool {
-    let link = bucket.configuration.relations.link.as_ref();
-    link.is_some_and(|link| link.role.sends() && (link.partner.is_some() || SiteMember::of(bucket).is_none()))
 }
 
 /// Stops a restored or salvaged site from sending and from taking anything.

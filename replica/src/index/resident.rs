@@ -1,6 +1,6 @@
 //! An in-memory copy of the small tables that every entry and every read needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
@@ -9,6 +9,7 @@ use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::remote::Remotes;
+use holdfast_wire::replication::ReplicationProgress;
 use holdfast_wire::site::{SiteLink, SiteProgress};
 use holdfast_wire::split::Split;
 
@@ -17,7 +18,7 @@ use super::identities::{self, IdentityLayout};
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
 use super::rows::{GroupRows, read};
-use super::site::{ChangeLog, MemberIndex};
+use super::site::{ChangeLog, MemberIndex, ProgressIndex, ProgressKeys};
 use super::{IndexError, history};
 
 /// A group's buckets, usage and metadata.
@@ -49,6 +50,8 @@ pub struct Resident {
     pub remotes: Arc<Remotes>,
     /// Empty in the root group.
     pub feeds: BTreeMap<BucketId, Feed>,
+    /// Those that are not [idle](Feed::is_idle).
+    pub active_feeds: BTreeSet<BucketId>,
     /// Empty in the root group.
     pub histories: BTreeMap<BucketId, HistoryState>,
     /// Empty in the root group.
@@ -60,6 +63,8 @@ pub struct Resident {
     pub site_progress: Arc<SiteProgress>,
     /// Empty in shards.
     pub members: MemberIndex,
+    /// Empty in shards.
+    pub replications: ProgressIndex,
     /// It differs between replicas, so `apply` must not read it.
     pub site_changes: ChangeLog,
 }
@@ -90,6 +95,8 @@ pub struct ResidentChanges {
     /// `Some(None)` removes the link.
     pub site: Option<Option<Arc<SiteLink>>>,
     pub site_progress: Option<Arc<SiteProgress>>,
+    /// The changed progress of replicated buckets; `None` removes it.
+    pub replications: BTreeMap<BucketId, Option<ProgressKeys>>,
 }
 
 impl Resident {
@@ -127,6 +134,11 @@ impl Resident {
         }
         for (bucket, history) in history::states(rows, None)? {
             changes.histories.insert(bucket, Some(history));
+        }
+        for row in rows.under(&key::table(Table::Replications)) {
+            let (suffix, value) = row?;
+            let progress: ReplicationProgress = read(&suffix, record::decode(&value))?;
+            changes.replications.insert(progress.bucket, Some(ProgressKeys::of(&progress)));
         }
         let mut resident = Self::default();
         resident.adopt(changes);
@@ -187,7 +199,15 @@ impl Resident {
             };
             self.total_usage = self.total_usage.less(before.unwrap_or_default()).plus(usage.unwrap_or_default());
         }
+        for (id, keys) in changes.replications {
+            self.replications.set(id, keys);
+        }
         for (id, feed) in changes.feeds {
+            if feed.as_ref().is_some_and(|feed| !feed.is_idle()) {
+                self.active_feeds.insert(id);
+            } else {
+                self.active_feeds.remove(&id);
+            }
             match feed {
                 Some(feed) => self.feeds.insert(id, feed),
                 None => self.feeds.remove(&id),

@@ -274,7 +274,7 @@ impl Node {
         move || {
             let Ok(host) = inner.host() else { return Vec::new() };
             let feeds = &host.handler.feeds;
-            feeds.led().iter().filter_map(|group| feeds.status(group, None).ok()).collect()
+            feeds.led().iter().filter_map(|group| feeds.notable(group).ok()).collect()
         }
     }
 

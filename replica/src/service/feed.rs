@@ -70,6 +70,9 @@ pub async fn handle(handler: &Handler, request: FeedRequest) -> Result<FeedRespo
         FeedRequest::Status { group, bucket } => {
             feeds.status(&*confirmed(handler, group).await?, bucket).map(FeedResponse::Status)
         }
+        FeedRequest::Select { group, selection } => {
+            feeds.select(&*confirmed(handler, group).await?, selection).map(FeedResponse::Status)
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_cluster::worker::{Activity, Next, Throttle, Worker};
 use holdfast_wire::bucket::AckMode;
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::{FeedSettings, FeedStatus};
+use holdfast_wire::feed::{FeedSelection, FeedSettings, FeedStatus};
 use holdfast_wire::id::BucketId;
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ impl FeedTrimmer {
             THROTTLE.pause().await;
         }
         for _ in 0..COMMANDS_MAX {
-            let Some((bucket, command)) = bound::overflow(&index.feeds(), limit) else { break };
+            let Some((bucket, command)) = bound::overflow(&index.active_feeds(), limit) else { break };
             propose(group, bucket, command).await?;
             THROTTLE.pause().await;
         }
@@ -58,7 +58,7 @@ impl FeedTrimmer {
     fn next_expiry(&self, group: &RaftGroup) -> Option<(BucketId, FeedCommand)> {
         let member = &self.feeds.member;
         let now_ms = member.knows_the_time().then(|| member.now_ms())?;
-        group.index().feeds().into_iter().find_map(|(id, feed)| {
+        group.index().active_feeds().into_iter().find_map(|(id, feed)| {
             let settings = group.index().bucket(id).and_then(|bucket| FeedSettings::of(&bucket)).unwrap_or_default();
             Some((id, bound::expire(&feed, now_ms.saturating_sub(settings.retention_ms()))?))
         })
@@ -66,7 +66,7 @@ impl FeedTrimmer {
 
     /// Measures backlogs only if the feeds are large enough for a pause, or one is paused.
     fn strict_backlogs(&self, group: &RaftGroup, limit: u64) -> Result<Vec<StrictBacklog>, CallError> {
-        let feeds = group.index().feeds();
+        let feeds = group.index().active_feeds();
         let strict = feeds.iter().map(|(_, feed)| feed).filter(|feed| feed.passed(true) != u64::MAX);
         if strict.clone().all(|feed| !feed.extent.paused) && strict.map(|feed| feed.bytes()).sum::<u64>() < limit / 2 {
             return Ok(Vec::new());
@@ -78,7 +78,8 @@ impl FeedTrimmer {
             let bytes = strict.map(|reader| reader.backlog_bytes).max().unwrap_or(0);
             StrictBacklog { bucket: feed.bucket, bytes, paused: feed.refusing }
         };
-        Ok(self.feeds.status(group, None)?.feeds.into_iter().map(backlog).collect())
+        let active = FeedSelection::Of(feeds.iter().map(|(id, _)| *id).collect());
+        Ok(self.feeds.select(group, active)?.feeds.into_iter().map(backlog).collect())
     }
 }
 

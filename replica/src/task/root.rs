@@ -57,6 +57,8 @@ struct RootProgress {
     settled_at: Option<u64>,
     /// When the first feed for listeners ends, in Unix milliseconds.
     listening_until_ms: Option<u64>,
+    /// The revisions of the buckets and the version of the remotes with which the last round left nothing to do.
+    buckets_settled_at: Option<(u64, u64)>,
 }
 
 impl RootWorker {
@@ -68,8 +70,12 @@ impl RootWorker {
     fn is_due(&self, root: &RaftGroup) -> bool {
         let member = &self.coordinator.member;
         self.state.settled_at != Some(root.applied())
-            || self.state.listening_until_ms.is_some_and(|until_ms| until_ms < member.now_ms())
+            || self.has_listener_left()
             || member.layout().nodes.iter().any(|node| changed_info(member, node).is_some())
+    }
+
+    fn has_listener_left(&self) -> bool {
+        self.state.listening_until_ms.is_some_and(|until_ms| until_ms < self.coordinator.member.now_ms())
     }
 
     async fn round(&mut self, root: &RaftGroup) -> Result<(), CallError> {
@@ -98,9 +104,15 @@ impl RootWorker {
             self.state.installed = survey.finish(&self.coordinator, deadline).await?;
             (self.state.survey, self.state.surveyed) = (None, true);
         }
-        self.finish_buckets(root, deadline).await?;
-        self.end_listening(root, deadline).await?;
-        self.extend_feeds(root, deadline).await?;
+        // The heartbeats of jobs are log entries too, and must not cause a walk of all buckets.
+        let buckets_at = (root.index().bucket_revisions(), root.index().remotes().version);
+        if self.state.buckets_settled_at != Some(buckets_at) || self.has_listener_left() {
+            self.state.buckets_settled_at = None;
+            self.finish_buckets(root, deadline).await?;
+            self.end_listening(root, deadline).await?;
+            self.extend_feeds(root, deadline).await?;
+            self.state.buckets_settled_at = self.state.unfinished.is_empty().then_some(buckets_at);
+        }
         self.state.settled_at = self.state.unfinished.is_empty().then_some(applied);
         Ok(())
     }

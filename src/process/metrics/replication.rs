@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_cluster::worker::{Activity, Next, Worker};
+use holdfast_gateway_sync::site::BACKLOG_TIMEOUT;
 use holdfast_wire::id::GroupId;
 use holdfast_wire::metrics::MetricsPage;
 use holdfast_wire::replication::{Era, ProgressSelection, SiteRole};
 use holdfast_wire::seam::Clock;
 use parking_lot::Mutex;
 
-use crate::cluster::status::replication::{ObservedReplication, observe};
+use crate::cluster::status::replication::{ObservedReplication, observe, observe_site};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -88,8 +89,15 @@ impl ReplicationSampler {
 
     async fn read(&self) -> Result<Vec<ObservedReplication>, RouteError> {
         let votes = self.router.membership().view().local_voter(GroupId::ROOT).is_some();
+        if !votes {
+            return Ok(Vec::new());
+        }
+        if let Some(observed) = observe_site(&self.router, &*self.clock, BACKLOG_TIMEOUT).await? {
+            return Ok(observed);
+        }
+
         // Unlike the list of buckets, the progress costs nothing in a cluster without replication.
-        if !votes || self.router.replications(ProgressSelection::All).await?.is_empty() {
+        if self.router.replications(ProgressSelection::All).await?.is_empty() {
             return Ok(Vec::new());
         }
         observe(&self.router, &*self.clock, None).await

@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::FeedSettings;
 use holdfast_wire::replication::{READER, ReplicationLink};
+use holdfast_wire::site::SiteMember;
 use tokio::time::timeout;
 
 use super::workers::duration;
@@ -52,19 +53,41 @@ async fn add_feeds(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]
     }
 }
 
-/// Asks every shard once, for both the feeds and the replication.
+fn only_replicates_with_site(bucket: &Bucket) -> bool {
+    let has_no_other_use =
+        |feed: FeedSettings| feed.keep_ms.is_none() && feed.readers.keys().all(|name| name == READER);
+    SiteMember::of(bucket).is_some() && FeedSettings::of(bucket).is_none_or(has_no_other_use)
+}
+
+/// Asks every shard once for both the feeds and the replication, unless the cluster is one of two sites.
 async fn add_reports(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket]) {
     let router = admin.cluster.router();
-    let progress = timeout(PROGRESS_TIMEOUT, replication::progress_of(router, buckets)).await;
+    let has_members = buckets.iter().any(|bucket| SiteMember::of(bucket).is_some());
+    let progress = if has_members {
+        None
+    } else {
+        timeout(PROGRESS_TIMEOUT, replication::progress_of(router, buckets)).await.ok().and_then(Result::ok)
+    };
     let asked_ms = admin.seams.clock.unix_millis();
-    let reports = FeedReports::read(router, TIMEOUT).await;
-    status.feeds = reports.views(buckets);
+    let of_site = async {
+        if !has_members {
+            return None;
+        }
+        let read = replication::observe_site(router, &*admin.seams.clock, TIMEOUT);
+        timeout(PROGRESS_TIMEOUT + 2 * TIMEOUT, read).await.ok()?.ok()?
+    };
+    let (reports, of_site) = tokio::join!(FeedReports::read(router, TIMEOUT), of_site);
+    let all = of_site.or_else(|| Some(ObservedReplication::all(buckets, &progress?, &reports.shards, asked_ms)));
+
+    let named: BTreeSet<_> = all.iter().flatten().map(|observed| observed.bucket.id).collect();
+    let is_shown = |bucket: &&Bucket| named.contains(&bucket.id) || !only_replicates_with_site(bucket);
+    status.feeds = reports.views(buckets.iter().filter(is_shown));
     status.diagnose_feeds(&reports, asked_ms);
-    let Ok(Ok(progress)) = progress else {
+    let Some(all) = all else {
         let text = "the state of replication is unknown, because the root group did not respond";
         return status.problem(Health::Degraded, text.to_owned());
     };
-    for observed in ObservedReplication::all(buckets, &progress, &reports.shards, asked_ms) {
+    for observed in all {
         status.diagnose_replication(&observed);
         status.replication.push(ReplicationStatus::of(&observed));
     }

@@ -130,6 +130,7 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::ObjectOvertakes
         | PlantedBug::StandbyCached
         | PlantedBug::RemovalLost
+        | PlantedBug::BacklogOmitted
         | PlantedBug::SalvageReplicated => Finder::Seeds(Scenario::Sites),
         PlantedBug::CodedOnMajority
         | PlantedBug::FragmentCounts

@@ -17,4 +17,4 @@ pub use change::{Change, ChangeId, ChangeKind};
 pub use extension::{ChangeExtension, ChangeMetadata, LastPosition, Sequence, SequenceStart};
 pub use request::*;
 pub use settings::{FeedChange, FeedRefusal, FeedSettings, KEEP_MIN_MS, READERS_MAX, ReaderSettings};
-pub use status::{FeedStatus, Gap, GapCause, ReaderStatus, ShardFeeds};
+pub use status::{FeedSelection, FeedStatus, Gap, GapCause, ReaderStatus, ShardFeeds};

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, ChangeId, Gap, ShardFeeds};
+use super::{Change, ChangeId, FeedSelection, Gap, ShardFeeds};
 use crate::id::{BucketId, BucketName, GroupId, ObjectKey};
 use crate::placement::HashRange;
 use crate::replication::ShardHistory;
@@ -94,6 +94,8 @@ pub enum FeedRequest {
     Status { group: GroupId, bucket: Option<BucketId> },
     /// Reads what the shard knows about the positions and times of a bucket's versions. Since protocol version 4.
     History { group: GroupId, bucket: BucketId },
+    /// Like `Status`, for some feeds. Requires format 5.
+    Select { group: GroupId, selection: FeedSelection },
 }
 
 impl FeedRequest {
@@ -104,6 +106,7 @@ impl FeedRequest {
             Self::Pull { pull, .. } => pull.wait_ms,
             Self::Parked { .. } | Self::Advance { .. } | Self::Release { .. } => 0,
             Self::RetryParked { .. } | Self::DropParked { .. } | Self::Status { .. } | Self::History { .. } => 0,
+            Self::Select { .. } => 0,
         };
         Duration::from_millis(ms.into()).min(WAIT_MAX)
     }

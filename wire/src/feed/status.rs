@@ -1,5 +1,7 @@
 //! The state of feeds, for operators.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::id::{BucketId, GroupId};
@@ -53,6 +55,27 @@ pub struct ShardFeeds {
     /// The shard's share of its leader's `changes-max`, in bytes.
     pub limit: u64,
     pub feeds: Vec<FeedStatus>,
+}
+
+impl ShardFeeds {
+    /// Divides the reports of several shards by bucket.
+    pub fn by_bucket(shards: &[Self]) -> BTreeMap<BucketId, Vec<Self>> {
+        let mut divided = BTreeMap::<BucketId, Vec<Self>>::new();
+        for shard in shards {
+            for feed in &shard.feeds {
+                divided.entry(feed.bucket).or_default().push(Self { feeds: vec![feed.clone()], ..*shard });
+            }
+        }
+        divided
+    }
+}
+
+/// Which feeds a shard reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FeedSelection {
+    /// Those in which replication has work. Any other bucket has no backlog, parked key or unannounced gap there.
+    Replicating,
+    Of(Vec<BucketId>),
 }
 
 /// One bucket's feed in one shard.

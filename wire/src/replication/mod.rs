@@ -22,6 +22,7 @@ mod link;
 mod progress;
 mod read;
 mod site;
+mod stamp;
 mod write;
 
 pub use self::backlog::{ReplicationBacklog, ShardPosition};
@@ -30,9 +31,10 @@ pub use self::dated::DatedRecords;
 pub use self::era::Era;
 pub use self::history::{Resumptions, ShardHistory};
 pub use self::link::{DEMOTE_TIMEOUT_MS, ReplicationLink, SiteId, SiteRole};
-pub use self::progress::{PassCause, ProgressSelection, ReplicationPass, ReplicationProgress};
+pub use self::progress::{PASS_INTERVAL_MS, PassCause, ProgressSelection, ReplicationPass, ReplicationProgress};
 pub use self::read::{DeliveryState, KeyView, ListRecords, ListedRecord, RecordPage, VersionDelivery};
 pub use self::site::{SharedSettings, SiteAnnouncement, SiteReport};
+pub use self::stamp::AnnouncementStamp;
 pub use self::write::{
     Difference, KeyDifferences, READ_AGE_MAX_MS, ReadPoint, ReplicaContent, ReplicaRefusal, ReplicaStep,
     ReplicaVersion, ReplicaWrite,

@@ -10,6 +10,12 @@ use crate::migration::MigrationFindings;
 /// Follows the stored number of [skipped](ReplicationPass::skipped) objects.
 const SKIPPED: &str = " or more SSE-KMS objects are not replicated";
 
+/// The time from the end of one pass to the start of the weekly one, in milliseconds.
+pub const PASS_INTERVAL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+
+/// The number of bits of a revision below its [epoch](ReplicationProgress::epoch).
+const EPOCH_SHIFT: u32 = 16;
+
 /// The progress of one bucket's replication. All times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicationProgress {
@@ -61,6 +67,33 @@ impl ReplicationProgress {
             pass: None,
             last_pass: None,
         }
+    }
+
+    /// A root log index that is not before the start of the link or, for a member with format 5, of its round. Saves
+    /// raise it slowly, and never beyond the log.
+    pub fn epoch(&self) -> u64 {
+        self.revision >> EPOCH_SHIFT
+    }
+
+    /// Raises the revision beyond that of every worker from before the root log index `index`.
+    pub fn begin_epoch(&mut self, index: u64) {
+        self.revision = self.revision.max(index << EPOCH_SHIFT);
+    }
+
+    /// When the next weekly pass is due.
+    pub fn weekly_pass_ms(&self) -> u64 {
+        let last_ms = self.last_pass.as_ref().and_then(|pass| pass.ended_ms).unwrap_or(self.started_ms);
+        last_ms.saturating_add(PASS_INTERVAL_MS)
+    }
+
+    /// Whether the job runs, has a pass, or has failed.
+    pub fn is_unfinished(&self) -> bool {
+        self.worker.is_some() || self.pass.is_some() || self.error.is_some() || self.waiting.is_some()
+    }
+
+    /// The number of differences that the last pass has found, unless they were expected.
+    pub fn unexpected_differences(&self) -> u64 {
+        self.last_pass.as_ref().filter(|pass| !pass.cause.is_repair()).map_or(0, |pass| pass.differences.count)
     }
 
     /// At a primary, the latest time that it can have announced as complete. `None` if that is unknown, because the job

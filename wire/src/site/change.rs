@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessSettings, CrossReference, PATTERNS_MAX, PagedAdoption, SettingsVersion, SiteBucket, SiteCheckState,
-    SiteJobLease, SitePeer, SiteScope, StagedPage,
+    AccessSettings, CrossReference, MembersReport, PATTERNS_MAX, PagedAdoption, SettingsVersion, SiteBucket,
+    SiteCheckState, SiteJobLease, SitePeer, SiteScope, StagedPage,
 };
 use crate::id::{BucketId, BucketName, ClusterId};
 use crate::identity::IdentityChange;
@@ -111,6 +111,27 @@ pub enum SiteChange {
         /// Whether the transfer began with [`AwaitCopies`](Self::AwaitCopies).
         was_awaited: bool,
     },
+    /// The standby of this era has heard this time, in Unix milliseconds. A primary that never stored it is fenced.
+    Recall {
+        era: Era,
+        heard_ms: u64,
+    },
+    /// Stores a report before it is sent. Its members were read at this root log index.
+    Vouch {
+        report: MembersReport,
+        index: u64,
+    },
+    /// Like [`Hear`](Self::Hear), with a report for all members.
+    HearReport {
+        from: ClusterId,
+        report: MembersReport,
+    },
+    /// The cluster `standby` has heard the report of this time. `None` says that gaps were recorded for what it has lost.
+    ConfirmReport {
+        standby: ClusterId,
+        era: Era,
+        time_ms: Option<u64>,
+    },
 }
 
 impl SiteChange {
@@ -125,6 +146,10 @@ impl SiteChange {
                 | Self::Release { .. }
                 | Self::Stage(_)
                 | Self::AwaitCopies
+                | Self::Recall { .. }
+                | Self::Vouch { .. }
+                | Self::HearReport { .. }
+                | Self::ConfirmReport { .. }
         )
     }
 }

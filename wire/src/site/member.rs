@@ -13,6 +13,9 @@ use crate::id::ClusterId;
 use crate::migration::MigrationStage;
 use crate::replication::{Era, ReplicationLink, SiteId, SiteRole};
 
+/// The number of members that metrics and the status of a cluster name. They choose those that are furthest behind.
+pub const NAMED_MEMBERS_MAX: usize = 50;
+
 /// Marks a bucket whose settings and role are those of its site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SiteMember {

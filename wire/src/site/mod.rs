@@ -35,13 +35,13 @@ pub use self::check::{SiteCheckState, SiteCheckSummary};
 pub use self::gateway::GatewayProfile;
 pub use self::hold::may_open;
 pub use self::link::{SettingsVersion, SiteJobLease, SiteLink, SitePeer};
-pub use self::member::{SiteMember, UnpairedReason};
+pub use self::member::{NAMED_MEMBERS_MAX, SiteMember, UnpairedReason};
 pub use self::pages::{
     BucketTransfer, ChangePage, PAGE_BUCKETS, PAGE_BYTES, PageBudget, PageCursor, PageStart, PagedAdoption, StageMark,
     StagedPage,
 };
 pub use self::plan::{AdoptionPlan, Presence, SettingKind, SiteDifference};
-pub use self::progress::{PartnerState, SiteProgress};
-pub use self::query::{SiteQuery, SiteReading};
+pub use self::progress::{MembersReport, PartnerState, RecoveryPoints, SiteProgress};
+pub use self::query::{KEY_EXAMPLES, SiteQuery, SiteReading};
 pub use self::scope::{CrossReference, PATTERNS_MAX, SITE_USER, SiteScope};
 pub use self::snapshot::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{BucketTransfer, ChangePage, PageStart, SiteBucket, SiteProgress, SiteSettings, StageMark};
-use crate::id::BucketName;
-use crate::replication::SiteId;
+use crate::id::{BucketId, BucketName};
+use crate::replication::{ReplicationProgress, SiteId};
+
+pub const KEY_EXAMPLES: usize = 10;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SiteQuery {
@@ -25,6 +27,17 @@ pub enum SiteQuery {
     },
     /// These buckets, without their documents.
     Named(BTreeSet<BucketName>),
+    /// The buckets that are not members, and the members that [`SiteProgress::recovery`] alone does not describe, with
+    /// their progress. Of their documents they have only the replication rules.
+    Overview {
+        also: BTreeSet<BucketId>,
+        /// Also selects the members whose round has begun after this root log index.
+        after_index: u64,
+        /// How many of the other members to add.
+        samples: u32,
+    },
+    /// Up to [`KEY_EXAMPLES`] members for each default encryption, with only that document.
+    Encrypted,
 }
 
 impl SiteQuery {
@@ -46,10 +59,16 @@ pub struct SiteReading {
     /// It has the selected buckets.
     pub settings: SiteSettings,
     pub progress: SiteProgress,
+    /// The root log index.
+    pub index: u64,
+    /// The number of members.
+    pub members: u64,
     /// The sum of the [digests](SiteBucket::digest_of) of all members.
     pub digest: u64,
     /// For [`SiteQuery::Page`], unless the replica does not know the changes after its cursor.
     pub page: Option<ChangePage>,
     /// For [`SiteQuery::Affected`], the staged buckets that have the names of selected ones, unless the stage is gone.
     pub staged: Option<Vec<SiteBucket>>,
+    /// For [`SiteQuery::Overview`].
+    pub replications: Vec<ReplicationProgress>,
 }

@@ -11,15 +11,14 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::{ObjectKey, Seq};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::replication::{
-    DatedRecords, Era, RecordPage, ReplicationLink, ReplicationRefusal, SharedSettings, SiteAnnouncement, SiteId,
-    SiteReport,
+    AnnouncementStamp, DatedRecords, Era, RecordPage, ReplicationLink, ReplicationRefusal, SharedSettings,
+    SiteAnnouncement, SiteId, SiteReport,
 };
 use holdfast_wire::seam::scheduler;
 use holdfast_wire::site::SettingsVersion;
 use http::{HeaderValue, Method};
 
 use super::gate::history::StandbyMemory;
-use super::gate::stamp::AnnouncementStamp;
 pub use super::protocol::PartnerRefusal;
 use super::protocol::frame::{self, HEAD_DIGEST, OutgoingFrame, PartnerFrameError};
 use super::protocol::{DENIED, NOT_PAIRED, PartnerCall, PartnerRequest, PartnerResponse, UNREADABLE};

@@ -10,6 +10,7 @@ use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::encryption::KmsChoice;
 use holdfast_wire::replication::ReplicationLink;
+use holdfast_wire::site::{KEY_EXAMPLES, SiteQuery};
 use serde::{Deserialize, Serialize};
 
 use super::error::summary;
@@ -44,7 +45,11 @@ impl SiteReplicator {
         partner: &SitePartner,
         readiness: &mut Readiness,
     ) -> Result<(), SiteError> {
-        let members = self.members().await?;
+        let members = if self.router().has_site_changes() {
+            self.router().read_site(SiteQuery::Encrypted).await?.settings.buckets
+        } else {
+            self.members().await?
+        };
         let users = Vec::from_iter(buckets_by_key(&members));
         for batch in users.chunks(KEYS_PER_CALL) {
             let keys: Vec<DefaultKey> = batch.iter().map(|(key, _)| key.clone()).collect();
@@ -148,6 +153,9 @@ fn example<'a>(buckets: &[&'a Bucket]) -> Option<(&'a Bucket, ReplicationLink)> 
 fn subject(buckets: &[&Bucket]) -> String {
     let names: Vec<String> = buckets.iter().map(|bucket| bucket.name.to_string()).collect();
     let noun = if names.len() == 1 { "bucket" } else { "the buckets" };
+    if names.len() >= KEY_EXAMPLES {
+        return format!("the default encryption of buckets such as {}", summary(&names[..KEY_EXAMPLES]));
+    }
     format!("the default encryption of {noun} {}", summary(&names))
 }
 

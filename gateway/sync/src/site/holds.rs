@@ -6,19 +6,20 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::feed::ShardFeeds;
 use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::{
     PassCause, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
 };
-use holdfast_wire::site::{SiteChange, SiteLink, SiteMember, SitePeer};
+use holdfast_wire::site::{SiteChange, SiteLink, SiteMember, SitePeer, SiteQuery};
 
+use super::overview::feeds_of;
 use super::partner::SitePartner;
 use super::protocol::SiteCall;
-use super::status::backlogs_within;
 use super::{SiteError, SiteReplicator};
 
 /// How long the shards have to report their backlogs. Revocations wait meanwhile.
-const BACKLOG_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const BACKLOG_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long the buckets have to compare their histories after an interruption. Revocations wait meanwhile.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,8 +56,8 @@ impl SiteReplicator {
         if is_missed { Err(error.into()) } else { Ok(()) }
     }
 
-    /// Records a gap for each copy at the cluster `standby` that has gone back to an older state. The buckets' own jobs
-    /// would notice that only after a grant has reached the standby.
+    /// Records a gap for each copy at the cluster `standby` that has gone back to an older state. Unless the site
+    /// [reports](super::report) for them, the buckets would notice that only after a grant has reached the standby.
     pub(super) async fn find_gaps(&self, standby: ClusterId) -> Result<(), SiteError> {
         let buckets = self.router().buckets().await?;
         let mut checks = Vec::new();
@@ -77,14 +78,20 @@ impl SiteReplicator {
 
     /// See [`SiteSnapshot::behind`](holdfast_wire::site::SiteSnapshot::behind). A backlog that is unknown counts.
     /// So does a copy at another cluster than `standby`, as after a restore. The confirmation begins its pass.
-    pub(super) async fn behind(&self, buckets: &[Bucket], standby: ClusterId) -> BTreeMap<BucketName, u64> {
-        let (now_ms, backlogs) = (self.now_ms(), backlogs_within(self.router(), buckets, BACKLOG_TIMEOUT).await);
+    pub(super) async fn behind(&self, standby: ClusterId) -> Result<BTreeMap<BucketName, u64>, SiteError> {
+        let now_ms = self.now_ms();
+        let overview = self.overview(BACKLOG_TIMEOUT).await?;
+        // The overview leaves out the members whose copies are at the cluster that the link names.
+        if !overview.is_exhaustive || overview.link.partner != Some(standby) {
+            return Ok(self.members().await?.into_iter().map(|bucket| (bucket.name, now_ms)).collect());
+        }
+
         let is_behind = |(bucket, backlog): &(&Bucket, Option<ReplicationBacklog>)| {
             let is_complete = ReplicationLink::of(bucket)
                 .is_some_and(|link| link.complete && link.partner.is_none_or(|copy| copy.cluster == standby));
-            SiteMember::of(bucket).is_some() && !(is_complete && backlog.as_ref().is_some_and(|it| it.is_empty()))
+            !(is_complete && backlog.as_ref().is_some_and(|it| it.is_empty()))
         };
-        buckets.iter().zip(backlogs).filter(is_behind).map(|(bucket, _)| (bucket.name.clone(), now_ms)).collect()
+        Ok(overview.backlogs().into_iter().filter(is_behind).map(|(bucket, _)| (bucket.name.clone(), now_ms)).collect())
     }
 
     /// Tells the standby which of its held buckets have caught up, and returns the link afterwards.
@@ -92,9 +99,16 @@ impl SiteReplicator {
         let Some(SitePeer { cluster, held, .. }) = link.partner_report.clone().filter(|it| !it.held.is_empty()) else {
             return Ok(link);
         };
-        let mut buckets = self.router().buckets().await?;
+        let mut buckets = if self.router().has_site_changes() {
+            self.router().read_site(SiteQuery::Named(held.keys().cloned().collect())).await?.settings.buckets
+        } else {
+            self.router().buckets().await?
+        };
         buckets.retain(|bucket| held.contains_key(&bucket.name) && SiteMember::of(bucket).is_some());
-        let (now_ms, backlogs) = (self.now_ms(), backlogs_within(self.router(), &buckets, BACKLOG_TIMEOUT).await);
+
+        let now_ms = self.now_ms();
+        let feeds = ShardFeeds::by_bucket(&feeds_of(self.router(), buckets.iter().collect(), BACKLOG_TIMEOUT).await);
+        let backlogs = buckets.iter().map(|bucket| ReplicationBacklog::of(bucket, feeds.get(&bucket.id)?));
         let caught_up = |(bucket, backlog): (&Bucket, Option<ReplicationBacklog>)| {
             let own =
                 ReplicationLink::of(bucket).filter(|it| it.partner.is_some_and(|copy| copy.cluster == cluster))?;

@@ -1,7 +1,8 @@
 //! The background job of a primary site. It sends the settings when they have changed, and a heartbeat otherwise, and
 //! ends a demotion that has timed out.
 //!
-//! While nothing changes, it reads only the link, so its cost does not depend on users, buckets or objects.
+//! While nothing changes, it reads only the link and what needs attention, so its cost does not depend on users,
+//! buckets or objects.
 
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ use crate::jobs::{Job, JobRunner, Lease};
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between probes, from which a primary learns that it was superseded.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval between heartbeats, each of which is a root log entry at both sites.
+/// The interval between heartbeats, each of which writes to the root log of both sites.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 const RETRY: Backoff = Backoff::new(POLL_INTERVAL, Duration::from_secs(1));
 
@@ -72,6 +73,10 @@ impl SiteJob {
             Ok(_) => (began + PROBE_INTERVAL, 0),
             Err(_) => (Instant::now() + RETRY.after(work.failures).delay(), (work.failures + 1).min(8)),
         };
+        if result.is_err() {
+            // The standby may have restarted, which is when its disks are most often copied.
+            work.next_heartbeat = began;
+        }
         result.err().map(|error| error.to_string())
     }
 }

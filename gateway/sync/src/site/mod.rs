@@ -24,6 +24,7 @@ mod gateways;
 mod grants;
 mod holds;
 mod job;
+mod overview;
 mod pages;
 mod partner;
 mod promote;
@@ -32,6 +33,7 @@ mod readiness;
 mod receive;
 mod rehearsal;
 mod rejoin;
+mod report;
 mod secrets;
 mod send;
 mod server;
@@ -41,6 +43,7 @@ mod status;
 mod switch;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::encryption::secrets::Seal;
@@ -53,6 +56,7 @@ pub use self::demote::SiteDemotion;
 pub use self::error::SiteError;
 pub use self::gateways::{GatewayRoster, SiteGateways};
 pub use self::job::SiteJob;
+pub use self::overview::{BACKLOG_TIMEOUT, SiteOverview};
 pub use self::promote::{SitePromotion, SitePromotionFacts};
 pub use self::rejoin::keep_name;
 use self::send::SentSnapshot;
@@ -99,6 +103,11 @@ impl SiteReplicator {
     /// Reads the link from the root group.
     async fn link(&self) -> Result<SiteLink, SiteError> {
         self.router().site().await?.ok_or(SiteError::NotPaired)
+    }
+
+    /// The members that need attention.
+    async fn overview(&self, within: Duration) -> Result<SiteOverview, SiteError> {
+        Box::pin(SiteOverview::read(self.router(), 0, within)).await?.ok_or(SiteError::NotPaired)
     }
 
     /// All settings, for a comparison that changes nothing. The buckets may be later than the link.

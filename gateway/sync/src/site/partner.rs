@@ -88,7 +88,9 @@ impl SitePartner {
 
     async fn send(&self, call: SiteCall, outgoing: OutgoingRequest) -> Result<SiteResponse, SiteError> {
         let (has_secrets, limit) = match call {
-            SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) => (false, CONTACT_TIMEOUT),
+            SiteCall::Probe | SiteCall::Heartbeat { .. } | SiteCall::Release(_) | SiteCall::Report(_) => {
+                (false, CONTACT_TIMEOUT)
+            }
             SiteCall::Rehearse | SiteCall::Survey | SiteCall::Grant(_) => (false, WORK_TIMEOUT),
             SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => (false, WORK_TIMEOUT),
             SiteCall::Preview(_) | SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) => (true, WORK_TIMEOUT),

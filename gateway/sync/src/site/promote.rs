@@ -5,7 +5,7 @@ use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::site::{SiteChange, SiteLink, SitePeer, SiteRefusal};
 
 use super::protocol::SiteCall;
-use super::{SiteError, SiteReplicator, status};
+use super::{SiteError, SiteReplicator, SiteStatus, status};
 use crate::replication::control::{PromotionOutcome, promotion_obstacle};
 
 /// What an operator must know before forcing a promotion. Times are Unix milliseconds.
@@ -126,7 +126,8 @@ impl SiteReplicator {
         report: &Result<SitePeer, SiteError>,
     ) -> Result<SitePromotionFacts, SiteError> {
         let (own, now_ms) = (self.cluster()?, self.now_ms());
-        let members = status(self.router(), now_ms).await?.ok_or(SiteError::NotPaired)?.members;
+        let SiteStatus { members, member_count, .. } =
+            status(self.router(), now_ms).await?.ok_or(SiteError::NotPaired)?;
         let oldest = members.iter().filter_map(|member| Some((member.complete_ms?, &member.name))).min();
         let incomplete = members.iter().filter(|member| member.complete_ms.is_none()).map(|member| &member.name);
         Ok(SitePromotionFacts {
@@ -138,7 +139,7 @@ impl SiteReplicator {
             oldest_bucket: oldest.map(|(_, name)| name.clone()),
             incomplete: incomplete.chain(&link.blocked).cloned().collect(),
             held: link.held.keys().cloned().collect(),
-            buckets: members.len() as u64,
+            buckets: member_count,
             contact_ms: link.contact_ms,
             partner: report.as_ref().map(|report| report.role).map_err(ToString::to_string),
             is_handed_over: report.as_ref().is_ok_and(|report| link.is_handed_over(own, report)),

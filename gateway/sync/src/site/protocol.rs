@@ -14,8 +14,8 @@ use holdfast_wire::id::{BucketId, BucketName, ClusterId};
 use holdfast_wire::replication::{Era, SiteId};
 use holdfast_wire::request::OmittedField;
 use holdfast_wire::site::{
-    BucketTransfer, ChangePage, PageCursor, PartnerState, SettingsVersion, SiteBucket, SitePeer, SiteSnapshot,
-    StagedPage,
+    BucketTransfer, ChangePage, MembersReport, PageCursor, PartnerState, SettingsVersion, SiteBucket, SitePeer,
+    SiteSnapshot, StagedPage,
 };
 use http::HeaderName;
 use serde::de::DeserializeOwned;
@@ -84,6 +84,8 @@ pub enum SiteCall {
     OwnBuckets,
     /// Like [`Pull`](Self::Pull), for the first page or the one at a cursor.
     PullPage(SitePeer, Option<PageCursor>),
+    /// Like [`Heartbeat`](Self::Heartbeat), with a report for all members.
+    Report(MembersReport),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -187,6 +189,11 @@ impl SiteRequest {
             SiteCall::Stage(page) => validate_buckets(&page.buckets),
             SiteCall::AdoptPages(settings, _) => validate_snapshot(settings.view(), self.from),
             SiteCall::Copies(_) | SiteCall::OwnBuckets => Ok(()),
+            SiteCall::Report(report) => {
+                let points = report.recovery.iter().flat_map(|it| it.behind.values().chain([&it.complete_ms]));
+                let latest_ms = points.flatten().copied().fold(report.read_ms.max(report.time_ms), u64::max);
+                in_range(report.version.era, latest_ms)
+            }
         }
     }
 }

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::replication::{Era, ReplicationBacklog, ReplicationLink, ReplicationProgress, ReplicationRefusal};
-use holdfast_wire::site::{SiteLink, SiteMember, UnpairedReason};
+use holdfast_wire::site::{SiteLink, SiteMember, SiteQuery, UnpairedReason};
 use tokio::time::sleep;
 
 use super::protocol::{SiteAnswer, SiteCall};
-use super::status::backlogs;
-use super::{SiteError, SiteReplicator};
-use crate::replication::control::check_backlog;
+use super::{BACKLOG_TIMEOUT, SiteError, SiteReplicator};
+use crate::replication::control::{SwitchBlocker, check_backlog};
 
 /// How often an obstacle must be found. A bucket that is being created or deleted looks like one for a moment.
 const OBSERVATIONS: u32 = 3;
@@ -64,13 +63,15 @@ impl SiteReplicator {
     }
 
     async fn observe_members(&self) -> Result<Observation, SiteError> {
-        let members = self.members().await?;
-        let link = self.link().await?;
         let now_ms = self.now_ms();
-        let backlogs = backlogs(self.router(), &members).await;
+        let overview = self.overview(BACKLOG_TIMEOUT).await?;
+        let link = if overview.index.is_some() { overview.link.clone() } else { self.link().await? };
 
         let mut found = Observation::new();
-        for (bucket, backlog) in members.iter().zip(backlogs) {
+        if !overview.is_exhaustive {
+            found.insert(String::new(), SwitchBlocker::UnknownBacklog.to_string());
+        }
+        for (bucket, backlog) in overview.backlogs() {
             if let Some(cause) = member_obstacle(&link, bucket, backlog.as_ref(), now_ms) {
                 found.insert(bucket.name.to_string(), format!("bucket {}: {cause}", bucket.name));
             }
@@ -80,7 +81,12 @@ impl SiteReplicator {
 
     async fn observe_unpaired(&self) -> Result<Observation, SiteError> {
         let link = self.link().await?;
-        let buckets = self.router().buckets().await?;
+        let buckets = if self.router().has_site_changes() {
+            let query = SiteQuery::Overview { also: Default::default(), after_index: u64::MAX, samples: 0 };
+            self.router().read_site(query).await?.settings.buckets
+        } else {
+            self.router().buckets().await?
+        };
         let mut found = Observation::new();
         for bucket in buckets.iter().filter(|bucket| bucket.configuration.relations.site.is_none()) {
             if let Some(reason) = UnpairedReason::of(&link, bucket) {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! probe ─▶ Meet: fenced if superseded or rolled back ─▶ a snapshot if the standby lacks it ─▶ Confirm
-//!                                                    ╰▶ otherwise a heartbeat
+//!                                                    ╰▶ otherwise a heartbeat, or a report for all members
 //! ```
 //!
 //! Either way it then ends the standby's [holds](super::holds) that are no longer needed.
@@ -15,12 +15,15 @@ use std::time::Duration;
 use holdfast_wire::format::{SITE_CHANGES_FORMAT, SITE_FORMAT};
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
-use holdfast_wire::site::{SettingsVersion, SiteChange, SiteLink, SitePeer, SiteRefusal, SiteSettings, SiteSnapshot};
+use holdfast_wire::site::{
+    PartnerState, SettingsVersion, SiteChange, SiteLink, SitePeer, SiteRefusal, SiteSettings, SiteSnapshot,
+};
 use tokio::time::timeout;
 
 use super::pages::first_page;
 use super::partner::SitePartner;
 use super::protocol::{SiteAnswer, SiteCall};
+use super::report::is_own_standby;
 use super::secrets::{PlainChanges, PlainSnapshot};
 use super::{SiteError, SiteReplicator};
 
@@ -54,6 +57,24 @@ impl SiteReplicator {
         let stored = self.router().site_progress().await?;
         // A standby that comes back may have lost the cluster secret with which it had encrypted the keys.
         let (report, state) = partner.probe_state().await.inspect_err(|_| *self.sent.lock() = None)?;
+        let is_following = is_own_standby(own, &link, &report);
+        if let Some(stored) = stored.as_ref().filter(|_| is_following) {
+            link = Box::pin(self.recall(link, stored, state)).await?;
+            if !link.role.sends() {
+                return Ok(link);
+            }
+        }
+
+        // The link was read before the probe, so a concurrent exchange cannot look like a rollback.
+        let is_known = report.follows(own) && report.era <= link.era && link.partner == Some(report.cluster);
+        let has_forgotten = is_known && stored.as_ref().is_some_and(|stored| stored.is_forgotten_by(state));
+        if has_forgotten {
+            tracing::warn!("the standby has gone back to an older state; passes repair it");
+            Box::pin(self.record_gaps(&link, report.cluster)).await?;
+            self.transition(SiteChange::ConfirmReport { standby: report.cluster, era: link.era, time_ms: None })
+                .await?;
+        }
+
         let paged = stored.as_ref().filter(|_| state.format >= SITE_CHANGES_FORMAT);
         let has_other_form = match paged {
             Some(progress) => !progress.is_paged || !state.is_paged || progress.awaits_copies,
@@ -61,22 +82,33 @@ impl SiteReplicator {
         };
         let is_lacking = link.needs_snapshot(&report) || link.partner != Some(report.cluster) || has_other_form;
         if report.follows(own) && report.era <= link.era && is_lacking {
-            // The link was read before the probe, so a concurrent exchange cannot look like a rollback.
             let follows_an_interruption = self.sent.lock().is_none();
-            if report.adopted < link.adopted {
+            let is_compared = has_forgotten || paged.is_some_and(|progress| progress.is_paged);
+            if report.adopted < link.adopted && !has_forgotten {
                 Box::pin(self.record_gaps(&link, report.cluster)).await?;
-            } else if follows_an_interruption && link.role == SiteRole::Primary {
+            } else if follows_an_interruption && link.role == SiteRole::Primary && !is_compared {
                 Box::pin(self.find_gaps(report.cluster)).await?;
             }
+
             let sent = match paged.map(|progress| first_page(&link, progress, &report, state)) {
                 Some(start) => Box::pin(self.send_pages(&partner, report, start)).await,
                 None => Box::pin(self.send_snapshot(&partner, report)).await,
             };
-            return match sent {
-                Err(SiteError::Refused(SiteRefusal::Role(_))) => self.link().await,
-                result => result,
+            let link = match sent {
+                Err(SiteError::Refused(SiteRefusal::Role(_))) => return self.link().await,
+                sent => sent?,
             };
+            // Settings that keep changing must not stop the reports.
+            if paged.is_some() && heartbeat == Heartbeat::Send && link.role.sends() {
+                // The times of a site that has only now begun to follow are not of this era.
+                let state = if is_following { state } else { PartnerState::default() };
+                if let Err(error) = Box::pin(self.report_members(&partner, &link, state)).await {
+                    tracing::debug!(%error, "failed to report after the settings; the next heartbeat does");
+                }
+            }
+            return Ok(link);
         }
+
         let is_news = link.partner_report.as_ref() != Some(&report) || report.era > link.era;
         if is_news || heartbeat == Heartbeat::Send {
             link = match self.transition(SiteChange::Meet { report: report.clone(), offer: None }).await {
@@ -90,9 +122,12 @@ impl SiteReplicator {
         }
         // A partner that has missed a promotion is fenced by the heartbeat.
         let is_told = if report.follows(own) { heartbeat == Heartbeat::Send } else { report.era < link.era };
-        let report = match is_told && report.partner == Some(own) {
-            true => partner.call(SiteCall::Heartbeat { version: link.version(), read_ms }).await?.0,
-            false => report,
+        let report = if !is_told || report.partner != Some(own) {
+            report
+        } else if is_following && paged.is_some() {
+            Box::pin(self.report_members(&partner, &link, state)).await?.unwrap_or(report)
+        } else {
+            partner.call(SiteCall::Heartbeat { version: link.version(), read_ms }).await?.0
         };
         if !report.follows(own) {
             return Err(SiteError::not_following(own, &report));
@@ -195,7 +230,7 @@ impl SiteReplicator {
         mut snapshot: SiteSnapshot,
         report: SitePeer,
     ) -> Result<SiteSnapshot, SiteError> {
-        snapshot.behind = Box::pin(self.behind(&self.router().buckets().await?, report.cluster)).await;
+        snapshot.behind = Box::pin(self.behind(report.cluster)).await?;
         let link = self.transition(SiteChange::Meet { report, offer: Some(snapshot.version) }).await?;
         if !link.role.sends() {
             return Err(SiteRefusal::Role(link.role).into());
@@ -207,9 +242,13 @@ impl SiteReplicator {
     /// uses the identities, because a site that was down or rolled back may have keys that are revoked.
     pub async fn fence_if_superseded(&self, link: &SiteLink) {
         let check = async {
-            let report = self.partner(&link.remote).await?.probe().await?;
+            let (report, state) = self.partner(&link.remote).await?.probe_state().await?;
             if report.era > link.era || report.adopted > Some(link.offered) {
                 self.transition(SiteChange::Meet { report, offer: None }).await?;
+            } else if is_own_standby(self.cluster()?, link, &report)
+                && let Some(stored) = self.router().site_progress().await?
+            {
+                self.recall(link.clone(), &stored, state).await?;
             }
             Ok::<(), SiteError>(())
         };

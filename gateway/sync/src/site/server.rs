@@ -43,7 +43,7 @@ impl SiteReplicator {
             SiteCall::Describe | SiteCall::TryKeys(_) | SiteCall::TryKeysAtCaller(_) => None,
             SiteCall::Release(_) => Some("release"),
             SiteCall::Preview(_) => Some("preview"),
-            SiteCall::Stage(_) | SiteCall::Copies(_) | SiteCall::OwnBuckets => None,
+            SiteCall::Stage(_) | SiteCall::Copies(_) | SiteCall::OwnBuckets | SiteCall::Report(_) => None,
             SiteCall::Adopt(_) | SiteCall::AdoptChanges(_) | SiteCall::AdoptPages(..) => Some("adopt"),
             SiteCall::Grant(_) => Some("grant"),
             SiteCall::Pull(_) | SiteCall::PullPage(..) => Some("pull"),
@@ -83,6 +83,7 @@ impl SiteReplicator {
         let change = match call {
             SiteCall::Probe => return Ok(SiteAnswer::Done),
             SiteCall::Heartbeat { version, read_ms } => SiteChange::Hear { from, version, read_ms },
+            SiteCall::Report(report) => SiteChange::HearReport { from, report },
             SiteCall::Release(complete_ms) => SiteChange::Release { from, complete_ms },
             SiteCall::Grant(era) => SiteChange::Grant { to: from, era },
             SiteCall::Preview(_) | SiteCall::OwnBuckets | SiteCall::Copies(_) | SiteCall::Stage(_)

@@ -9,8 +9,7 @@ use holdfast_wire::site::{SiteChange, SiteLink, SiteRefusal};
 use tokio::time::{Instant, sleep};
 
 use super::send::Heartbeat;
-use super::status::backlogs;
-use super::{SiteError, SiteReplicator};
+use super::{BACKLOG_TIMEOUT, SiteError, SiteReplicator};
 use crate::replication::control::switch::{POLL_INTERVAL, SwitchError, SwitchState, Switchable};
 
 /// How long a cluster that is not finalized waits for a moment at which no bucket is being created or deleted. Its root
@@ -45,12 +44,15 @@ impl SiteSwitch {
         }
 
         // This omits the buckets that are still being created. No client could write to them before the pause.
-        let members = site.members().await?;
-        if let Some(bucket) = members.iter().find(|it| ReplicationLink::of(it).is_none_or(|link| !link.complete)) {
+        let overview = site.overview(BACKLOG_TIMEOUT).await?;
+        let members = overview.backlogs();
+        if let Some((bucket, _)) =
+            members.iter().find(|(it, _)| ReplicationLink::of(it).is_none_or(|link| !link.complete))
+        {
             return Err(SiteRefusal::Incomplete(bucket.name.to_string()).into());
         }
-        let is_empty = |backlog: &Option<ReplicationBacklog>| backlog.as_ref().is_some_and(|it| it.is_empty());
-        if !backlogs(site.router(), &members).await.iter().all(is_empty) {
+        let is_drained = members.iter().all(|(_, backlog)| backlog.as_ref().is_some_and(ReplicationBacklog::is_empty));
+        if !overview.is_exhaustive || !is_drained {
             return Ok(false);
         }
 

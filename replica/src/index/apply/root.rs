@@ -335,7 +335,7 @@ fn remove_bucket(draft: &mut Draft<'_>, id: BucketId) -> Result<CommandOutcome, 
                 draft.remove(key::bucket(Table::Migrations, id));
             }
             if draft.format() >= REPLICATION_FORMAT {
-                draft.remove(key::bucket(Table::Replications, id));
+                draft.remove_progress(id);
             }
             draft.remove_bucket(id);
         }

@@ -9,6 +9,8 @@ mod status;
 use std::sync::Arc;
 
 use holdfast_wire::id::BucketId;
+use holdfast_wire::planted::PlantedBug;
+use holdfast_wire::replication::READER;
 
 use super::Index;
 
@@ -24,6 +26,33 @@ impl Index {
     /// All feeds of the shard.
     pub fn feeds(&self) -> Vec<(BucketId, Feed)> {
         self.0.state.read().resident.feeds.iter().map(|(bucket, feed)| (*bucket, feed.clone())).collect()
+    }
+
+    /// The feeds that are not [idle](Feed::is_idle). The others are not visited.
+    pub fn active_feeds(&self) -> Vec<(BucketId, Feed)> {
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        resident.active_feeds.iter().filter_map(|id| Some((*id, resident.feeds.get(id)?.clone()))).collect()
+    }
+
+    /// The buckets for which the shard reports [`FeedSelection::Replicating`](holdfast_wire::feed::FeedSelection).
+    pub fn replicating_feeds(&self) -> Vec<BucketId> {
+        let has_work = |feed: &Feed| feed.readers.cursors.get(READER).is_some_and(|cursor| feed.has_work_for(cursor));
+        let feeds = self.active_feeds().into_iter().filter(|(_, feed)| has_work(feed));
+        feeds.map(|(id, _)| id).filter(|_| !PlantedBug::BacklogOmitted.is_planted()).collect()
+    }
+
+    /// All feeds, except that of the idle ones which only replicate and have never had a gap, it selects `idle_max`.
+    pub fn notable_feeds(&self, idle_max: usize) -> Vec<BucketId> {
+        let is_plain = |feed: &Feed| {
+            let cursors = &feed.readers.cursors;
+            feed.is_idle() && cursors.len() == 1 && cursors.get(READER).is_some_and(|cursor| cursor.gap.is_none())
+        };
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        let notable = resident.feeds.iter().filter(|(_, feed)| !is_plain(feed));
+        let plain = resident.feeds.iter().filter(|(_, feed)| is_plain(feed)).take(idle_max);
+        notable.chain(plain).map(|(id, _)| *id).collect()
     }
 
     pub fn has_feeds(&self) -> bool {

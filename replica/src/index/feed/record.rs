@@ -143,6 +143,13 @@ impl Feed {
         cursor.index < self.extent.last || self.parked(cursor.id).rows > 0 || cursor.unannounced().is_some()
     }
 
+    /// Whether the feed has nothing to send, to trim or to resume.
+    pub fn is_idle(&self) -> bool {
+        let is_empty = self.extent.stored.rows == 0 && self.readers.parked.is_empty();
+        let has_work = self.readers.cursors.values().any(|cursor| self.has_work_for(cursor));
+        self.extent.enabled && !self.extent.paused && is_empty && !has_work
+    }
+
     /// The position that every reader, or every strict one, has passed.
     pub fn passed(&self, strict_only: bool) -> u64 {
         let cursors = self.readers.cursors.values().filter(|cursor| cursor.strict || !strict_only);

@@ -23,8 +23,18 @@ impl Index {
         only: Option<BucketId>,
         now_ms: u64,
     ) -> Result<(HashRange, Vec<FeedStatus>), IndexError> {
+        let all = || self.feeds().into_iter().map(|(id, _)| id).collect();
+        self.statuses_of_feeds(only.map_or_else(all, |id| vec![id]), now_ms)
+    }
+
+    /// Like [`feed_statuses`](Self::feed_statuses), for the feeds of these buckets.
+    pub fn statuses_of_feeds(
+        &self,
+        buckets: Vec<BucketId>,
+        now_ms: u64,
+    ) -> Result<(HashRange, Vec<FeedStatus>), IndexError> {
         let (reader, mut statuses) = (self.reader(), Vec::new());
-        for id in only.map_or_else(|| self.feeds().into_iter().map(|(id, _)| id).collect(), |id| vec![id]) {
+        for id in buckets {
             let feed = Feed::load(reader.rows(), id)?.filter(|feed| feed.extent.enabled);
             let (Some(bucket), Some(feed)) = (self.bucket(id), feed) else { continue };
             let readers = feed.readers.cursors.iter().map(|cursor| reader.reader_status(id, &feed, cursor, now_ms));

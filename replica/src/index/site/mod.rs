@@ -2,16 +2,21 @@
 
 mod changes;
 mod members;
+mod progress;
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::configuration::Document;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::replication::SiteId;
-use holdfast_wire::site::{AccessSettings, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings, StageMark};
+use holdfast_wire::site::{
+    AccessSettings, KEY_EXAMPLES, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings, StageMark,
+};
 
 pub use self::changes::ChangeLog;
 pub use self::members::MemberIndex;
+pub use self::progress::{ProgressIndex, ProgressKeys};
 use super::key::{self, Table};
 use super::resident::Resident;
 use super::rows::{GroupRows, read};
@@ -24,8 +29,9 @@ impl Index {
     /// `None` before genesis and in shards.
     pub fn read_site(&self, query: &SiteQuery) -> Result<Option<SiteReading>, IndexError> {
         // The stage is checked again when it is adopted, so it need not be of the same log index as the rest.
+        let reader = self.reader();
         let staged = match query {
-            SiteQuery::Affected { stage, .. } => staged(self.reader().rows(), *stage)?,
+            SiteQuery::Affected { stage, .. } => staged(reader.rows(), *stage)?,
             _ => None,
         };
 
@@ -40,9 +46,12 @@ impl Index {
                 buckets: Vec::new(),
             },
             progress: (*resident.site_progress).clone(),
+            index: state.progress.position.map_or(0, |position| position.index),
+            members: resident.members.count() as u64,
             digest: resident.members.digest,
             page: None,
             staged: None,
+            replications: Vec::new(),
         };
         match query {
             SiteQuery::Link => {}
@@ -56,8 +65,28 @@ impl Index {
                 let found = names.iter().filter_map(|name| resident.bucket_named(name));
                 reading.settings.buckets = found.map(|bucket| bucket.outline(&[])).collect();
             }
+            SiteQuery::Overview { also, after_index, samples } => {
+                let ids = progress::overview(resident, also, *after_index, *samples);
+                // No client can see a bucket that is still being created.
+                let buckets = ids.into_iter().filter_map(|id| resident.bucket(id));
+                for bucket in buckets.filter(|bucket| bucket.state != BucketState::Creating) {
+                    reading.replications.extend(progress::progress_of(resident, reader.rows(), &bucket)?);
+                    reading.settings.buckets.push(bucket.outline(&[Document::Replication]));
+                }
+                reading.settings.buckets.sort_by(|one, other| one.name.cmp(&other.name));
+            }
+            SiteQuery::Encrypted => {
+                let ids = resident.members.encrypted.values().flat_map(|ids| ids.iter().take(KEY_EXAMPLES));
+                let buckets = ids.filter_map(|id| resident.bucket(*id));
+                reading.settings.buckets = buckets.map(|bucket| bucket.outline(&[Document::Encryption])).collect();
+            }
         }
         Ok(Some(reading))
+    }
+
+    /// Root: a number that changes whenever the stored record of any bucket does.
+    pub fn bucket_revisions(&self) -> u64 {
+        self.0.state.read().resident.members.revisions
     }
 }
 

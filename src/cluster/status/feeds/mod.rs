@@ -93,10 +93,10 @@ impl FeedReports {
     }
 
     /// The feeds of those `buckets` that have one.
-    pub fn views(&self, buckets: &[Bucket]) -> Vec<FeedView> {
+    pub fn views<'a>(&self, buckets: impl IntoIterator<Item = &'a Bucket>) -> Vec<FeedView> {
         let totals = totals(&self.shards);
         let view = |bucket: &Bucket| Some(self.view(bucket, FeedSettings::of(bucket)?, totals.get(&bucket.id)));
-        buckets.iter().filter_map(view).collect()
+        buckets.into_iter().filter_map(view).collect()
     }
 
     fn view(&self, bucket: &Bucket, settings: FeedSettings, total: Option<&FeedStatus>) -> FeedView {

@@ -6,11 +6,13 @@
 mod diagnosis;
 mod report;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_gateway_sync::replication::rules::ReplicationRules;
+use holdfast_gateway_sync::site::SiteOverview;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
 use holdfast_wire::configuration::Document;
@@ -20,6 +22,7 @@ use holdfast_wire::replication::{
     Era, ProgressSelection, READER, ReplicationBacklog, ReplicationLink, ReplicationProgress, SiteRole,
 };
 use holdfast_wire::seam::Clock;
+use holdfast_wire::site::{NAMED_MEMBERS_MAX, SiteMember};
 
 pub use self::report::{NamedDifference, PassStatus, ReplicationStatus};
 use super::feeds::FeedReports;
@@ -59,6 +62,30 @@ pub async fn observe(
     Ok(ObservedReplication::all(&buckets, &progress, &shards, asked_ms))
 }
 
+/// Like [`observe`], but of the members of a pair of sites it returns only the worst. `None` if there is no such pair.
+pub async fn observe_site(
+    router: &Router,
+    clock: &dyn Clock,
+    within: Duration,
+) -> Result<Option<Vec<ObservedReplication>>, RouteError> {
+    let asked_ms = clock.unix_millis();
+    let Some(site) = Box::pin(SiteOverview::read(router, NAMED_MEMBERS_MAX as u32, within)).await? else {
+        return Ok(None);
+    };
+    Ok(Some(worst(ObservedReplication::all(&site.buckets, &site.progress, &site.shards, asked_ms))))
+}
+
+/// Leaves out the members beyond the [`NAMED_MEMBERS_MAX`] that have faults or are furthest behind.
+fn worst(all: Vec<ObservedReplication>) -> Vec<ObservedReplication> {
+    let (mut members, mut others): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|it| SiteMember::of(&it.bucket).is_some());
+    members.sort_by_key(|it| Reverse((it.unexpected_differences() > 0, it.lag_ms(), it.error().is_some())));
+    members.truncate(NAMED_MEMBERS_MAX);
+    others.append(&mut members);
+    others.sort_by(|one, other| one.bucket.name.cmp(&other.bucket.name));
+    others
+}
+
 /// Reads the progress of `buckets`. It sends no request unless one of them is replicated.
 pub async fn progress_of(router: &Router, buckets: &[Bucket]) -> Result<Vec<ReplicationProgress>, RouteError> {
     let replicated: Vec<_> = buckets.iter().filter(|bucket| SiteRole::of(bucket).is_some()).collect();
@@ -95,9 +122,11 @@ impl ObservedReplication {
         asked_ms: u64,
     ) -> Vec<Self> {
         let progress: BTreeMap<_, _> = progress.iter().map(|record| (record.bucket, record)).collect();
+        let by_bucket = ShardFeeds::by_bucket(shards);
         let observed = |bucket: &Bucket| {
             let link = ReplicationLink::of(bucket)?;
-            let feeds = shards.iter().flat_map(|shard| &shard.feeds).filter(|feed| feed.bucket == bucket.id);
+            let shards = by_bucket.get(&bucket.id).map_or(&[][..], Vec::as_slice);
+            let feeds = shards.iter().flat_map(|shard| &shard.feeds);
             let readers = feeds.flat_map(|feed| &feed.readers).filter(|reader| reader.name == READER);
             Some(Self {
                 bucket: bucket.clone(),
@@ -135,8 +164,7 @@ impl ObservedReplication {
 
     /// The number of differences that the last pass has found, unless they were expected.
     pub fn unexpected_differences(&self) -> u64 {
-        let pass = self.progress.last_pass.as_ref().filter(|pass| !pass.cause.is_repair());
-        pass.map_or(0, |pass| pass.differences.count)
+        self.progress.unexpected_differences()
     }
 
     /// A lower bound on the SSE-KMS objects that the rules leave out; `None` unless the destination is an ordinary bucket.

@@ -151,6 +151,7 @@ impl SiteView {
         let incomplete_buckets: Vec<_> = incomplete.map(|member| member.name.to_string()).collect();
         let of_bucket = || members.iter().find_map(|it| Some(format!("bucket {}: {}", it.name, it.error.as_ref()?)));
         let unpaired: BTreeSet<_> = status.unpaired.iter().map(|(name, _)| name).collect();
+        let without_copy = members.iter().filter(|member| unpaired.contains(&member.name)).count();
         let blocked = link.blocked.iter().map(|name| UnpairedBucket {
             bucket: name.to_string(),
             reason: format!(
@@ -179,7 +180,7 @@ impl SiteView {
                 .or_else(|| link.job.waiting.clone())
                 .or_else(of_bucket)
                 .or_else(|| status.withheld.clone()),
-            paired_buckets: members.iter().filter(|member| !unpaired.contains(&member.name)).count() as u64,
+            paired_buckets: status.member_count.saturating_sub(without_copy as u64),
             incomplete_buckets,
             unpaired_buckets,
             excluded_buckets: status.excluded.iter().map(ToString::to_string).collect(),

@@ -16,7 +16,16 @@ pub fn paired(role: SiteRole) -> SiteView {
     };
     let (members, excluded, unpaired, detached) = Default::default();
     SiteView::of(
-        &SiteStatus { link, settings_lag_ms: 0, members, excluded, unpaired, detached, withheld: None },
+        &SiteStatus {
+            link,
+            settings_lag_ms: 0,
+            member_count: 0,
+            members,
+            excluded,
+            unpaired,
+            detached,
+            withheld: None,
+        },
         NOW_MS,
     )
 }

@@ -17,13 +17,13 @@ use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::{
-    Era, PassCause, ReplicationChange, ReplicationLink, ReplicationProgress, ReplicationRefusal, SharedSettings,
-    SiteAnnouncement, SiteId, SiteReport, SiteRole,
+    AnnouncementStamp, Era, PassCause, ReplicationChange, ReplicationLink, ReplicationProgress, ReplicationRefusal,
+    SharedSettings, SiteAnnouncement, SiteId, SiteReport, SiteRole,
 };
+use holdfast_wire::site::SiteMember;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::stamp::AnnouncementStamp;
 use crate::replication::partner::Partner;
 use crate::replication::protocol::PartnerCall;
 use crate::replication::{ReplicationError, Replicator};
@@ -223,7 +223,14 @@ impl Replicator {
         if self.same_bucket_now(bucket).await?.revision != bucket.revision {
             return Ok((None, None));
         }
-        Ok((progress.complete_ms.filter(|_| progress.heard_revision > 0), Some(progress.heard_revision)))
+
+        // The report of another member may be the only evidence of a lost history.
+        let site = if SiteMember::of(bucket).is_some() { self.router().site_progress().await? } else { None };
+        let heard_ms = match site.filter(|site| site.is_paged) {
+            Some(site) => site.latest_ms(),
+            None => progress.complete_ms.filter(|_| progress.heard_revision > 0),
+        };
+        Ok((heard_ms, Some(progress.heard_revision)))
     }
 
     /// At a standby in era `seen`: stops following the primary `from`, and moves to a later era than the primary's.

@@ -15,7 +15,6 @@ pub mod pending;
 pub mod proof;
 pub mod repair;
 mod search;
-pub mod stamp;
 
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;

@@ -2,6 +2,7 @@
 //! is complete, ends a demotion that has timed out, and runs the pass.
 //!
 //! Between passes no gateway holds the job, so an idle bucket costs two or three root log entries for each report.
+//! A member of a pair of sites with format 5 has no job between passes, because its site reports for it.
 
 mod findings;
 mod pass;
@@ -39,9 +40,6 @@ const PASS_WAIT: Duration = Duration::from_millis(1500);
 /// The number of passes, and of jobs that only report, up to which a poll starts more than one.
 const PASSES_MAX: usize = 16;
 const REPORTS_MAX: usize = 32;
-
-/// The time from the end of one pass to the start of the weekly one, in milliseconds.
-const WEEK_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// A gateway's share in the jobs of replicated buckets. Cheap to clone.
 #[derive(Clone)]
@@ -235,14 +233,14 @@ fn spread(due: Vec<ReplicationProgress>) -> Vec<ReplicationProgress> {
 
 /// The pass that is requested or running, or else a new weekly one if that is due.
 fn next_pass(progress: &ReplicationProgress, round: u64, now_ms: u64) -> Option<ReplicationPass> {
-    let last_ms = progress.last_pass.as_ref().and_then(|pass| pass.ended_ms).unwrap_or(progress.started_ms);
-    let is_due = now_ms.saturating_sub(last_ms) >= WEEK_MS;
+    let is_due = now_ms >= progress.weekly_pass_ms();
     progress.pass.clone().or_else(|| is_due.then(|| ReplicationPass::new(PassCause::Weekly, round, now_ms, 0)))
 }
 
 #[cfg(test)]
 mod tests {
     use holdfast_gateway_protocol::fixtures::bucket;
+    use holdfast_wire::replication::PASS_INTERVAL_MS as WEEK_MS;
 
     use super::*;
 

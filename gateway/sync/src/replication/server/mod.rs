@@ -18,14 +18,15 @@ use futures::{StreamExt, TryStreamExt};
 use holdfast_cluster::router::RouteError;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
-use holdfast_wire::replication::{Era, ReplicationChange, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport};
+use holdfast_wire::replication::{
+    AnnouncementStamp, Era, ReplicationChange, ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport,
+};
 use http::{HeaderMap, HeaderValue, Response, header};
 use s3s::{Body, S3Error, S3Result, s3_error};
 
 use self::caller::PairedSite;
 use self::error::PartnerCallError;
 use super::Replicator;
-use super::gate::stamp::AnnouncementStamp;
 use super::protocol::frame::{self, HEAD_DIGEST, IncomingData, PartnerFrameError};
 use super::protocol::{PartnerCall, PartnerRefusal, PartnerRequest, PartnerResponse, validate};
 

@@ -26,7 +26,8 @@ pub use self::job::{SiteCheckJob, is_known_ready};
 pub use self::report::{SiteCheckDepth, SiteCheckReport};
 pub(super) use self::survey::{SiteSurvey, storage_obstacles};
 use super::error::summary;
-use super::{SiteError, SiteReplicator, SiteStatus, status};
+use super::status::status_with;
+use super::{SiteError, SiteReplicator, SiteStatus};
 
 /// How long the settings of this moment may take to arrive. A healthy link needs a fraction of it.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,7 +74,7 @@ impl SiteReplicator {
         if reached.is_ok() {
             report.problems.extend(self.wait_for_settings(link).await?);
         }
-        let status = status(self.router(), self.now_ms()).await?.ok_or(SiteError::NotPaired)?;
+        let status = status_with(self.router(), u32::MAX, self.now_ms()).await?.ok_or(SiteError::NotPaired)?;
         judge_status(&status, report);
         if let Err(error) = reached {
             report.problems.insert(0, format!("this site cannot reach {}: {error}", link.remote));

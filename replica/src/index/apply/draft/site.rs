@@ -1,13 +1,26 @@
-//! An entry's changes to what a pair of sites stores besides its link.
+//! An entry's changes to the progress of replicated buckets, and of a pair of sites.
 
 use std::sync::Arc;
 
+use holdfast_wire::id::BucketId;
+use holdfast_wire::replication::ReplicationProgress;
 use holdfast_wire::site::SiteProgress;
 
 use super::Draft;
 use crate::index::key::{self, Table};
+use crate::index::site::ProgressKeys;
 
 impl Draft<'_> {
+    pub fn put_progress(&mut self, progress: &ReplicationProgress) {
+        self.put(key::bucket(Table::Replications, progress.bucket), progress);
+        self.changes.resident.replications.insert(progress.bucket, Some(ProgressKeys::of(progress)));
+    }
+
+    pub fn remove_progress(&mut self, bucket: BucketId) {
+        self.remove(key::bucket(Table::Replications, bucket));
+        self.changes.resident.replications.insert(bucket, None);
+    }
+
     pub fn site_progress(&self) -> &SiteProgress {
         self.changes.resident.site_progress.as_ref().unwrap_or(&self.resident.site_progress)
     }

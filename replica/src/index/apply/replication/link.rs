@@ -3,13 +3,14 @@
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Document;
 use holdfast_wire::feed::{FeedSettings, ReaderSettings};
+use holdfast_wire::format::SITE_CHANGES_FORMAT;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal};
 use holdfast_wire::replication::{
-    Era, PassCause, READER, ReplicationChange, ReplicationLink, ReplicationPass, ReplicationProgress,
-    ReplicationRefusal, SiteId, SiteReport, SiteRole,
+    AnnouncementStamp, Era, PassCause, READER, ReplicationChange, ReplicationLink, ReplicationPass,
+    ReplicationProgress, ReplicationRefusal, SiteId, SiteReport, SiteRole,
 };
 use holdfast_wire::request::RootRefusal;
 use holdfast_wire::site::SiteMember;
@@ -74,6 +75,7 @@ fn decide(
         ReplicationChange::Stop { force } => return linked.stop(draft, force).map_err(RootRefusal::Replication),
         ReplicationChange::Save(next) => {
             linked.save(*next)?;
+            note_times(draft, &linked.bucket, Some(linked.progress.heard_revision), linked.progress.contact_ms);
             return Ok(linked.store(draft));
         }
         ReplicationChange::Start { to, document, standby, resume } => {
@@ -81,7 +83,13 @@ fn decide(
         }
         ReplicationChange::RequestPass { cause, bytes_ppm } => linked.request_pass(cause, bytes_ppm),
         ReplicationChange::Allow { key } => linked.allow(key),
-        ReplicationChange::Hear(announcement) => linked.hear(*announcement),
+        ReplicationChange::Hear(announcement) => {
+            let heard_ms = AnnouncementStamp(announcement.revision).time_ms();
+            let is_following = role == SiteRole::Standby && announcement.era == linked.era;
+            linked
+                .hear(*announcement)
+                .map(|()| note_times(draft, &linked.bucket, None, heard_ms.filter(|_| is_following)))
+        }
         ReplicationChange::Meet(report) => linked.meet(report),
         ReplicationChange::BeginDemote => linked.begin_demote(),
         ReplicationChange::CancelDemote { until_ms } => linked.cancel_demote(until_ms),
@@ -121,10 +129,18 @@ fn is_for_site(change: &ReplicationChange, member: SiteMember) -> bool {
 impl LinkedBucket {
     pub fn new(draft: &Draft<'_>, bucket: Bucket, link: ReplicationLink, stored: Option<ReplicationProgress>) -> Self {
         let (index, now_ms) = (draft.place.position.index, draft.place.now_ms);
-        // The revision starts at the log index, so a worker of an earlier link cannot save into this one.
-        let fresh = || ReplicationProgress { revision: index << 16, ..ReplicationProgress::new(&bucket, now_ms) };
+        let mut progress = stored.unwrap_or_else(|| {
+            // A worker of an earlier link must not save into this one.
+            let mut fresh = ReplicationProgress::new(&bucket, now_ms);
+            fresh.begin_epoch(index);
+            fresh
+        });
+        if let Some(site) = draft.site() {
+            draft.site_progress().add_to(&mut progress, site, &bucket);
+        }
+
         let id = SiteId { cluster: draft.cluster().unwrap_or_default(), bucket: bucket.id };
-        Self { era: Era::of(&bucket), progress: stored.unwrap_or_else(fresh), bucket, link, id, index, now_ms }
+        Self { era: Era::of(&bucket), progress, bucket, link, id, index, now_ms }
     }
 
     /// Takes the job from its worker and makes it due, unless the role and the progress are still these.
@@ -230,7 +246,7 @@ impl LinkedBucket {
         (bucket.configuration.relations.link, bucket.configuration.relations.site) = (None, None);
         set_reader(&mut bucket, None);
         bucket.revision += 1;
-        draft.remove(key::bucket(Table::Replications, bucket.id));
+        draft.remove_progress(bucket.id);
         draft.put_bucket(bucket.clone());
         Ok(bucket)
     }
@@ -241,20 +257,42 @@ impl LinkedBucket {
     }
 
     fn store_with(self, draft: &mut Draft<'_>, remote: Option<&Remote>) -> Bucket {
-        let Self { mut bucket, link, era, progress, .. } = self;
+        let Self { mut bucket, link, era, mut progress, index, .. } = self;
         link.store_in(&mut bucket);
         if link.role.is_paired() {
             era.store_in(&mut bucket);
         }
         set_reader(&mut bucket, reader_of(&link, remote));
-        draft.put(key::bucket(Table::Replications, bucket.id), &progress);
         let before = draft.bucket(bucket.id);
+        // No earlier report of the site holds for a new member, or for a new round.
+        if draft.format() >= SITE_CHANGES_FORMAT && member_round(&bucket) != before.as_deref().and_then(member_round) {
+            progress.begin_epoch(index);
+        }
+        draft.put_progress(&progress);
         if before.as_deref() != Some(&bucket) {
             bucket.revision += u64::from(before.is_some());
             draft.put_bucket(bucket.clone());
         }
         bucket
     }
+}
+
+fn member_round(bucket: &Bucket) -> Option<u64> {
+    SiteMember::of(bucket).and(bucket.configuration.relations.link.as_ref()).map(|link| link.round)
+}
+
+/// Lets the site's times cover those of a member, so that comparing the sites compares every member.
+fn note_times(draft: &mut Draft<'_>, bucket: &Bucket, vouched_ms: Option<u64>, announced_ms: Option<u64>) {
+    if SiteMember::of(bucket).is_none() {
+        return;
+    }
+
+    let mut site = draft.site_progress().clone();
+    if site.vouched_ms.is_some() {
+        site.vouched_ms = site.vouched_ms.max(vouched_ms);
+    }
+    site.note_announcement(announced_ms);
+    draft.put_site_progress(site);
 }
 
 fn reader_of(link: &ReplicationLink, remote: Option<&Remote>) -> Option<ReaderSettings> {

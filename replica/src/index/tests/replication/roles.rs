@@ -131,7 +131,7 @@ impl Root {
     }
 
     fn progress(&self) -> ReplicationProgress {
-        self.index.reader().replications(ProgressSelection::All).unwrap().remove(0)
+        self.index.replications(ProgressSelection::All).unwrap().remove(0)
     }
 
     fn has_reader(&self) -> bool {

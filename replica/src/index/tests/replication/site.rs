@@ -141,7 +141,7 @@ impl Site {
 
     fn end_pass(&mut self, name: &str) {
         let selection = ProgressSelection::Of(self.bucket(name).id);
-        let mut next = self.index.reader().replications(selection).unwrap().remove(0);
+        let mut next = self.index.replications(selection).unwrap().remove(0);
         (next.revision, next.last_pass) = (next.revision + 1, next.pass.take());
         next.last_pass.as_mut().unwrap().ended_ms = Some(10);
         self.replicate(name, ReplicationChange::Save(Box::new(next))).unwrap();

@@ -74,6 +74,9 @@ impl LinkedSite<'_, '_> {
             self.take_role(SiteRole::Standby);
             (self.link.complete_ms, self.link.partner_report) = (None, None);
         }
+        if self.link.adopted.is_none_or(|adopted| adopted.era != version.era) {
+            self.progress.forget_reports();
+        }
         self.touch();
         let (now_ms, link) = (self.now_ms(), &mut self.link);
         (link.partner, link.era, link.odd) = (Some(from), version.era, !version.era.is_odd());

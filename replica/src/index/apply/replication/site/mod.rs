@@ -5,6 +5,7 @@ mod adopt;
 pub mod guard;
 mod members;
 mod pages;
+mod report;
 mod switch;
 
 use holdfast_wire::id::ClusterId;
@@ -95,6 +96,10 @@ fn decide(draft: &mut Draft<'_>, change: SiteChange) -> Decision {
         SiteChange::Meet { report, offer } => site.meet(report, offer),
         SiteChange::Confirm(confirmation) => site.confirm(confirmation).map(|()| site.set_paged(false)),
         SiteChange::ConfirmPages { confirmation, was_awaited } => site.confirm_pages(confirmation, was_awaited),
+        SiteChange::Recall { era, heard_ms } => site.recall(era, heard_ms),
+        SiteChange::Vouch { report, index } => site.vouch(report, index),
+        SiteChange::HearReport { from, report } => site.hear_report(from, report),
+        SiteChange::ConfirmReport { standby, era, time_ms } => site.confirm_report(standby, era, time_ms),
         SiteChange::AwaitCopies => site.await_copies(),
         SiteChange::SetCopies { standby, partners } => site.set_copies(standby, partners),
         SiteChange::Stage(page) => site.stage(*page),

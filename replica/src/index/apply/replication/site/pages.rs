@@ -17,6 +17,9 @@ use crate::index::site::{self, TransferredBuckets};
 impl LinkedSite<'_, '_> {
     pub(super) fn set_paged(&mut self, is_paged: bool) {
         self.progress.is_paged = is_paged;
+        if !is_paged {
+            self.reset_reports();
+        }
     }
 
     /// A stage has no effect until it is adopted, and only then is its sender checked in full.

@@ -14,6 +14,9 @@ use super::{Decision, LinkedSite};
 impl LinkedSite<'_, '_> {
     pub(super) fn take_role(&mut self, role: SiteRole) {
         self.touch();
+        if !(self.link.role.sends() && role.sends()) {
+            self.reset_reports();
+        }
         let (now_ms, link) = (self.now_ms(), &mut self.link);
         if !(link.role.sends() && role.sends()) {
             link.job = SiteJobLease { revision: link.job.revision + 1, ..SiteJobLease::default() };
@@ -70,6 +73,10 @@ impl LinkedSite<'_, '_> {
         // This site has gone back to an older state, and would undo revocations.
         if report.partner == Some(own) && report.adopted > Some(self.link.offered) {
             self.fence()?;
+        }
+        // A site that does not follow gets a pass when it does again.
+        if !report.follows(own) || report.is_waiting() || self.link.partner != Some(report.cluster) {
+            self.progress.forget_reports();
         }
         let (now_ms, link) = (self.now_ms(), &mut self.link);
         if link.role.sends() {

@@ -26,7 +26,7 @@ fn announcement(from: &Site, to: &Site, name: &str) -> ReplicationChange {
 #[test]
 fn a_new_bucket_is_paired_at_once_and_its_copy_is_created_with_its_rules() {
     let (mut east, mut west) = Site::pair();
-    let due = |site: &Site| site.index.reader().replications(ProgressSelection::Due(10)).unwrap().len();
+    let due = |site: &Site| site.index.replications(ProgressSelection::Due(10)).unwrap().len();
     east.create_with("docs", vec![(Document::Policy, "deny".to_owned())]).unwrap();
     east.create("own-scratch").unwrap();
     assert_eq!((east.bucket("docs").revision, east.bucket_link("docs").complete, due(&east)), (2, true, 1));
