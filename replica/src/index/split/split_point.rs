@@ -38,10 +38,12 @@ pub fn middle(
     let mut placements = Placements::default();
     let mut sample: BTreeMap<(u64, u64), (u64, u64)> = BTreeMap::new();
     let mut rows = 0u64;
-    for table in [Table::Objects, Table::Versions] {
+    // The planner counts the rows of histories, and the bytes of retained objects.
+    let past = if goal == SplitGoal::Rows { Table::History } else { Table::Deleted };
+    for table in [Table::Objects, Table::Versions, past] {
         for row in reader.rows().under(&key::table(table)) {
             let (suffix, value) = row?;
-            rows += 1;
+            rows += u64::from(table != past);
             let Some(weight) = weigh(&suffix, &value, goal, now_ms)? else { continue };
 
             // Priority sampling (Duffield, Lund and Thorup): a row's chance follows its weight.
@@ -70,12 +72,16 @@ pub fn middle(
     }))
 }
 
-/// The weight of an object or version, unless it does not count for the goal.
+/// The weight of a row, unless it does not count for the goal.
 fn weigh(suffix: &[u8], value: &[u8], goal: SplitGoal, now_ms: u64) -> Result<Option<u64>, IndexError> {
     if goal == SplitGoal::Rows {
         return Ok(Some(1));
     }
-    let summary = read(suffix, record::decode_summary(value))?;
+    let summary = if Table::of(suffix) == Some(Table::Deleted) {
+        read(suffix, record::decode_deleted(value))?.1.summary
+    } else {
+        read(suffix, record::decode_summary(value))?
+    };
     let counts = goal != SplitGoal::Writes || summary.modified_ms.saturating_add(RECENT_MS) >= now_ms;
     Ok(counts.then_some(summary.size.saturating_add(ROW_BYTES)))
 }

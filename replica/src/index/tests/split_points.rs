@@ -2,6 +2,7 @@
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
+use holdfast_wire::history::HistoryWindow;
 use holdfast_wire::id::Epoch;
 use holdfast_wire::placement::{self, HashRange, Placement};
 use holdfast_wire::split::SplitGoal;
@@ -69,5 +70,25 @@ fn an_older_bucket_counts_as_one_with_renames_and_the_tag_overrides_everything()
         let first_tracked = BucketId(bucket.id.0 + u64::from(is_older));
         let point = middle(&index.reader(), SplitGoal::Writes, first_tracked, HOUR_MS).unwrap();
         assert_eq!(point.is_none(), is_spared, "{tag:?}");
+    }
+}
+
+#[test]
+fn a_history_without_objects_is_divided_unless_it_is_that_of_one_key() {
+    for keys in [1, OBJECTS] {
+        let index = shard(Arc::new(MemoryEngine::new()));
+        let mut log = Log::default();
+        let mut bucket = Bucket { placement: Placement::Nested { arc: 0 }, ..bucket(1) };
+        bucket.configuration.relations.history = Some(HistoryWindow { days: 1, day_ms: 24 * HOUR_MS });
+        log.apply(&index, 0, Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) });
+        log.apply(&index, 0, Command::InstallBucket(bucket.clone()));
+        for number in 0..keys {
+            let name = format!("hot/{number}");
+            log.apply(&index, 1000, put(&name, inline("x")));
+            log.apply(&index, 2000, delete(&[&name]));
+        }
+
+        let moved = moved(&(index, bucket), SplitGoal::Rows, 3000);
+        assert!(if keys == 1 { moved.is_none() } else { is_divided(moved) }, "{keys} keys: {moved:?}");
     }
 }
