@@ -17,7 +17,7 @@ use crate::relations::Relations;
 pub const PAGE_BUCKETS: usize = 4096;
 /// A page ends with the record that brings it to this many bytes.
 pub const PAGE_BYTES: usize = 1 << 20;
-/// The maximum number of names that a caller should put in [`BucketFilter::Named`].
+/// The maximum number of buckets that one request should name, for example in [`BucketFilter::Named`].
 pub const NAMES_MAX: usize = 1024;
 
 /// Selects buckets in the order of their names. Those that are still being created do not exist yet.

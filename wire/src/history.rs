@@ -120,17 +120,17 @@ impl HistoryState {
 /// A read of a shard's histories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HistoryQuery {
-    /// The state of one bucket's history, or of all.
-    States(Option<BucketId>),
+    /// The states of these buckets' histories.
+    States(Vec<BucketId>),
     Activity(ActivityQuery),
     Plan(RewindQuery),
 }
 
 impl HistoryQuery {
-    /// The bucket that it concerns; `None` for all buckets.
+    /// The bucket that it concerns; `None` if there may be several.
     pub fn bucket(&self) -> Option<BucketId> {
         match self {
-            Self::States(bucket) => *bucket,
+            Self::States(_) => None,
             Self::Activity(query) => Some(query.bucket),
             Self::Plan(query) => Some(query.bucket),
         }

@@ -120,7 +120,7 @@ impl Router {
 }
 
 /// Whether no node runs release 0.2.0, which reports no format.
-fn reads_pages(view: &MembershipView) -> bool {
+pub(super) fn reads_pages(view: &MembershipView) -> bool {
     let formats = || view.nodes().map(|node| node.heard.as_ref().and_then(|heard| heard.heartbeat.cluster_format));
     formats().any(|format| format >= Some(PAGES_FORMAT))
         || formats().next().is_some() && formats().all(|format| format.is_some())

@@ -1,9 +1,11 @@
 //! Sends requests about change feeds to nodes and shard leaders.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_wire::bucket_query::NAMES_MAX;
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::{Assignment, FeedRequest, FeedResponse, FeedSelection, Pull, SenderId, ShardFeeds};
 use holdfast_wire::id::{BucketId, GroupId, NodeId};
@@ -12,9 +14,12 @@ use holdfast_wire::service::Body;
 use tokio::time::Instant;
 
 use super::Router;
+use super::bucket_pages::reads_pages;
 use super::leader::LeaderRequest;
 use super::retry::BACKOFF;
 use crate::membership::{MembershipView, NodeLink};
+
+type ShardReports = Vec<(GroupId, Result<ShardFeeds, CallError>)>;
 
 impl Router {
     /// Waits until `node` has readers that need a sender, at most for `wait`.
@@ -65,18 +70,25 @@ impl Router {
         }
     }
 
-    /// Reads the state of the feeds from every shard's leader, with one result for each shard. A shard that has lost
-    /// quorum fails at once.
-    pub async fn feed_statuses(&self, within: Duration) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
-        self.feed_statuses_of(None, within).await
-    }
+    /// Reads the state of these buckets' feeds from every shard's leader, with one result for each shard. A shard that has
+    /// lost quorum fails at once. While a node may run release 0.2.0, the result can have other feeds too.
+    pub async fn feed_statuses(&self, buckets: &[BucketId], within: Duration) -> ShardReports {
+        let only = if let [only] = buckets { Some(*only) } else { None };
+        if only.is_some() || !reads_pages(&self.core.view()) {
+            return self.ask_for_feeds(&|group| FeedRequest::Status { group, bucket: only }, within).await;
+        }
 
-    pub(super) async fn feed_statuses_of(
-        &self,
-        bucket: Option<BucketId>,
-        within: Duration,
-    ) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
-        self.ask_for_feeds(&|group| FeedRequest::Status { group, bucket }, within).await
+        let deadline = Instant::now() + within;
+        let mut merged: Option<ShardReports> = None;
+        for batch in buckets.chunks(NAMES_MAX) {
+            let request = |group| FeedRequest::Select { group, selection: FeedSelection::Of(batch.to_vec()) };
+            let page = self.ask_for_feeds(&request, deadline.saturating_duration_since(Instant::now())).await;
+            merged = Some(match merged {
+                Some(earlier) => merge_pages(earlier, page),
+                None => page,
+            });
+        }
+        merged.unwrap_or_default()
     }
 
     /// The reports of the shards that respond. The cluster must have format 5.
@@ -85,11 +97,7 @@ impl Router {
         self.ask_for_feeds(&request, within).await.into_iter().filter_map(|(_, feeds)| feeds.ok()).collect()
     }
 
-    async fn ask_for_feeds(
-        &self,
-        request: &(dyn Fn(GroupId) -> FeedRequest + Sync),
-        within: Duration,
-    ) -> Vec<(GroupId, Result<ShardFeeds, CallError>)> {
+    async fn ask_for_feeds(&self, request: &(dyn Fn(GroupId) -> FeedRequest + Sync), within: Duration) -> ShardReports {
         let deadline = Instant::now() + within;
         let shards: Vec<GroupId> = self.core.view().map().shards().map(|place| place.group).collect();
         let ask = |group| async move {
@@ -108,6 +116,23 @@ impl Router {
     }
 }
 
+/// A shard is known only if it has reported both pages for the same range. Otherwise a split came in between.
+fn merge_pages(earlier: ShardReports, later: ShardReports) -> ShardReports {
+    let mut earlier: BTreeMap<_, _> = earlier.into_iter().collect();
+    let merge = |(group, page): (GroupId, Result<ShardFeeds, CallError>)| {
+        let merged = match (earlier.remove(&group), page) {
+            (Some(Err(error)), _) | (_, Err(error)) => Err(error),
+            (Some(Ok(mut shard)), Ok(page)) if shard.range == page.range => {
+                shard.feeds.extend(page.feeds);
+                Ok(shard)
+            }
+            (_, Ok(_)) => Err(CallError::unavailable("the shard was split while it reported its feeds")),
+        };
+        (group, merged)
+    };
+    later.into_iter().map(merge).collect()
+}
+
 /// Calls a node without counting the call as load, because most of these requests only wait.
 async fn call(link: &Arc<NodeLink>, request: FeedRequest, within: Duration) -> Result<FeedResponse, CallError> {
     let (answer, _) = link.call(Request::Feed(request), Body::empty());
@@ -121,4 +146,23 @@ async fn call(link: &Arc<NodeLink>, request: FeedRequest, within: Duration) -> R
 
 fn unexpected() -> CallError {
     CallError::Malformed { reason: "a replica returned an unexpected response type".to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::placement::HashRange;
+
+    use super::*;
+
+    #[test]
+    fn a_shard_that_was_split_between_two_pages_is_unknown() {
+        let report = |group, range| {
+            (GroupId(group), Ok(ShardFeeds { group: GroupId(group), range, limit: 0, feeds: Vec::new() }))
+        };
+        let [halves, quarters] = [HashRange::tile(2), HashRange::tile(4)];
+        let earlier = vec![report(1, halves[0]), report(2, halves[1])];
+        let later = vec![report(1, halves[0]), report(2, quarters[2]), report(3, quarters[3])];
+        let known: Vec<bool> = merge_pages(earlier, later).iter().map(|(_, shard)| shard.is_ok()).collect();
+        assert_eq!(known, [true, false, false]);
+    }
 }

@@ -15,6 +15,7 @@ use holdfast_wire::request::{Read, Response, RootRequest, TrailingField, Write, 
 use holdfast_wire::usage::Usage;
 use tokio::time::Instant;
 
+use super::bucket_pages::reads_pages;
 use super::read::strong;
 use super::{RequestModes, RouteError, Router};
 
@@ -24,6 +25,22 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(3);
 impl Router {
     /// The progress of replicated buckets.
     pub async fn replications(&self, selection: ProgressSelection) -> Result<Vec<ReplicationProgress>, RouteError> {
+        if selection != ProgressSelection::All || !reads_pages(&self.core.view()) {
+            return self.ask_for_progress(selection).await;
+        }
+
+        let mut records = Vec::new();
+        let mut next = Some(BucketId(0));
+        while let Some(first) = next {
+            let page = self.ask_for_progress(ProgressSelection::PageFrom(first)).await?;
+            next =
+                page.last().filter(|_| page.len() >= ProgressSelection::PAGE).map(|last| BucketId(last.bucket.0 + 1));
+            records.extend(page);
+        }
+        Ok(records)
+    }
+
+    async fn ask_for_progress(&self, selection: ProgressSelection) -> Result<Vec<ReplicationProgress>, RouteError> {
         match self.core.ask_root(RootRequest::Replications(selection), self.core.deadline()).await? {
             Response::Replications(records) => Ok(records),
             other => Err(self.core.unexpected_response(&other)),
@@ -42,7 +59,7 @@ impl Router {
 
     /// What the bucket has yet to send; `None` if a shard does not respond, or `bucket` is of an earlier round.
     pub async fn replication_backlog(&self, bucket: &Bucket) -> Option<ReplicationBacklog> {
-        let shards = self.feed_statuses_of(Some(bucket.id), BACKLOG_TIMEOUT).await;
+        let shards = self.feed_statuses(&[bucket.id], BACKLOG_TIMEOUT).await;
         ReplicationBacklog::of(bucket, shards.iter().filter_map(|(_, feeds)| feeds.as_ref().ok()))
     }
 

@@ -120,7 +120,7 @@ async fn test(targets: &TargetRegistry, name: &str, event: Event) -> Result<(), 
 pub(super) async fn await_delivery(s3: &S3Service, bucket: BucketId, deadline: Instant) -> bool {
     while Instant::now() + POLL_INTERVAL < deadline {
         sleep(POLL_INTERVAL).await;
-        let shards = s3.router.feed_statuses(deadline.saturating_duration_since(Instant::now())).await;
+        let shards = s3.router.feed_statuses(&[bucket], deadline.saturating_duration_since(Instant::now())).await;
         if shards.iter().all(|(_, feeds)| feeds.as_ref().is_ok_and(|feeds| is_delivered(feeds, bucket))) {
             return true;
         }

@@ -41,7 +41,12 @@ impl Index {
 impl IndexReader {
     pub fn query_history(&self, query: &HistoryQuery) -> Result<HistoryResponse, IndexError> {
         let rows = self.rows();
-        let states = states(rows, query.bucket())?;
+        let buckets = match query {
+            HistoryQuery::States(buckets) => buckets.clone(),
+            HistoryQuery::Activity(_) | HistoryQuery::Plan(_) => Vec::from_iter(query.bucket()),
+        };
+        let found: Result<Vec<_>, _> = buckets.into_iter().map(|bucket| states(rows, Some(bucket))).collect();
+        let states = found?.concat();
         let recording = states.first().map(|(_, history)| *history).filter(|history| history.keep_ms.is_some());
 
         Ok(match (query, recording) {

@@ -76,7 +76,7 @@ async fn add_reports(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucke
         let read = replication::observe_site(router, &*admin.seams.clock, TIMEOUT);
         timeout(PROGRESS_TIMEOUT + 2 * TIMEOUT, read).await.ok()?.ok()?
     };
-    let (reports, of_site) = tokio::join!(FeedReports::read(router, TIMEOUT), of_site);
+    let (reports, of_site) = tokio::join!(FeedReports::read(router, buckets, TIMEOUT), of_site);
     let all = of_site.or_else(|| Some(ObservedReplication::all(buckets, &progress?, &reports.shards, asked_ms)));
 
     let named: BTreeSet<_> = all.iter().flatten().map(|observed| observed.bucket.id).collect();
@@ -99,7 +99,7 @@ pub async fn targets_of(admin: &Admin, bucket: &str) -> Result<Vec<ReaderView>, 
     if FeedSettings::of(&bucket).is_none() {
         return Ok(Vec::new());
     }
-    let reports = FeedReports::read(admin.cluster.router(), TIMEOUT).await;
+    let reports = FeedReports::read(admin.cluster.router(), std::slice::from_ref(&bucket), TIMEOUT).await;
     let readers = reports.views(&[bucket]).into_iter().flat_map(|feed| feed.readers);
     Ok(readers.map(|reader| ReaderView { error: None, ..reader }).collect())
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::bucket_query::NAMES_MAX;
 use holdfast_wire::configuration::BucketChange;
 use holdfast_wire::format::REWIND_FORMAT;
 use holdfast_wire::history::{
@@ -151,7 +152,7 @@ pub async fn view(admin: &Admin, bucket: &Bucket) -> Result<HistoryView, AdminEr
 /// Fails unless every shard records the bucket's changes.
 pub async fn totals(admin: &Admin, bucket: &Bucket) -> Result<HistoryTotals, AdminError> {
     require_window(bucket)?;
-    let all = all_totals(admin, Some(bucket.id)).await?;
+    let all = all_totals(admin, &[bucket.id]).await?;
     all.get(&bucket.id).copied().ok_or_else(|| AdminError::conflict(HistoryError::Starting(bucket.name.to_string())))
 }
 
@@ -159,9 +160,17 @@ fn require_window(bucket: &Bucket) -> Result<HistoryWindow, AdminError> {
     HistoryWindow::of(bucket).ok_or_else(|| AdminError::conflict(HistoryError::Off(bucket.name.to_string())))
 }
 
-/// The histories that every shard records, of one bucket or of all.
-async fn all_totals(admin: &Admin, only: Option<BucketId>) -> Result<BTreeMap<BucketId, HistoryTotals>, AdminError> {
-    let responses = ask_every_shard(admin, HistoryQuery::States(only)).await?;
+/// The histories of these buckets that every shard records.
+async fn all_totals(admin: &Admin, buckets: &[BucketId]) -> Result<BTreeMap<BucketId, HistoryTotals>, AdminError> {
+    let mut all = BTreeMap::new();
+    for batch in buckets.chunks(NAMES_MAX) {
+        all.append(&mut totals_of_batch(admin, batch).await?);
+    }
+    Ok(all)
+}
+
+async fn totals_of_batch(admin: &Admin, buckets: &[BucketId]) -> Result<BTreeMap<BucketId, HistoryTotals>, AdminError> {
+    let responses = ask_every_shard(admin, HistoryQuery::States(buckets.to_vec())).await?;
     let shards = responses.len();
 
     let mut all = BTreeMap::<BucketId, HistoryTotals>::new();
@@ -195,7 +204,8 @@ pub async fn add_to(status: &mut ClusterStatus, admin: &Admin, buckets: &[Bucket
         return;
     }
 
-    let all = timeout(STATUS_TIMEOUT, all_totals(admin, None)).await.ok().and_then(Result::ok).unwrap_or_default();
+    let ids: Vec<BucketId> = windows.iter().map(|(bucket, _)| bucket.id).collect();
+    let all = timeout(STATUS_TIMEOUT, all_totals(admin, &ids)).await.ok().and_then(Result::ok).unwrap_or_default();
     let now_ms = admin.seams.clock.unix_millis();
     let histories = windows.into_iter().map(|(bucket, window)| {
         let known = all.get(&bucket.id).map(|totals| (totals.usage, totals.earliest_ms(window, now_ms)));

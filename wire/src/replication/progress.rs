@@ -232,4 +232,10 @@ pub enum ProgressSelection {
     Of(BucketId),
     /// Those of buckets that send, if they have a worker or are due by this time, in Unix milliseconds.
     Due(u64),
+    /// The first [`PAGE`](Self::PAGE) records from this ID on. Release 0.2.0 cannot read it.
+    PageFrom(BucketId),
+}
+
+impl ProgressSelection {
+    pub const PAGE: usize = 512;
 }

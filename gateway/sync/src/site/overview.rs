@@ -101,10 +101,7 @@ pub(super) async fn feeds_of(router: &Router, buckets: Vec<&Bucket>, within: Dur
     let has_reader = |bucket: &&Bucket| SiteRole::of(bucket).is_some_and(|role| role != SiteRole::Standby);
     let ids: Vec<BucketId> = buckets.into_iter().filter(has_reader).map(|bucket| bucket.id).collect();
     if ids.is_empty() {
-        Vec::new()
-    } else if router.has_site_changes() {
-        router.select_feeds(&FeedSelection::Of(ids), within).await
-    } else {
-        router.feed_statuses(within).await.into_iter().filter_map(|(_, shard)| shard.ok()).collect()
+        return Vec::new();
     }
+    router.feed_statuses(&ids, within).await.into_iter().filter_map(|(_, shard)| shard.ok()).collect()
 }

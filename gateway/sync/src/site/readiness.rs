@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
+use holdfast_wire::bucket_query::{BucketDetail, BucketFilter};
+use holdfast_wire::configuration::Document;
 use holdfast_wire::replication::{Era, ReplicationBacklog, ReplicationLink, ReplicationProgress, ReplicationRefusal};
 use holdfast_wire::site::{SiteLink, SiteMember, SiteQuery, UnpairedReason};
 use tokio::time::sleep;
@@ -56,8 +58,10 @@ impl SiteReplicator {
         lasting(|| self.observe_unpaired()).await
     }
 
+    /// The records have only the documents that the checks read.
     pub(super) async fn members(&self) -> Result<Vec<Bucket>, SiteError> {
-        let mut buckets = self.router().buckets().await?;
+        let detail = BucketDetail::Only(vec![Document::Encryption, Document::Notification]);
+        let mut buckets = self.router().select_buckets(BucketFilter::Related, detail).await?;
         buckets.retain(|bucket| SiteMember::of(bucket).is_some());
         Ok(buckets)
     }

@@ -63,6 +63,9 @@ impl Index {
         let resident = &state.resident;
         let ids = match selection {
             ProgressSelection::Of(id) => BTreeSet::from([id]),
+            ProgressSelection::PageFrom(first) => {
+                resident.replications.keys.range(first..).map(|(id, _)| *id).collect()
+            }
             ProgressSelection::Due(now_ms) if resident.site_progress.is_paged => may_have_jobs(resident, now_ms),
             ProgressSelection::All | ProgressSelection::Due(_) => resident.replications.keys.keys().copied().collect(),
         };
@@ -72,8 +75,11 @@ impl Index {
             let progress = progress_of(resident, reader.rows(), &bucket)?;
             records.extend(progress.filter(|progress| match selection {
                 ProgressSelection::Due(now_ms) => is_due(resident, &bucket, progress, now_ms),
-                ProgressSelection::All | ProgressSelection::Of(_) => true,
+                ProgressSelection::All | ProgressSelection::Of(_) | ProgressSelection::PageFrom(_) => true,
             }));
+            if matches!(selection, ProgressSelection::PageFrom(_)) && records.len() == ProgressSelection::PAGE {
+                break;
+            }
         }
         Ok(records)
     }

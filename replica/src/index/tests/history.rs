@@ -109,7 +109,7 @@ impl Shard {
     }
 
     fn usage(&self) -> Option<HistoryUsage> {
-        let response = self.index.reader().query_history(&HistoryQuery::States(Some(BUCKET))).unwrap();
+        let response = self.index.reader().query_history(&HistoryQuery::States(vec![BUCKET])).unwrap();
         let HistoryResponse::States(states) = response else { panic!("{response:?}") };
         states.first().map(|(_, history)| history.usage)
     }

@@ -80,10 +80,11 @@ pub struct FeedReports {
 }
 
 impl FeedReports {
-    /// Asks every shard. One that does not respond `within` this time is unknown.
-    pub async fn read(router: &Router, within: Duration) -> Self {
+    /// Asks every shard about these buckets. One that does not respond `within` this time is unknown.
+    pub async fn read(router: &Router, buckets: &[Bucket], within: Duration) -> Self {
+        let ids: Vec<BucketId> = buckets.iter().map(|bucket| bucket.id).collect();
         let mut reports = Self::default();
-        for (group, result) in router.feed_statuses(within).await {
+        for (group, result) in router.feed_statuses(&ids, within).await {
             match result {
                 Ok(shard) => reports.shards.push(shard),
                 Err(_) => reports.unknown.push(group),

@@ -56,7 +56,7 @@ pub async fn observe(
     let progress = progress_of(router, &buckets).await?;
     let asked_ms = clock.unix_millis();
     let shards = match buckets.iter().filter_map(SiteRole::of).any(|role| role != SiteRole::Standby) {
-        true => FeedReports::read(router, SHARD_TIMEOUT).await.shards,
+        true => FeedReports::read(router, &buckets, SHARD_TIMEOUT).await.shards,
         false => Vec::new(),
     };
     Ok(ObservedReplication::all(&buckets, &progress, &shards, asked_ms))

@@ -247,7 +247,9 @@ impl FeedOperator {
 
     /// The bucket's feed in every shard; `None` unless all of them report it.
     async fn statuses(&self) -> Option<Vec<(GroupId, FeedStatus)>> {
-        let shards = self.router.feed_statuses(STATUS_INTERVAL).await;
+        let name = BUCKET.parse().expect("a bucket's name");
+        let bucket = self.router.bucket(&name).await.ok()?;
+        let shards = self.router.feed_statuses(&[bucket.id], STATUS_INTERVAL).await;
         let feeds: Vec<_> = shards
             .into_iter()
             .map(|(group, shard)| (group, shard.map(|shard| shard.feeds.into_iter().find(|feed| feed.name == BUCKET))))
