@@ -105,6 +105,8 @@ pub enum Document {
     History,
     /// Present once a client has sent RenameObject, which works only within a shard. Requires format 5.
     Renames,
+    /// A member's [`TermStamp`](crate::site::TermStamp). Requires format 5.
+    Term,
 }
 
 /// A change of one bucket.

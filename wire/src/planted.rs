@@ -186,11 +186,13 @@ pub enum PlantedBug {
     RemovalLost,
     /// A shard leaves a backlog out of the feeds in which replication has work.
     BacklogOmitted,
+    /// The child of a split lacks the role that a planned switch has given to the site.
+    TermLostInSplit,
 }
 
 impl PlantedBug {
     /// Every bug, by its name.
-    pub const ALL: [(&'static str, Self); 91] = [
+    pub const ALL: [(&'static str, Self); 92] = [
         ("vote-unsynced", Self::VoteUnsynced),
         ("entries-unsynced", Self::EntriesUnsynced),
         ("name-unsynced", Self::NameUnsynced),
@@ -282,6 +284,7 @@ impl PlantedBug {
         ("later-change-rewound", Self::LaterChangeRewound),
         ("removal-lost", Self::RemovalLost),
         ("backlog-omitted", Self::BacklogOmitted),
+        ("term-lost-in-split", Self::TermLostInSplit),
     ];
 
     /// Whether the bug is enabled in this process. `HOLDFAST_PLANTED` is a comma-separated list of bug names.

@@ -13,7 +13,7 @@ use crate::history::HistoryWindow;
 use crate::migration::MigrationOrigin;
 use crate::remote::RemoteBucket;
 use crate::replication::{Era, ReplicationLink};
-use crate::site::SiteMember;
+use crate::site::{SiteMember, TermStamp};
 
 /// The default is that of a local bucket without a feed that was never migrated or paired.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,7 @@ pub struct Relations {
     pub site: Option<SiteMember>,
     /// Each site has its own.
     pub history: Option<HistoryWindow>,
+    pub term: Option<TermStamp>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,12 +47,13 @@ impl Relations {
             era: take(documents, Document::Era, Era::decode)?,
             site: take(documents, Document::Site, SiteMember::decode)?,
             history: take(documents, Document::History, HistoryWindow::decode)?,
+            term: take(documents, Document::Term, TermStamp::decode)?,
         })
     }
 
     /// The documents as which they are stored.
     pub fn documents(&self) -> impl Iterator<Item = (Document, String)> {
-        let Self { remote, origin, feed, link, era, site, history } = self;
+        let Self { remote, origin, feed, link, era, site, history, term } = self;
         let texts = [
             (Document::Remote, remote.as_ref().map(ToString::to_string)),
             (Document::Origin, origin.as_ref().map(ToString::to_string)),
@@ -60,6 +62,7 @@ impl Relations {
             (Document::Era, era.as_ref().map(ToString::to_string)),
             (Document::Site, site.as_ref().map(ToString::to_string)),
             (Document::History, history.as_ref().map(ToString::to_string)),
+            (Document::Term, term.as_ref().map(ToString::to_string)),
         ];
         texts.into_iter().filter_map(|(kind, text)| Some((kind, text?)))
     }

@@ -56,10 +56,11 @@ pub struct ShardInventory {
 /// Handles [`INVENTORY`].
 pub fn inventory(member: &Member, query: InventoryQuery) -> Result<ShardInventory, CallError> {
     let group = member.group(query.group)?;
-    let mut buckets = group.index().buckets();
+    let mut buckets = group.index().stored_buckets();
     buckets.retain(|bucket| query.ids.0.is_none_or(|(first, last)| (first..=last).contains(&bucket.id)));
 
-    let buckets: Vec<u64> = buckets.iter().map(|bucket| fingerprint(bucket)).collect();
+    let current = buckets.iter().filter_map(|stored| group.index().bucket(stored.id));
+    let buckets: Vec<u64> = current.map(|bucket| fingerprint(&bucket)).collect();
     let differs = digest(buckets.iter().copied()) != query.expected;
     Ok(ShardInventory { epoch: group.index().range_epoch(), buckets: differs.then(|| buckets.into_iter().collect()) })
 }
@@ -173,8 +174,8 @@ async fn ask_shard(member: &Member, query: InventoryQuery, deadline: Instant) ->
 
 /// Includes the revision, because only a copy with the latest one rejects older copies that are still on their way.
 fn fingerprint(bucket: &Bucket) -> u64 {
-    let Bucket { id, name, owner, created_ms, revision, state, placement, tags, configuration } = bucket;
-    let revision = ACTIVATED.max(*revision);
+    let Bucket { id, name, owner, created_ms, revision: _, state, placement, tags, configuration } = bucket;
+    let revision = ACTIVATED.max(bucket.own_revision());
     xxh3_64(&encode(&(id, name, owner, created_ms, revision, state, placement, tags, configuration)))
 }
 

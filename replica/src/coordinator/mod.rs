@@ -63,8 +63,9 @@ pub struct Coordinator {
     identity_turns: identities::ChangeTurns,
     /// Held for reading while a command goes to all shards, and for writing while a new shard is not in the map yet.
     shards: RwLock<()>,
-    /// The newest revision of each bucket that this node has installed in every shard.
+    /// The newest own revision of each bucket that this node has installed in every shard.
     installed: parking_lot::Mutex<BTreeMap<BucketId, u64>>,
+    installed_site: parking_lot::Mutex<site::InstalledSite>,
 }
 
 impl Coordinator {
@@ -78,12 +79,13 @@ impl Coordinator {
             identity_turns: identities::ChangeTurns::default(),
             shards: RwLock::default(),
             installed: parking_lot::Mutex::default(),
+            installed_site: parking_lot::Mutex::default(),
         }
     }
 
-    /// Whether every shard is known to have the bucket's current settings.
+    /// Whether every shard is known to have the bucket's current settings, apart from the term of its site.
     pub fn is_installed(&self, bucket: &Bucket) -> bool {
-        self.installed.lock().get(&bucket.id).is_some_and(|revision| *revision >= bucket.revision)
+        self.installed.lock().get(&bucket.id).is_some_and(|revision| *revision >= bucket.own_revision())
     }
 
     /// Whether the site's writes are paused for a planned switch, which waits for every creation and deletion.
@@ -95,7 +97,7 @@ impl Coordinator {
     fn note_installed(&self, bucket: &Bucket) {
         let mut installed = self.installed.lock();
         let revision = installed.entry(bucket.id).or_default();
-        *revision = bucket.revision.max(*revision);
+        *revision = bucket.own_revision().max(*revision);
     }
 
     /// Forgets the installed revisions of deleted buckets.

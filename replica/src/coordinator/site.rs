@@ -1,5 +1,4 @@
-//! Changes the link to another site. The buckets that change with it reach each shard in one entry, so a switch of many
-//! buckets takes as long as that of one.
+//! Changes the link to another site. The buckets that change with it reach each shard in batches, and then the term.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +23,24 @@ const BATCH_SIZE: usize = 256;
 /// The quotas whose shares the shards are known to have.
 type SharedQuotas = BTreeMap<BucketId, Quota>;
 
+/// What this node has given to every shard.
+#[derive(Default)]
+pub(super) struct InstalledSite {
+    /// The [revisions](crate::index::Index::bucket_revisions) at which they had all buckets.
+    revisions: Option<u64>,
+    /// The count of the term.
+    term: u64,
+}
+
+impl Coordinator {
+    /// Completes a planned change of role that was interrupted.
+    pub async fn install_term(&self, deadline: Instant) -> Result<(), CallError> {
+        let count = self.member.group(GroupId::ROOT)?.index().site_term().count;
+        let is_installed = self.installed_site.lock().term >= count;
+        if is_installed { Ok(()) } else { install_changed(self, &SharedQuotas::new(), deadline).await }
+    }
+}
+
 pub(super) async fn change(
     coordinator: &Coordinator,
     request: RequestId,
@@ -44,7 +61,9 @@ pub(super) async fn change(
     }
     let (is_routine, is_adoption) =
         (change.is_routine(), matches!(change, SiteChange::Adopt(_) | SiteChange::AdoptPages(_)));
-    let shared = if is_routine { SharedQuotas::new() } else { shared_quotas(coordinator, &root.index().buckets()) };
+    let is_small = is_routine || change.is_small() && root.index().is_site_paged();
+    let shared =
+        if is_small { SharedQuotas::new() } else { shared_quotas(coordinator, &root.index().stored_buckets()) };
     match propose(&coordinator.member, Some(request), RootCommand::ChangeSite(change), deadline).await? {
         CommandOutcome::Done => {}
         outcome => return respond(coordinator, outcome),
@@ -55,7 +74,7 @@ pub(super) async fn change(
     }
     if is_adoption {
         let is_leaving = |it: &Arc<Bucket>| it.state == BucketState::Deleting && SiteMember::is_detached(it);
-        for bucket in root.index().buckets().into_iter().filter(is_leaving) {
+        for bucket in root.index().unpaired_buckets().into_iter().filter(is_leaving) {
             if finish_delete(coordinator, (*bucket).clone(), deadline).await? != Response::Done {
                 tracing::warn!(bucket = %bucket.name, "the primary site no longer replicates this bucket; it is fenced");
             }
@@ -88,13 +107,33 @@ fn batches(buckets: &[Arc<Bucket>]) -> Vec<&[Arc<Bucket>]> {
     batches
 }
 
-/// Gives every shard all buckets that it may lack.
+/// Gives every shard all buckets that it may lack, and then the term. In the other order, the term could give its role to
+/// a bucket that was fenced or had left the site before it.
 pub(super) async fn install_changed(
     coordinator: &Coordinator,
     shared: &SharedQuotas,
     deadline: Instant,
 ) -> Result<(), CallError> {
-    let mut changed = coordinator.member.group(GroupId::ROOT)?.index().buckets();
+    let root = coordinator.member.group(GroupId::ROOT)?;
+    let term = root.index().site_term();
+    let revisions = Some(root.index().bucket_revisions());
+    let has_buckets = coordinator.installed_site.lock().revisions == revisions;
+    if !has_buckets {
+        install_buckets(coordinator, shared, deadline).await?;
+        coordinator.installed_site.lock().revisions = revisions;
+    }
+
+    let has_term = coordinator.installed_site.lock().term >= term.count;
+    if !has_term {
+        everywhere(coordinator, &Command::InstallTerm(term), deadline).await?;
+        let mut installed = coordinator.installed_site.lock();
+        installed.term = installed.term.max(term.count);
+    }
+    Ok(())
+}
+
+async fn install_buckets(coordinator: &Coordinator, shared: &SharedQuotas, deadline: Instant) -> Result<(), CallError> {
+    let mut changed = coordinator.member.group(GroupId::ROOT)?.index().stored_buckets();
     changed.retain(|bucket| !coordinator.is_installed(bucket));
     let copy = |bucket: &Arc<Bucket>| match bucket.state {
         BucketState::Creating => Bucket { state: BucketState::Active, ..(**bucket).clone() },

@@ -26,7 +26,7 @@ use holdfast_wire::placement::{HashRange, Placement};
 use holdfast_wire::remote::Remote;
 use holdfast_wire::replication::ReplicationChange;
 use holdfast_wire::request::{ObjectPin, RootRefusal, Write, WriteOutcome};
-use holdfast_wire::site::SiteChange;
+use holdfast_wire::site::{SiteChange, SiteTerm};
 use holdfast_wire::split::Split;
 use holdfast_wire::usage::{QuotaShare, Usage};
 use serde::{Deserialize, Serialize};
@@ -198,6 +198,9 @@ pub enum Command {
     ReindexSeveral { buckets: Vec<BucketId>, limit: u32 },
     /// Like [`Expire`](Self::Expire), for the first rows of these runs instead of the oldest ones.
     ExpireRuns(Vec<ExpiryRun>),
+    /// Sets the term of the site, unless the shard has a later one (shards). It must follow every copy of a bucket that
+    /// the root group had before it.
+    InstallTerm(SiteTerm),
 }
 
 /// The expiry rows of one bucket that are due at the same time.

@@ -59,6 +59,7 @@ impl Command {
             | Self::Seat(_)
             | Self::Code { .. } => 3,
             Self::ReindexSeveral { .. } | Self::ExpireRuns(_) => LIFECYCLE_TURNS_FORMAT,
+            Self::InstallTerm(_) => SITE_CHANGES_FORMAT,
             Self::Resume => HISTORY_FORMAT,
             Self::RaiseFormat { .. } => 4,
             Self::Finalize { format } => (*format).clamp(5, NEWEST),
@@ -240,6 +241,7 @@ fn of_document(kind: Document, text: Option<&str>) -> DocumentFormats {
         Document::KeyMap => [1, 3, 3],
         Document::Site => [SITE_FORMAT; 3],
         Document::MfaDelete | Document::KeptMarkers => [STATED_DEFAULTS_FORMAT; 3],
+        Document::Term => [SITE_CHANGES_FORMAT; 3],
         Document::History => [REWIND_FORMAT; 3],
         Document::Renames => [EARLY_SPLIT_FORMAT; 3],
     };

@@ -15,6 +15,7 @@ use holdfast_wire::replication::{DeliveryState, Era, IN_PROGRESS, READER, Replic
 use super::feed::{Cursor, Feed};
 use super::key::{self, ExpiryKind, Table};
 use super::rows::{GroupRows, read};
+use super::site::bucket_with_feed;
 use super::{IndexError, record, versions};
 
 /// The longest backlog that is searched for the changes of a key. A longer one may concern any key.
@@ -33,9 +34,8 @@ pub(super) struct Deliveries<'a> {
 impl<'a> Deliveries<'a> {
     /// Returns `None` if the bucket is not replicated.
     pub fn of(rows: GroupRows<'a>, id: BucketId) -> Result<Option<Self>, IndexError> {
-        let Some(bucket) = rows.record::<Bucket>(&key::bucket(Table::Buckets, id))? else { return Ok(None) };
+        let Some((bucket, feed)) = bucket_with_feed(rows, id)? else { return Ok(None) };
         let Some(link) = ReplicationLink::of(&bucket) else { return Ok(None) };
-        let feed = Feed::load(rows, id)?.filter(|feed| feed.extent.enabled);
         let reader = feed.and_then(|feed| feed.readers.cursors.get(READER).copied().map(|cursor| (feed, cursor)));
         Ok(Some(Self { rows, bucket, link, reader, revisited: None }))
     }

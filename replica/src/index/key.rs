@@ -55,6 +55,7 @@
 //! 64  Marks        bucket u64 | key                                the key's latest read point (standby), expiry time
 //! 65  MarksAt      as in Expiry, with a sequence number of 0       (empty)
 //! 66  Replications bucket u64                                      the progress of the bucket's replication (root)
+//! 68  SiteTerm     –                                               the sum of the site's planned changes of role
 //! 70  Histories    bucket u64                                      window, horizon and counters of the bucket's history
 //! 71  History      bucket u64 | time u64 | 00 | key                the previous object, time of the previous change
 //!                  bucket u64 | time u64 | 01 | group u32 | index u64 | key   (empty; an object in Deleted)

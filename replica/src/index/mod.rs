@@ -358,7 +358,7 @@ impl Index {
     }
 
     pub fn bucket(&self, bucket: BucketId) -> Option<Arc<Bucket>> {
-        self.0.state.read().resident.buckets.get(&bucket).cloned()
+        self.0.state.read().resident.bucket(bucket)
     }
 
     /// The shard's hash range. `None` means that it accepts every key.
@@ -393,14 +393,13 @@ impl Index {
     }
 
     pub fn bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {
-        let state = self.0.state.read();
-        state.resident.names.get(name).and_then(|id| state.resident.buckets.get(id)).cloned()
+        self.0.state.read().resident.bucket_named(name)
     }
 
     /// All buckets, sorted by name.
     pub fn buckets(&self) -> Vec<Arc<Bucket>> {
         let state = self.0.state.read();
-        state.resident.names.values().filter_map(|id| state.resident.buckets.get(id)).cloned().collect()
+        state.resident.names.values().filter_map(|id| state.resident.bucket(*id)).collect()
     }
 
     /// The cluster's remotes. Empty in shards.

@@ -60,11 +60,12 @@ impl Index {
             batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), value));
         }
         for mut bucket in self.buckets().iter().map(|bucket| (**bucket).clone()) {
-            if replication::suspend(&mut bucket) {
+            if replication::suspend_salvaged(&mut bucket) {
                 let suffix = key::bucket(Table::Buckets, bucket.id);
                 batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&bucket)));
             }
         }
+        batch.push(Mutation::Remove(KeySpace::Records, whole(&key::table(Table::SiteTerm))));
         for progress in self.reader().stored_replications()?.into_iter().map(replication::restored) {
             let suffix = key::bucket(Table::Replications, progress.bucket);
             batch.push(Mutation::Put(KeySpace::Records, whole(&suffix), record::encode(&progress)));
@@ -128,7 +129,7 @@ impl Index {
         installer.finish()?;
         self.edit(now_ms, |draft| {
             for mut bucket in buckets.iter().map(|bucket| (**bucket).clone()) {
-                replication::suspend(&mut bucket);
+                replication::suspend_salvaged(&mut bucket);
                 offline::install_bucket(draft, &bucket)?;
                 if let Some(feed) = draft.feed(bucket.id) {
                     draft.put_feed(bucket.id, feed.restored(position.index));

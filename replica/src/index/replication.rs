@@ -18,6 +18,7 @@ use super::engine::KeySpace;
 use super::key::{self, Table};
 use super::reader::IndexReader;
 use super::rows::read;
+use super::site::bucket_in;
 use super::{Index, IndexError, record, versions};
 
 impl IndexReader {
@@ -34,7 +35,7 @@ impl IndexReader {
     /// The newest version of a key and the named ones.
     pub fn key_view(&self, bucket: BucketId, key: &ObjectKey, named: &[VersionId]) -> Result<KeyView, IndexError> {
         let (rows, bytes) = (self.rows(), key.as_str().as_bytes());
-        let home = self.stored_bucket(bucket)?;
+        let home = bucket_in(rows, bucket)?;
         let era = home.as_ref().map(Era::of).unwrap_or_default();
         let newest = versions::newest(rows, bucket, bytes)?;
         let find = |id: &VersionId| match newest.as_ref().filter(|newest| newest.summary.version() == *id) {
@@ -59,7 +60,7 @@ impl IndexReader {
     /// A page of versions; `None` if the shard does not know the round yet.
     pub fn records(&self, list: &ListRecords) -> Result<Option<DatedRecords>, IndexError> {
         let round =
-            self.stored_bucket(list.bucket)?.as_ref().and_then(ReplicationLink::of).map_or(0, |link| link.round);
+            bucket_in(self.rows(), list.bucket)?.as_ref().and_then(ReplicationLink::of).map_or(0, |link| link.round);
         (round >= list.round).then(|| versions::records(self.rows(), list)).transpose()
     }
 
@@ -79,11 +80,6 @@ impl IndexReader {
         let (from, to) = (key::table(Table::MarksAt), key::timed_from(Table::MarksAt, now_ms.saturating_add(1)));
         Ok(self.rows().range(KeySpace::Records, &from, &to).next().transpose()?.is_some())
     }
-
-    /// The bucket as of this view.
-    fn stored_bucket(&self, bucket: BucketId) -> Result<Option<Bucket>, IndexError> {
-        self.rows().record(&key::bucket(Table::Buckets, bucket))
-    }
 }
 
 impl Index {
@@ -96,12 +92,12 @@ impl Index {
     pub fn site_settings(&self) -> Option<SiteSettings> {
         let state = self.0.state.read();
         let resident = &state.resident;
-        let buckets = resident.names.values().filter_map(|id| resident.buckets.get(id));
+        let buckets = resident.names.values().filter_map(|id| resident.bucket(*id));
         Some(SiteSettings {
             cluster: resident.root.as_ref()?.cluster?,
             link: resident.site.as_deref().cloned(),
             identities: (*resident.identities).clone(),
-            buckets: buckets.map(|bucket| (**bucket).clone()).collect(),
+            buckets: buckets.map(Arc::unwrap_or_clone).collect(),
         })
     }
 }
@@ -114,6 +110,12 @@ pub(super) fn suspend_site(link: SiteLink) -> SiteLink {
 /// Stops a bucket of a restored or salvaged cluster from replicating. Returns whether it has changed.
 pub(super) fn suspend(bucket: &mut Bucket) -> bool {
     !PlantedBug::SalvageReplicated.is_planted() && ReplicationLink::suspend(bucket)
+}
+
+/// Like [`suspend`], for a salvage. Its groups may have had any terms, so it forgets them. `bucket` has its term applied.
+pub(super) fn suspend_salvaged(bucket: &mut Bucket) -> bool {
+    let had_term = bucket.configuration.relations.term.take().is_some();
+    suspend(bucket) || had_term
 }
 
 /// The progress after a restore or salvage. The shards may be older than the root group, so nothing is known to be

@@ -18,12 +18,13 @@ use super::identities::{self, IdentityLayout};
 use super::key::{self, Table};
 use super::record::{self, Lineage, RetainedUsage, RootRecord, ShardRecord, Splits, Usage};
 use super::rows::{GroupRows, read};
-use super::site::{ChangeLog, MemberIndex, ProgressIndex, ProgressKeys};
+use super::site::{ChangeLog, MemberIndex, ProgressIndex, ProgressKeys, TermRecord};
 use super::{IndexError, history};
 
 /// A group's buckets, usage and metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Resident {
+    /// The stored records. [`bucket`](Self::bucket) applies the term.
     pub buckets: BTreeMap<BucketId, Arc<Bucket>>,
     pub names: BTreeMap<BucketName, BucketId>,
     pub usage: BTreeMap<BucketId, Usage>,
@@ -61,6 +62,7 @@ pub struct Resident {
     /// The link to another site. `None` in shards.
     pub site: Option<Arc<SiteLink>>,
     pub site_progress: Arc<SiteProgress>,
+    pub term: TermRecord,
     /// Empty in shards.
     pub members: MemberIndex,
     /// Empty in shards.
@@ -95,6 +97,7 @@ pub struct ResidentChanges {
     /// `Some(None)` removes the link.
     pub site: Option<Option<Arc<SiteLink>>>,
     pub site_progress: Option<Arc<SiteProgress>>,
+    pub term: Option<TermRecord>,
     /// The changed progress of replicated buckets; `None` removes it.
     pub replications: BTreeMap<BucketId, Option<ProgressKeys>>,
 }
@@ -116,6 +119,7 @@ impl Resident {
             erasure: rows.record(&key::table(Table::Erasure))?,
             site: Some(rows.record(&key::table(Table::Site))?.map(Arc::new)),
             site_progress: rows.record(&key::table(Table::SiteProgress))?.map(Arc::new),
+            term: rows.record(&key::table(Table::SiteTerm))?,
             ..ResidentChanges::default()
         };
         for row in rows.under(&key::table(Table::Buckets)) {
@@ -146,7 +150,7 @@ impl Resident {
     }
 
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
-        self.buckets.get(&id).cloned()
+        self.buckets.get(&id).map(|stored| self.term.bucket(stored))
     }
 
     pub fn bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {
@@ -238,6 +242,7 @@ impl Resident {
         if let Some(site) = changes.site {
             self.site = site;
         }
+        self.term = changes.term.unwrap_or(self.term);
         if let Some(progress) = changes.site_progress {
             self.site_progress = progress;
         }

@@ -33,7 +33,7 @@ impl Host {
             }
         }
         let root = self.group(GroupId::ROOT).ok().filter(|root| root.leads());
-        let buckets = root.map(|root| root.index().buckets()).unwrap_or_default();
+        let buckets = root.map(|root| root.index().stored_buckets()).unwrap_or_default();
         let bound = |bucket: &Bucket| Some((bucket.name.to_string(), bucket.configuration.quota?));
         BucketMetrics {
             held: named(sums.into_values().filter_map(|(name, usage)| Some((name?, usage))).collect()),

@@ -104,6 +104,7 @@ impl RootWorker {
             self.state.installed = survey.finish(&self.coordinator, deadline).await?;
             (self.state.survey, self.state.surveyed) = (None, true);
         }
+        self.coordinator.install_term(deadline).await?;
         // The heartbeats of jobs are log entries too, and must not cause a walk of all buckets.
         let buckets_at = (root.index().bucket_revisions(), root.index().remotes().version);
         if self.state.buckets_settled_at != Some(buckets_at) || self.has_listener_left() {
@@ -119,7 +120,7 @@ impl RootWorker {
 
     /// Extends the feeds whose needs have changed, or were not met by the release that set them up.
     async fn extend_feeds(&self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
-        for bucket in root.index().buckets() {
+        for bucket in root.index().stored_buckets() {
             if bucket.state == BucketState::Active
                 && let Some(extended) = feed::extend(&self.coordinator, &bucket, deadline).await?
             {
@@ -131,11 +132,11 @@ impl RootWorker {
 
     /// Completes interrupted bucket operations. After a change of leader, also installs the buckets that a shard lacks.
     async fn finish_buckets(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
-        let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().buckets());
+        let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().stored_buckets());
         let is_finished = |bucket: &Bucket| bucket.state == BucketState::Active && coordinator.is_installed(bucket);
         coordinator.retain_installed(|id| root.index().bucket(id).is_some());
         state.unfinished.retain(|id, (revision, _)| {
-            root.index().bucket(*id).is_some_and(|bucket| bucket.revision == *revision && !is_finished(&bucket))
+            root.index().bucket(*id).is_some_and(|bucket| bucket.own_revision() == *revision && !is_finished(&bucket))
         });
         for bucket in all {
             if bucket.state == BucketState::Active && !state.all_installed && !state.installed.contains(&bucket.id) {
@@ -145,7 +146,8 @@ impl RootWorker {
             if is_finished(&bucket) {
                 continue;
             }
-            let (_, since) = state.unfinished.entry(bucket.id).or_insert_with(|| (bucket.revision, Instant::now()));
+            let (_, since) =
+                state.unfinished.entry(bucket.id).or_insert_with(|| (bucket.own_revision(), Instant::now()));
             let is_urgent = bucket.state == BucketState::Deleting && coordinator.is_site_paused();
             if since.elapsed() < INTERRUPTED_AFTER && !is_urgent {
                 continue;
@@ -168,7 +170,7 @@ impl RootWorker {
     async fn end_listening(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
         let member = &self.coordinator.member;
         let until_ms = |bucket: &Bucket| FeedSettings::of(bucket)?.listen_until_ms;
-        for bucket in root.index().buckets() {
+        for bucket in root.index().stored_buckets() {
             if until_ms(&bucket).is_some_and(|until_ms| until_ms < member.now_ms()) {
                 let change = BucketChange::Feed(FeedChange::EndListening);
                 let command = RootCommand::ChangeBucket { name: bucket.name.clone(), change };
@@ -177,7 +179,8 @@ impl RootWorker {
                 }
             }
         }
-        self.state.listening_until_ms = root.index().buckets().iter().filter_map(|bucket| until_ms(bucket)).min();
+        self.state.listening_until_ms =
+            root.index().stored_buckets().iter().filter_map(|bucket| until_ms(bucket)).min();
         Ok(())
     }
 }

@@ -72,6 +72,9 @@ pub fn finder(fault: PlantedBug) -> Finder {
         | PlantedBug::RemovalUnkept
         | PlantedBug::HistoryLostInSplit
         | PlantedBug::LaterChangeRewound => Finder::Seeds(Scenario::Rewind),
+        PlantedBug::TermLostInSplit => {
+            Finder::Test("index::tests::replication::term::both_halves_of_a_split_keep_the_role_of_the_site")
+        }
         PlantedBug::ReducedUnchecked => {
             Finder::Test("node::tests::erasure::decay::a_late_voter_keeps_the_only_intact_copy")
         }

@@ -8,7 +8,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::READER;
 use crate::bucket::Bucket;
+use crate::feed::{FeedSettings, ReaderSettings};
 use crate::id::{BucketId, ClusterId};
 use crate::remote::RemoteBucket;
 
@@ -151,6 +153,14 @@ impl ReplicationLink {
 
     pub fn store_in(&self, bucket: &mut Bucket) {
         bucket.configuration.relations.link = Some(self.clone());
+    }
+
+    /// Sets or removes the reader through which a bucket sends.
+    pub fn set_reader(bucket: &mut Bucket, reader: Option<ReaderSettings>) {
+        let mut settings = FeedSettings::of(bucket).unwrap_or_default();
+        settings.readers.remove(READER);
+        settings.readers.extend(reader.map(|reader| (READER.to_owned(), reader)));
+        settings.store_in(bucket);
     }
 
     /// Stops a restored or salvaged bucket from sending and, if it is paired, from taking anything. Every group changes

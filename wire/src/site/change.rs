@@ -135,6 +135,17 @@ pub enum SiteChange {
 }
 
 impl SiteChange {
+    /// Whether it leaves most bucket records as they are, in a site that is [paged](super::SiteProgress::is_paged).
+    pub fn is_small(&self) -> bool {
+        match self {
+            Self::AdoptPages(paged) => paged.transfer.base.is_some(),
+            Self::Promote { granted, .. } => *granted,
+            Self::BeginDemote | Self::CancelDemote { .. } | Self::EndDemote { .. } | Self::Grant { .. } => true,
+            Self::Sync | Self::SetCopies { .. } | Self::ConfirmPages { .. } => true,
+            other => other.is_routine(),
+        }
+    }
+
     /// Whether the job makes it regularly. It changes no bucket, unless it fences the site.
     pub fn is_routine(&self) -> bool {
         matches!(

@@ -27,6 +27,7 @@ mod progress;
 mod query;
 mod scope;
 mod snapshot;
+mod term;
 #[cfg(test)]
 mod tests;
 
@@ -45,3 +46,4 @@ pub use self::progress::{MembersReport, PartnerState, RecoveryPoints, SiteProgre
 pub use self::query::{KEY_EXAMPLES, SiteQuery, SiteReading};
 pub use self::scope::{CrossReference, PATTERNS_MAX, SITE_USER, SiteScope};
 pub use self::snapshot::{AccessSettings, SiteBucket, SiteSettings, SiteSnapshot};
+pub use self::term::{SiteTerm, TermHandover, TermPromotion, TermStamp};

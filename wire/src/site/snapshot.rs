@@ -100,14 +100,11 @@ impl AccessSettings {
 }
 
 impl SiteBucket {
-    /// A hash of a member's settings that is the same at both sites; `None` for any other bucket. It leaves out what a
-    /// standby may keep: the versioning, and whether Object Lock is enabled.
+    /// A hash of a member's settings; `None` for any other bucket. It is the same at both sites, unless the standby could
+    /// not turn off versioning or Object Lock.
     pub fn digest_of(bucket: &Bucket) -> Option<u64> {
         let origin = SiteMember::of(bucket)?.origin;
-        let configuration = &bucket.configuration;
-        let retention = configuration.lock.and_then(|lock| lock.default);
-        let shared = (retention, &configuration.lifecycle, bucket.document(Document::Encryption));
-        let settings = (&bucket.name, origin, AccessSettings::of(bucket), shared);
+        let settings = (&bucket.name, origin, AccessSettings::of(bucket), SharedSettings::of(bucket));
         Some(xxh3_64(&postcard::to_stdvec(&settings).expect("settings are always encodable")))
     }
 

@@ -100,8 +100,9 @@ impl SiteReplicator {
             SiteAnswer::NeedsAllBuckets => return Ok(None),
             _ => return Err(SiteError::unexpected_response()),
         };
-        // The site that takes over must have the same buckets, whatever has happened to earlier changes.
-        if is_demoting && transfer.base.is_some() && report.adopted == Some(bare.version) && standby_digest != digest {
+        // Both sites must have the same buckets around a switch, whatever has happened to earlier changes.
+        let is_compared = transfer.base.is_some_and(|base| is_demoting || base.era != bare.version.era);
+        if is_compared && report.adopted == Some(bare.version) && standby_digest != digest {
             tracing::warn!("the standby's buckets differ from this site's; sending all of them");
             return Ok(None);
         }

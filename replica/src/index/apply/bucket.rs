@@ -18,11 +18,14 @@ use crate::index::record::ShardRecord;
 /// The maximum number of uploads and parts that [`abort_uploads`] removes.
 const ABORT_BATCH_SIZE: usize = 500;
 
-pub fn install(draft: &mut Draft<'_>, bucket: Bucket) -> Result<CommandOutcome, IndexError> {
+pub fn install(draft: &mut Draft<'_>, mut bucket: Bucket) -> Result<CommandOutcome, IndexError> {
     let id = bucket.id;
-    let newer = draft.bucket(id).is_none_or(|known| known.revision < bucket.revision);
+    draft.term().term.apply_to(&mut bucket);
+    let age = |bucket: &Bucket| (bucket.own_revision(), bucket.revision);
+    let newer = draft.bucket(id).is_none_or(|known| age(&known) < age(&bucket));
     // A copy that was sent before the bucket was deleted, but arrives afterwards, must not recreate it.
     if newer && !draft.has(&key::bucket(Table::Gone, id))? {
+        super::replication::term::settle(draft, id)?;
         let rules = |bucket: &Bucket| lifecycle::in_force(bucket).cloned();
         let changed = draft.bucket(id).and_then(|known| rules(&known)) != rules(&bucket);
         if changed {

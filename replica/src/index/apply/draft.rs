@@ -193,20 +193,25 @@ impl<'a> Draft<'a> {
     }
 
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
+        self.stored_bucket(id).map(|stored| self.term().bucket(&stored))
+    }
+
+    /// Like [`bucket`](Self::bucket), without the term applied.
+    pub fn stored_bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
         match self.changes.resident.buckets.get(&id) {
             Some(changed) => changed.clone(),
             None => self.resident.buckets.get(&id).cloned(),
         }
     }
 
-    /// All buckets as they were before the entry.
+    /// All buckets as they were before the entry, without the term applied.
     pub fn buckets(&self) -> impl Iterator<Item = &'a Arc<Bucket>> + use<'a> {
         self.resident.buckets.values()
     }
 
     /// Looks up a bucket by name, as it was before the entry.
     pub fn bucket_named(&self, name: &holdfast_wire::id::BucketName) -> Option<Arc<Bucket>> {
-        self.resident.names.get(name).and_then(|id| self.resident.buckets.get(id)).cloned()
+        self.resident.bucket_named(name)
     }
 
     pub fn put_bucket(&mut self, bucket: Bucket) {
@@ -316,8 +321,8 @@ impl<'a> Draft<'a> {
 
     /// Each bucket that the entry has changed, before and after.
     pub fn changed_buckets(&self) -> Vec<ChangedBucket> {
-        let changed = self.changes.resident.buckets.iter();
-        changed.map(|(id, after)| (self.resident.buckets.get(id).cloned(), after.clone())).collect()
+        let changed = self.changes.resident.buckets.keys();
+        changed.map(|id| (self.resident.bucket(*id), self.bucket(*id))).collect()
     }
 
     /// The cluster ID before the entry.

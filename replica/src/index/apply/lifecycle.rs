@@ -20,7 +20,7 @@ use holdfast_wire::replication::SiteRole;
 
 use super::draft::Draft;
 use super::version::{self, LocatedVersion};
-use super::{feed, lock, multipart};
+use super::{feed, lock, multipart, replication};
 use crate::index::IndexError;
 use crate::index::command::{CommandOutcome, Expired, ExpiryRun};
 use crate::index::delivery::ExpiryHolds;
@@ -171,6 +171,7 @@ fn expire_rows(draft: &mut Draft<'_>, rows: Vec<Bytes>, more: bool) -> Result<Co
         draft.remove(suffix.to_vec());
         let corrupt = IndexError::Corrupt { table: Table::Expiry as u8 };
         let ExpiryKey { bucket, what, .. } = key::read_expiry(&suffix).ok_or(corrupt)?;
+        replication::term::settle(draft, bucket)?;
         let Some(home) = rules(draft, bucket) else { continue };
         let is_frozen = home.state == BucketState::Deleting || SiteRole::of(&home).is_some_and(|it| !it.takes_writes());
         if is_frozen || feed::is_paused(draft, bucket) {
@@ -312,6 +313,7 @@ pub fn reindex_several(draft: &mut Draft<'_>, buckets: &[BucketId], limit: u32) 
 
 /// Reindexes entries of one table, and returns their number; `None` if the bucket is done.
 fn reindex_page(draft: &mut Draft<'_>, bucket: BucketId, limit: u32) -> Result<Option<u32>, IndexError> {
+    replication::term::settle(draft, bucket)?;
     let progress_key = key::bucket(Table::Reindex, bucket);
     let Some(mut progress) = draft.record::<Reindex>(&progress_key)? else { return Ok(None) };
     let Some(table) = TABLES.get(usize::from(progress.table)).copied().filter(|_| rules(draft, bucket).is_some())

@@ -79,6 +79,7 @@ pub fn apply(draft: &mut Draft<'_>, command: Command) -> Result<CommandOutcome, 
         Command::InstallBuckets(buckets) => {
             buckets.into_iter().try_for_each(|it| bucket::install(draft, it).map(drop)).map(|()| CommandOutcome::Done)
         }
+        Command::InstallTerm(term) => replication::term::install(draft, term),
         Command::RemoveBucket { bucket } => bucket::remove(draft, bucket),
         Command::AbortUploads { bucket } => bucket::abort_uploads(draft, bucket),
         Command::SetRange { range, epoch } => Ok(bucket::set_range(draft, range, epoch)),
@@ -138,6 +139,7 @@ impl From<IndexError> for ApplyError {
 }
 
 fn write(draft: &mut Draft<'_>, write: Write) -> Result<WriteOutcome, ApplyError> {
+    replication::term::settle(draft, write.bucket())?;
     if let Write::Rewrap(rewrap) = &write {
         return rewrap::apply(draft, rewrap);
     }

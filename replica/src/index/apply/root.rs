@@ -138,6 +138,7 @@ fn initial_configuration(lock: bool, documents: Vec<(Document, String)>) -> Resu
                 | Document::Replication
                 | Document::Era
                 | Document::Site
+                | Document::Term
                 | Document::History
         )
     };
@@ -303,6 +304,7 @@ fn make(bucket: &mut Bucket, change: BucketChange) -> Result<(), StateConflict> 
             | Document::Link
             | Document::Era
             | Document::Site
+            | Document::Term
             | Document::History,
             _,
         )

@@ -1,11 +1,13 @@
 //! A shard's change feeds: their [records](record), the [reads](read) of senders and clients, and the [status] for
 //! operators. `apply/feed` writes them.
 
+mod configure;
 mod needs;
 mod read;
 mod record;
 mod status;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_wire::id::BucketId;
@@ -20,10 +22,16 @@ pub use record::{Amount, Cursor, Feed, FeedExtent, ReaderId, Readers, StoredChan
 impl Index {
     /// A bucket's feed. A feed that was disabled exists until its rows are removed.
     pub fn feed(&self, bucket: BucketId) -> Option<Feed> {
-        self.0.state.read().resident.feeds.get(&bucket).cloned()
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        let stored = resident.feeds.get(&bucket).cloned();
+        match resident.buckets.get(&bucket).filter(|it| resident.term.term.is_ahead_of(it)) {
+            Some(behind) => Some(resident.term.feed(stored, &resident.term.bucket(behind))),
+            None => stored,
+        }
     }
 
-    /// All feeds of the shard.
+    /// All stored feeds of the shard.
     pub fn feeds(&self) -> Vec<(BucketId, Feed)> {
         self.0.state.read().resident.feeds.iter().map(|(bucket, feed)| (*bucket, feed.clone())).collect()
     }
@@ -56,7 +64,19 @@ impl Index {
     }
 
     pub fn has_feeds(&self) -> bool {
-        !self.0.state.read().resident.feeds.is_empty()
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        // A term may have added feeds that are not stored yet.
+        !resident.feeds.is_empty() || resident.root.is_none() && resident.term.term.count > 0
+    }
+
+    /// The buckets that have a stored feed, or may have got one from the term.
+    fn feed_candidates(&self) -> Vec<BucketId> {
+        let state = self.0.state.read();
+        let resident = &state.resident;
+        let behind = resident.buckets.values().filter(|bucket| resident.term.term.is_ahead_of(bucket));
+        let ids: BTreeSet<BucketId> = resident.feeds.keys().copied().chain(behind.map(|bucket| bucket.id)).collect();
+        ids.into_iter().collect()
     }
 }
 

@@ -12,6 +12,7 @@ use super::{Amount, Cursor, Feed, StoredChange};
 use crate::index::engine::{KeySpace, behind};
 use crate::index::key::{self, Table};
 use crate::index::rows::{GroupRows, read};
+use crate::index::site::bucket_with_feed;
 use crate::index::{IndexError, IndexReader, record};
 
 impl Feed {
@@ -139,8 +140,7 @@ impl IndexReader {
     }
 
     fn enabled_feed(&self, id: BucketId) -> Result<Option<(Bucket, Feed)>, IndexError> {
-        let bucket: Option<Bucket> = self.rows().record(&key::bucket(Table::Buckets, id))?;
-        Ok(bucket.zip(Feed::load(self.rows(), id)?.filter(|feed| feed.extent.enabled)))
+        Ok(bucket_with_feed(self.rows(), id)?.and_then(|(bucket, feed)| Some((bucket, feed?))))
     }
 
     pub(in crate::index) fn feed_reader(

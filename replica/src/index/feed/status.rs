@@ -7,6 +7,7 @@ use holdfast_wire::replication::READER;
 
 use super::{Cursor, Feed};
 use crate::index::rows::read;
+use crate::index::site::bucket_with_feed;
 use crate::index::{Index, IndexError, IndexReader, key, record};
 
 /// A backlog of up to this many changes is counted. A longer one is computed from ordinals, which is exact unless it
@@ -23,8 +24,7 @@ impl Index {
         only: Option<BucketId>,
         now_ms: u64,
     ) -> Result<(HashRange, Vec<FeedStatus>), IndexError> {
-        let all = || self.feeds().into_iter().map(|(id, _)| id).collect();
-        self.statuses_of_feeds(only.map_or_else(all, |id| vec![id]), now_ms)
+        self.statuses_of_feeds(only.map_or_else(|| self.feed_candidates(), |id| vec![id]), now_ms)
     }
 
     /// Like [`feed_statuses`](Self::feed_statuses), for the feeds of these buckets.
@@ -35,8 +35,7 @@ impl Index {
     ) -> Result<(HashRange, Vec<FeedStatus>), IndexError> {
         let (reader, mut statuses) = (self.reader(), Vec::new());
         for id in buckets {
-            let feed = Feed::load(reader.rows(), id)?.filter(|feed| feed.extent.enabled);
-            let (Some(bucket), Some(feed)) = (self.bucket(id), feed) else { continue };
+            let Some((bucket, Some(feed))) = bucket_with_feed(reader.rows(), id)? else { continue };
             let readers = feed.readers.cursors.iter().map(|cursor| reader.reader_status(id, &feed, cursor, now_ms));
             statuses.push(FeedStatus {
                 bucket: id,

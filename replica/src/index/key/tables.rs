@@ -99,6 +99,8 @@ pub enum Table {
     Replications = 0x66,
     /// Where and when new leaders have continued the changes of each primary bucket.
     Resumptions = 0x67,
+    /// The role that planned switches have given to all members of the site.
+    SiteTerm = 0x68,
     /// The window, horizon and counters of each bucket's history.
     Histories = 0x70,
     /// The changes of current objects, and the removed objects, of buckets that have a history, by time.
@@ -159,6 +161,7 @@ impl Table {
         Self::MarksAt,
         Self::Replications,
         Self::Resumptions,
+        Self::SiteTerm,
         Self::Histories,
         Self::History,
         Self::LastChanges,

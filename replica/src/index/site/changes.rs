@@ -9,7 +9,9 @@ use std::ops::Bound;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketName;
 use holdfast_wire::planted::PlantedBug;
-use holdfast_wire::site::{ChangePage, PageBudget, PageCursor, PageStart, SettingsVersion, SiteLink, SiteMember};
+use holdfast_wire::site::{
+    ChangePage, PageBudget, PageCursor, PageStart, SettingsVersion, SiteLink, SiteMember, SiteTerm,
+};
 
 use crate::index::resident::Resident;
 
@@ -55,7 +57,13 @@ impl ChangeLog {
 
 /// The index of the last entry whose changes a standby with `version` has; `None` if it needs all buckets.
 fn known_until(resident: &Resident, link: &SiteLink, version: SettingsVersion) -> Option<u64> {
-    let index = (version.era == link.era && version.index <= link.changed).then_some(version.index);
+    let SiteTerm { promotion, handover, .. } = resident.term.term;
+    let index = if version.era == link.era {
+        (version.index <= link.changed).then_some(version.index)
+    } else {
+        // This site had that version of the other's until its planned promotion.
+        promotion.index.checked_sub(1).filter(|_| promotion.era == link.era && handover.version == Some(version))
+    };
     index.filter(|index| *index >= resident.site_changes.floor)
 }
 

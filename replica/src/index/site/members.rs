@@ -1,4 +1,4 @@
-//! What the root group knows about the members of its site without visiting them. It follows from the bucket records.
+//! What the root group knows about the members of its site without visiting them. It follows from the stored records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +73,8 @@ impl MemberIndex {
 /// The cluster of a member's partner, if the member is active, needs no pass, and is far from its last era.
 fn ready_partner(bucket: &Bucket) -> Option<ClusterId> {
     let link = bucket.configuration.relations.link.as_ref()?;
-    let needs_no_pass = link.role == SiteRole::Standby || link.role.sends() && link.complete;
+    let follows = link.role == SiteRole::Standby && Era::of(bucket).is_odd() != link.odd;
+    let needs_no_pass = follows || link.role.sends() && link.complete;
     let is_ready = bucket.state == BucketState::Active && needs_no_pass && Era::of(bucket) <= EARLY_ERA;
     link.partner.filter(|_| is_ready).map(|partner| partner.cluster)
 }

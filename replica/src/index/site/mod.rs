@@ -3,6 +3,7 @@
 mod changes;
 mod members;
 mod progress;
+mod term;
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,9 @@ use holdfast_wire::site::{
 };
 
 pub use self::changes::ChangeLog;
-pub use self::members::MemberIndex;
+pub use self::members::{EARLY_ERA, MemberIndex};
 pub use self::progress::{ProgressIndex, ProgressKeys};
+pub use self::term::{TermRecord, bucket_in, bucket_with_feed};
 use super::key::{self, Table};
 use super::resident::Resident;
 use super::rows::{GroupRows, read};

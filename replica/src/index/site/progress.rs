@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::{ProgressSelection, ReplicationProgress};
+use holdfast_wire::replication::{PASS_INTERVAL_MS, ProgressSelection, ReplicationProgress};
 use holdfast_wire::site::SiteMember;
 
 use crate::index::key::{self, Table};
@@ -92,6 +92,7 @@ pub(super) fn progress_of(
 ) -> Result<Option<ReplicationProgress>, IndexError> {
     let mut stored: Option<ReplicationProgress> = rows.record(&key::bucket(Table::Replications, bucket.id))?;
     if let (Some(progress), Some(site)) = (&mut stored, &resident.site) {
+        resident.term.term.apply_to_progress(progress, bucket);
         resident.site_progress.add_to(progress, site, bucket);
     }
     Ok(stored)
@@ -100,6 +101,8 @@ pub(super) fn progress_of(
 fn may_have_jobs(resident: &Resident, now_ms: u64) -> BTreeSet<BucketId> {
     let index = &resident.replications;
     let sends = resident.site.as_ref().is_some_and(|site| site.role.sends());
+    // The week begins anew with a handover, which the index does not show.
+    let may_be_due = sends && resident.term.term.handover.time_ms.saturating_add(PASS_INTERVAL_MS) <= now_ms;
     let overdue = index.by_weekly_pass.range(..(now_ms.saturating_add(1), BucketId(0))).map(|(_, id)| id);
     // Neither a long pass nor a member without a copy may keep the others from their turn.
     let can_begin = |id: &&BucketId| {
@@ -107,7 +110,7 @@ fn may_have_jobs(resident: &Resident, now_ms: u64) -> BTreeSet<BucketId> {
             |bucket: &Bucket| bucket.configuration.relations.link.as_ref().is_some_and(|it| it.partner.is_some());
         !index.notable.contains(id) && resident.buckets.get(id).is_some_and(|bucket| has_copy(bucket))
     };
-    let weekly = overdue.take_while(|_| sends).filter(can_begin).take(WEEKLY_MAX);
+    let weekly = overdue.take_while(|_| may_be_due).filter(can_begin).take(WEEKLY_MAX);
     let others = resident.members.others.iter().filter(|id| index.keys.contains_key(id));
     others.chain(&index.notable).chain(weekly).copied().collect()
 }

@@ -53,6 +53,7 @@ impl Placements {
             | Table::Histories
             | Table::Coding
             | Table::Blobs => Ok(RowOwner::Each),
+            Table::SiteTerm if PlantedBug::TermLostInSplit.is_planted() => Ok(RowOwner::Parent),
             // These rows are added and removed as a whole, or are harmless in the wrong half.
             Table::Buckets
             | Table::Gone
@@ -60,6 +61,7 @@ impl Placements {
             | Table::Format
             | Table::Reindex
             | Table::Resumptions
+            | Table::SiteTerm
             | Table::FinishedAt
             | Table::Bodies => Ok(RowOwner::Both),
             Table::Trash

@@ -7,6 +7,7 @@ mod primary;
 mod roles;
 mod site;
 mod standby;
+mod term;
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! An entry's changes to the progress of replicated buckets, and of a pair of sites.
+//! An entry's changes to the progress of replicated buckets, and to the state of a pair of sites.
 
 use std::sync::Arc;
 
@@ -8,9 +8,34 @@ use holdfast_wire::site::SiteProgress;
 
 use super::Draft;
 use crate::index::key::{self, Table};
-use crate::index::site::ProgressKeys;
+use crate::index::site::{MemberIndex, ProgressKeys, TermRecord};
 
 impl Draft<'_> {
+    pub fn term(&self) -> TermRecord {
+        self.changes.resident.term.unwrap_or(self.resident.term)
+    }
+
+    pub fn put_term(&mut self, record: TermRecord) {
+        self.put(key::table(Table::SiteTerm), &record);
+        self.changes.resident.term = Some(record);
+    }
+
+    /// Root: the index of the members as it was before the entry.
+    pub fn members(&self) -> &MemberIndex {
+        &self.resident.members
+    }
+
+    /// The buckets whose feeds were not idle before the entry.
+    pub fn active_feeds(&self) -> Vec<BucketId> {
+        self.resident.active_feeds.iter().copied().collect()
+    }
+
+    /// The buckets that had lifecycle rules and contents in this shard before the entry.
+    pub fn expiring_buckets(&self) -> Vec<BucketId> {
+        let used = self.resident.usage.keys().filter_map(|id| self.resident.buckets.get(id));
+        used.filter(|bucket| bucket.configuration.lifecycle.is_some()).map(|bucket| bucket.id).collect()
+    }
+
     pub fn put_progress(&mut self, progress: &ReplicationProgress) {
         self.put(key::bucket(Table::Replications, progress.bucket), progress);
         self.changes.resident.replications.insert(progress.bucket, Some(ProgressKeys::of(progress)));

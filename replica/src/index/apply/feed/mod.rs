@@ -10,18 +10,16 @@ use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
-use holdfast_wire::feed::{
-    Change, ChangeExtension, ChangeId, ChangeKind, ChangeMetadata, FeedSettings, GapCause, READERS_MAX,
-};
+use holdfast_wire::feed::{Change, ChangeExtension, ChangeId, ChangeKind, ChangeMetadata, FeedSettings, GapCause};
 use holdfast_wire::id::{BucketId, ObjectKey};
 use holdfast_wire::migration::{ShardBucketState, VersionRank};
 use holdfast_wire::object::Object;
-use holdfast_wire::replication::{Difference, Era, READER, ReplicationLink};
+use holdfast_wire::replication::{Difference, Era, READER};
 use holdfast_wire::request::Write;
 
 use super::draft::Draft;
 use crate::index::command::{CommandOutcome, FeedCommand};
-use crate::index::feed::{Cursor, Feed, ReaderId, StoredChange};
+use crate::index::feed::{Feed, StoredChange};
 use crate::index::{IndexError, key};
 
 pub fn apply(draft: &mut Draft<'_>, bucket: BucketId, command: FeedCommand) -> Result<CommandOutcome, IndexError> {
@@ -114,37 +112,25 @@ fn append(draft: &mut Draft<'_>, bucket: BucketId, mut feed: Feed, change: Chang
 
 /// Brings a feed in line with a bucket that is about to be installed. New readers start at this entry.
 pub fn configure(draft: &mut Draft<'_>, bucket: &Bucket) {
-    let Some(settings) = FeedSettings::of(bucket) else { return disable(draft, bucket.id) };
+    if FeedSettings::of(bucket).is_none() {
+        return disable(draft, bucket.id);
+    }
+
     let (index, now_ms) = (draft.place.position.index, draft.place.now_ms);
     let mut feed = draft.feed(bucket.id).unwrap_or_default();
-    if !feed.extent.enabled {
-        (feed.extent.enabled, feed.extent.floor) = (true, index);
-    }
+    feed.enable(index);
     let was_local = draft.bucket(bucket.id).is_some_and(|known| ShardBucketState::of(&known) != ShardBucketState::Away);
     if was_local && ShardBucketState::of(bucket) == ShardBucketState::Away {
         feed.interrupt(GapCause::MigrationAborted, index, now_ms);
     }
-    feed.extent.paused &= settings.readers.values().any(|reader| reader.strict);
-    let cursors = &mut feed.readers_mut().cursors;
-    cursors.retain(|name, _| settings.readers.contains_key(name));
-    for (number, (name, reader)) in settings.readers.into_iter().enumerate() {
-        // Replication is a reader in addition to the targets.
-        let id = ReaderId(index * (READERS_MAX as u64 + 1) + number as u64);
-        cursors.entry(name).or_insert(Cursor { id, index, ..Cursor::default() }).strict = reader.strict;
-    }
-    if let (Some(cursor), Some(link)) = (cursors.get_mut(READER), ReplicationLink::of(bucket))
-        && cursor.round != link.round
-    {
-        (cursor.round, cursor.round_index) = (link.round, index);
-    }
+    feed.configure(bucket, index);
     draft.put_feed(bucket.id, feed);
 }
 
 /// Stops recording changes and removes all readers. The leader then trims what is stored.
 pub fn disable(draft: &mut Draft<'_>, bucket: BucketId) {
     let Some(mut feed) = draft.feed(bucket).filter(|feed| feed.extent.enabled) else { return };
-    (feed.extent.enabled, feed.extent.paused, feed.extent.floor) = (false, false, draft.place.position.index);
-    feed.readers_mut().cursors.clear();
+    feed.disable(draft.place.position.index);
     draft.put_feed(bucket, feed);
 }
 

@@ -2,18 +2,18 @@
 
 use holdfast_wire::bucket::{Bucket, BucketState};
 use holdfast_wire::configuration::Document;
-use holdfast_wire::feed::{FeedSettings, ReaderSettings};
+use holdfast_wire::feed::ReaderSettings;
 use holdfast_wire::format::SITE_CHANGES_FORMAT;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::migration::MigrationStage;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::remote::{Remote, RemoteBucket, RemoteRefusal};
 use holdfast_wire::replication::{
-    AnnouncementStamp, Era, PassCause, READER, ReplicationChange, ReplicationLink, ReplicationPass,
-    ReplicationProgress, ReplicationRefusal, SiteId, SiteReport, SiteRole,
+    AnnouncementStamp, Era, PassCause, ReplicationChange, ReplicationLink, ReplicationPass, ReplicationProgress,
+    ReplicationRefusal, SiteAnnouncement, SiteId, SiteReport, SiteRole,
 };
 use holdfast_wire::request::RootRefusal;
-use holdfast_wire::site::SiteMember;
+use holdfast_wire::site::{SiteMember, TermStamp};
 
 use crate::index::IndexError;
 use crate::index::apply::{Draft, feed};
@@ -83,13 +83,7 @@ fn decide(
         }
         ReplicationChange::RequestPass { cause, bytes_ppm } => linked.request_pass(cause, bytes_ppm),
         ReplicationChange::Allow { key } => linked.allow(key),
-        ReplicationChange::Hear(announcement) => {
-            let heard_ms = AnnouncementStamp(announcement.revision).time_ms();
-            let is_following = role == SiteRole::Standby && announcement.era == linked.era;
-            linked
-                .hear(*announcement)
-                .map(|()| note_times(draft, &linked.bucket, None, heard_ms.filter(|_| is_following)))
-        }
+        ReplicationChange::Hear(announcement) => hear(draft, &mut linked, *announcement),
         ReplicationChange::Meet(report) => linked.meet(report),
         ReplicationChange::BeginDemote => linked.begin_demote(),
         ReplicationChange::CancelDemote { until_ms } => linked.cancel_demote(until_ms),
@@ -103,6 +97,22 @@ fn decide(
     .map_err(RootRefusal::Replication)?;
     linked.interrupt_job_unless(role, &progress);
     Ok(linked.store(draft))
+}
+
+fn hear(draft: &mut Draft<'_>, linked: &mut LinkedBucket, primary: SiteAnnouncement) -> Result<(), ReplicationRefusal> {
+    let before = linked.era;
+    let is_following = linked.link.role == SiteRole::Standby && primary.era == before;
+    let heard_ms = AnnouncementStamp(primary.revision).time_ms().filter(|_| is_following);
+    linked.hear(primary)?;
+    note_times(draft, &linked.bucket, None, heard_ms);
+
+    // The term must not add these eras again when the site adopts them.
+    if draft.site_progress().is_paged && SiteMember::of(&linked.bucket).is_some() {
+        let stamp = TermStamp::of(&linked.bucket);
+        let eras = stamp.eras + u64::from(linked.era.0.saturating_sub(before.0));
+        TermStamp { eras, ..stamp }.store_in(&mut linked.bucket);
+    }
+    Ok(())
 }
 
 /// Whether a member of a pair of sites gets this change only together with its site.
@@ -136,6 +146,7 @@ impl LinkedBucket {
             fresh
         });
         if let Some(site) = draft.site() {
+            draft.term().term.apply_to_progress(&mut progress, &bucket);
             draft.site_progress().add_to(&mut progress, site, &bucket);
         }
 
@@ -244,7 +255,8 @@ impl LinkedBucket {
         }
         bucket.configuration.documents.remove(&Document::Replication);
         (bucket.configuration.relations.link, bucket.configuration.relations.site) = (None, None);
-        set_reader(&mut bucket, None);
+        bucket.configuration.relations.term = None;
+        ReplicationLink::set_reader(&mut bucket, None);
         bucket.revision += 1;
         draft.remove_progress(bucket.id);
         draft.put_bucket(bucket.clone());
@@ -262,7 +274,7 @@ impl LinkedBucket {
         if link.role.is_paired() {
             era.store_in(&mut bucket);
         }
-        set_reader(&mut bucket, reader_of(&link, remote));
+        ReplicationLink::set_reader(&mut bucket, reader_of(&link, remote));
         let before = draft.bucket(bucket.id);
         // No earlier report of the site holds for a new member, or for a new round.
         if draft.format() >= SITE_CHANGES_FORMAT && member_round(&bucket) != before.as_deref().and_then(member_round) {
@@ -297,13 +309,6 @@ fn note_times(draft: &mut Draft<'_>, bucket: &Bucket, vouched_ms: Option<u64>, a
 
 fn reader_of(link: &ReplicationLink, remote: Option<&Remote>) -> Option<ReaderSettings> {
     (link.role != SiteRole::Standby).then(|| ReaderSettings { strict: remote.is_some_and(Remote::is_strict) })
-}
-
-fn set_reader(bucket: &mut Bucket, reader: Option<ReaderSettings>) {
-    let mut settings = FeedSettings::of(bucket).unwrap_or_default();
-    settings.readers.remove(READER);
-    settings.readers.extend(reader.map(|reader| (READER.to_owned(), reader)));
-    settings.store_in(bucket);
 }
 
 /// Stores a new bucket that has a link. Only a standby can be created so.
@@ -342,9 +347,10 @@ pub fn check_remote(draft: &Draft<'_>, name: &str, remote: Option<&Remote>) -> R
 pub fn follow_remote(draft: &mut Draft<'_>, name: &str, remote: &Remote) -> Result<(), IndexError> {
     let has_moved = draft.remotes().stores.get(name).is_some_and(|before| before.endpoint != remote.endpoint);
     for bucket in draft.buckets() {
-        let Some(link) = ReplicationLink::of(bucket).filter(|link| link.other.remote == name) else { continue };
+        let bucket = draft.term().bucket(bucket);
+        let Some(link) = ReplicationLink::of(&bucket).filter(|link| link.other.remote == name) else { continue };
         let stored = draft.record(&key::bucket(Table::Replications, bucket.id))?;
-        let mut linked = LinkedBucket::new(draft, (**bucket).clone(), link, stored);
+        let mut linked = LinkedBucket::new(draft, (*bucket).clone(), link, stored);
         if has_moved && linked.link.role == SiteRole::Source {
             linked.start_over();
             linked.begin_round(PassCause::Start);

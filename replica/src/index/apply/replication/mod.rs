@@ -8,6 +8,7 @@ mod moved;
 pub mod site;
 pub mod standby;
 mod switch;
+pub mod term;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::feed::PAGE_MAX;

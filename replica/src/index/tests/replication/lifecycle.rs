@@ -26,7 +26,7 @@ impl Side {
     }
 
     /// Lets many days pass, and returns the number of expirations.
-    fn expire(&mut self) -> u32 {
+    pub(super) fn expire(&mut self) -> u32 {
         self.now_ms += 10_000;
         let CommandOutcome::Expired(done) = self.apply(Command::Expire { limit: 9 }) else { panic!("no outcome") };
         done.objects + done.versions + done.markers

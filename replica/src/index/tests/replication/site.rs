@@ -1,6 +1,8 @@
-//! The root groups of a pair of sites: what a standby [adopts](adoption), and how the [roles] change.
+//! The root groups of a pair of sites: what a standby [adopts](adoption), how the [roles] change, and both with
+//! format 5 ([pages]).
 
 mod adoption;
+mod pages;
 mod roles;
 
 use std::collections::BTreeSet;

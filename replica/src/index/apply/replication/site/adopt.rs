@@ -133,6 +133,7 @@ impl LinkedSite<'_, '_> {
             }
         };
         let (remote, key) = (self.link.remote.clone(), self.link.key.clone());
+        let term = self.term();
         self.update(bucket, |linked| {
             if theirs.era > Era::MAX || linked.link.role != SiteRole::Standby && theirs.era < linked.era {
                 return Err(SiteRefusal::EraOver(theirs.era).into());
@@ -148,6 +149,7 @@ impl LinkedSite<'_, '_> {
             (link.other.remote, link.key) = (remote, key);
             link.partner = Some(SiteId { cluster: from, bucket: theirs.id });
             linked.bucket.configuration.relations.site = Some(SiteMember { detached: false, ..theirs.member });
+            term.stamp(&mut linked.bucket);
             linked.bucket.created_ms = theirs.created_ms;
             theirs.access.store_in(&mut linked.bucket);
             // Object Lock cannot be turned off, but a default retention that the primary lacks must not stay.

@@ -1,5 +1,6 @@
 //! Pairs and unpairs the buckets of a site, and changes all of them together.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_wire::bucket::{Bucket, BucketState};
@@ -28,6 +29,12 @@ impl LinkedSite<'_, '_> {
 
     pub(super) fn members(&self) -> Vec<(Arc<Bucket>, SiteMember)> {
         self.buckets().into_iter().filter_map(|bucket| SiteMember::of(&bucket).map(|it| (bucket, it))).collect()
+    }
+
+    /// The members that may not be ready for a switch, by ID. The entry must not have changed any bucket.
+    pub(super) fn unready_members(&self) -> Vec<Arc<Bucket>> {
+        let ids: BTreeSet<BucketId> = self.draft.members().unready(self.link.partner).collect();
+        ids.into_iter().filter_map(|id| self.draft.bucket(id)).collect()
     }
 
     /// A bucket without a link gets a new one with this role.
@@ -61,7 +68,8 @@ impl LinkedSite<'_, '_> {
     }
 
     pub(super) fn pair_all(&mut self) -> Decision {
-        for bucket in self.buckets().iter().filter(|bucket| bucket.state == BucketState::Active) {
+        let others: Vec<_> = self.draft.members().others.iter().filter_map(|id| self.draft.bucket(*id)).collect();
+        for bucket in others.iter().filter(|bucket| bucket.state == BucketState::Active) {
             self.pair(bucket, false)?;
         }
         Ok(())
@@ -82,7 +90,9 @@ impl LinkedSite<'_, '_> {
         let is_paired = SiteRole::of(bucket).is_some();
         // The first pairing continues the eras of a deleted predecessor, so that sequencers rise at both sites.
         let retired = retired_era(self.draft, &bucket.name)?.filter(|_| !Era::is_used_by(bucket));
+        let term = self.term();
         self.update(bucket.clone(), |linked| {
+            term.stamp(&mut linked.bucket);
             linked.era = retired.unwrap_or(linked.era);
             let offset = i32::from(linked.era.0) - i32::from(era.0);
             linked.bucket.configuration.relations.site =

@@ -7,6 +7,7 @@ mod members;
 mod pages;
 mod report;
 mod switch;
+mod term;
 
 use holdfast_wire::id::ClusterId;
 use holdfast_wire::identity::{AccessKey, IdentityChange, IdentityRefusal};

@@ -58,7 +58,7 @@ impl LinkedSite<'_, '_> {
         if !self.admit_adoption(&adoption)? {
             return Ok(());
         }
-        self.check_base(&adoption, &transfer)?;
+        self.take_base(&adoption, &transfer)?;
 
         let mut buckets = site::staged(self.draft.before(), transfer.stage)?.ok_or(SiteRefusal::Outdated)?;
         buckets.extend(transfer.removed.into_iter().map(|name| (name, None)));
@@ -78,13 +78,15 @@ impl LinkedSite<'_, '_> {
     }
 
     /// The changes since an earlier version than the site's own will do, because each has the whole of its bucket.
-    fn check_base(&self, adoption: &SiteAdoption, transfer: &BucketTransfer) -> Decision {
+    fn take_base(&mut self, adoption: &SiteAdoption, transfer: &BucketTransfer) -> Decision {
         let Some(base) = transfer.base else { return Ok(()) };
         let adopted = self.link.adopted.filter(|_| self.progress.is_paged && !adoption.rejoin);
-        match adopted {
-            Some(adopted) if adopted.era == adoption.version.era && base <= adopted => Ok(()),
-            _ => Err(SiteRefusal::UnknownBase.into()),
-        }
+        let is_known = match adopted {
+            Some(adopted) if adopted.era == adoption.version.era => base <= adopted,
+            Some(adopted) => base == adopted && self.follow_by_term(base, adoption.version.era),
+            None => false,
+        };
+        if is_known { Ok(()) } else { Err(SiteRefusal::UnknownBase.into()) }
     }
 
     /// See [`SiteLink::held`](holdfast_wire::site::SiteLink::held).

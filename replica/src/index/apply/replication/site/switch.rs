@@ -111,6 +111,10 @@ impl LinkedSite<'_, '_> {
         let until_ms = (self.now_ms() + DEMOTE_TIMEOUT_MS).max(self.link.until_ms + 1);
         self.take_role(SiteRole::Demoting);
         self.link.until_ms = until_ms;
+        if self.progress.is_paged {
+            self.advance_term(|_| {});
+            return Ok(());
+        }
         self.update_members(|linked, _| {
             (linked.link.role, linked.link.until_ms) = (SiteRole::Demoting, until_ms);
             Ok(())
@@ -122,7 +126,7 @@ impl LinkedSite<'_, '_> {
         let needs_no_pass = |link: ReplicationLink| {
             link.complete && link.partner.is_none_or(|copy| Some(copy.cluster) == self.link.partner)
         };
-        for (bucket, _) in self.members() {
+        for bucket in self.unready_members() {
             if !ReplicationLink::of(&bucket).is_some_and(needs_no_pass) {
                 return Err(SiteRefusal::Incomplete(bucket.name.to_string()).into());
             }
@@ -132,7 +136,7 @@ impl LinkedSite<'_, '_> {
 
     /// Checks that the standby has every member, apart from its backlog.
     fn check_complete(&self) -> Decision {
-        for (bucket, _) in self.members() {
+        for bucket in self.unready_members() {
             if bucket.state != BucketState::Active {
                 return Err(SiteRefusal::Busy(bucket.name.to_string()).into());
             }
@@ -149,6 +153,10 @@ impl LinkedSite<'_, '_> {
             return Ok(());
         }
         self.take_role(SiteRole::Primary);
+        if self.progress.is_paged {
+            self.advance_term(|_| {});
+            return Ok(());
+        }
         self.update_members(|linked, _| Ok(linked.cancel_demote(until_ms)?))
     }
 
@@ -166,6 +174,11 @@ impl LinkedSite<'_, '_> {
         self.check_complete()?;
         self.take_role(SiteRole::Standby);
         self.link.partner_report = None;
+        if self.progress.is_paged {
+            self.hand_over(|_| {});
+            self.report_handover();
+            return Ok(());
+        }
         self.update_members(|linked, _| Ok(linked.end_demote(until_ms)?))
     }
 
@@ -196,7 +209,16 @@ impl LinkedSite<'_, '_> {
         link.blocked.clear();
         link.skipped_keys.clear();
         link.held.clear();
+        if let Some(step) = self.common_step(to).filter(|_| granted) {
+            self.promote_by_term(step);
+            self.pair_all()?;
+            self.report_handover();
+            return Ok(());
+        }
+
+        let term = self.term();
         self.update_members(|linked, member| {
+            term.stamp(&mut linked.bucket);
             // A restored bucket has missed eras, which only the era of its site reveals.
             let seen = linked.era.max(Era(member.era_at(to).0.saturating_sub(1)));
             let next = seen.next(linked.link.odd).ok_or(SiteRefusal::NoEraLeft)?;

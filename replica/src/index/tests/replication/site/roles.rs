@@ -14,11 +14,11 @@ impl Site {
         self.change(SiteChange::EndDemote { until_ms: self.link().until_ms }).unwrap();
     }
 
-    fn promotion(&self, granted: bool) -> SiteChange {
+    pub(super) fn promotion(&self, granted: bool) -> SiteChange {
         SiteChange::Promote { from: self.link().era, to: self.link().next_era(None).unwrap(), granted }
     }
 
-    fn grant(&mut self, to: &Self) -> Applied {
+    pub(super) fn grant(&mut self, to: &Self) -> Applied {
         self.change(SiteChange::Grant { to: to.settings().cluster, era: to.link().next_era(None).unwrap() })
     }
 

@@ -1,0 +1,95 @@
+//! A group's copy of the [`SiteTerm`], and the buckets and feeds as they follow from it.
+
+use std::sync::Arc;
+
+use holdfast_wire::bucket::Bucket;
+use holdfast_wire::id::BucketId;
+use holdfast_wire::site::{SiteMember, SiteTerm};
+use serde::{Deserialize, Serialize};
+
+use crate::index::feed::Feed;
+use crate::index::key::{self, Table};
+use crate::index::rows::GroupRows;
+use crate::index::{Index, IndexError};
+
+/// The row of [`Table::SiteTerm`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TermRecord {
+    pub term: SiteTerm,
+    /// The log index at which a shard has learned of the term's handover. Readers that the term adds start there.
+    pub index: u64,
+    /// The time of a shard's last resumption since it has had a term, in Unix milliseconds.
+    pub resumed_ms: Option<u64>,
+}
+
+impl TermRecord {
+    /// A stored bucket with the term applied.
+    pub fn bucket(&self, stored: &Arc<Bucket>) -> Arc<Bucket> {
+        let mut bucket = stored.clone();
+        if self.term.is_ahead_of(stored) {
+            self.term.apply_to(Arc::make_mut(&mut bucket));
+        }
+        bucket
+    }
+
+    /// The feed of a bucket whose stored record is behind the term. `bucket` has the term applied.
+    pub fn feed(&self, stored: Option<Feed>, bucket: &Bucket) -> Feed {
+        let mut feed = stored.unwrap_or_default();
+        feed.configure(bucket, self.index);
+        feed
+    }
+}
+
+/// A bucket in one view of a group. Also returns the term if the stored record is behind it.
+fn read_bucket(rows: GroupRows<'_>, id: BucketId) -> Result<Option<(Bucket, Option<TermRecord>)>, IndexError> {
+    let Some(mut bucket) = rows.record::<Bucket>(&key::bucket(Table::Buckets, id))? else { return Ok(None) };
+    if SiteMember::of(&bucket).is_none() {
+        return Ok(Some((bucket, None)));
+    }
+
+    let record = rows.record::<TermRecord>(&key::table(Table::SiteTerm))?.filter(|it| it.term.is_ahead_of(&bucket));
+    if let Some(record) = &record {
+        record.term.apply_to(&mut bucket);
+    }
+    Ok(Some((bucket, record)))
+}
+
+/// A bucket in one view of a group.
+pub fn bucket_in(rows: GroupRows<'_>, id: BucketId) -> Result<Option<Bucket>, IndexError> {
+    Ok(read_bucket(rows, id)?.map(|(bucket, _)| bucket))
+}
+
+/// A bucket in one view of a shard, with its feed if that is enabled.
+pub fn bucket_with_feed(rows: GroupRows<'_>, id: BucketId) -> Result<Option<(Bucket, Option<Feed>)>, IndexError> {
+    let Some((bucket, ahead)) = read_bucket(rows, id)? else { return Ok(None) };
+    let stored = Feed::load(rows, id)?;
+    let feed = match ahead {
+        Some(record) => Some(record.feed(stored, &bucket)),
+        None => stored,
+    };
+    Ok(Some((bucket, feed.filter(|feed| feed.extent.enabled))))
+}
+
+impl Index {
+    pub fn site_term(&self) -> SiteTerm {
+        self.0.state.read().resident.term.term
+    }
+
+    /// Root: see [`SiteProgress::is_paged`](holdfast_wire::site::SiteProgress::is_paged).
+    pub fn is_site_paged(&self) -> bool {
+        self.0.state.read().resident.site_progress.is_paged
+    }
+
+    /// All buckets, sorted by name. Unlike [`buckets`](Self::buckets), it copies no record, so the roles, eras and
+    /// revisions of members may be behind the term.
+    pub fn stored_buckets(&self) -> Vec<Arc<Bucket>> {
+        let state = self.0.state.read();
+        state.resident.names.values().filter_map(|id| state.resident.buckets.get(id)).cloned().collect()
+    }
+
+    /// Root: the buckets that are not members of a pair of sites.
+    pub fn unpaired_buckets(&self) -> Vec<Arc<Bucket>> {
+        let state = self.0.state.read();
+        state.resident.members.others.iter().filter_map(|id| state.resident.bucket(*id)).collect()
+    }
+}

@@ -1,0 +1,204 @@
+//! Two sites with format 5 exchange only what has changed, report once, and switch without writing any bucket.
+
+use holdfast_wire::replication::{Era, SiteAnnouncement, SiteId};
+use holdfast_wire::site::{
+    BucketTransfer, MembersReport, PAGE_BUCKETS, PageStart, PagedAdoption, RecoveryPoints, SiteQuery, SiteReading,
+    StageMark, StagedPage,
+};
+
+use super::*;
+
+impl Site {
+    fn paged_pair() -> (Self, Self) {
+        let (mut east, mut west) = Self::pair();
+        for site in [&mut east, &mut west] {
+            site.log.apply(&site.index, 10, Command::Finalize { format: 5 });
+        }
+        assert_eq!(east.transfer(&mut west, PageStart::All, |_, _| {}), Ok(1));
+        (east, west)
+    }
+
+    fn read(&self, query: SiteQuery) -> SiteReading {
+        self.index.read_site(&query).unwrap().unwrap()
+    }
+
+    /// Calls `between` after each staged page. Returns the number of buckets and removals that it has sent.
+    fn transfer(
+        &mut self,
+        to: &mut Self,
+        start: PageStart,
+        mut between: impl FnMut(&mut Self, &Self),
+    ) -> Result<usize, RootRefusal> {
+        let mut reading = self.read(SiteQuery::Page(start.clone()));
+        let base = match start {
+            PageStart::Since { version, .. } if !reading.page.as_ref().unwrap().is_walking => Some(version),
+            _ => None,
+        };
+        let mut mark = StageMark { transfer: self.log.index, pages: 0 };
+        let mut sent = 0;
+        let (mut snapshot, removed) = loop {
+            let page = reading.page.clone().unwrap();
+            let snapshot = reading.settings.snapshot(10).unwrap();
+            sent += snapshot.buckets.len() + page.removed.len();
+            let Some(cursor) = page.next else { break (snapshot, page.removed) };
+            mark.pages += 1;
+            let staged = StagedPage { from: snapshot.from, mark, buckets: snapshot.buckets, removed: page.removed };
+            to.change(SiteChange::Stage(Box::new(staged)))?;
+            between(self, to);
+            reading = self.read(SiteQuery::Page(PageStart::Next(cursor)));
+        };
+        self.change(SiteChange::Meet { report: to.report(), offer: Some(snapshot.version) })?;
+
+        let transfer = BucketTransfer { base, stage: Some(mark).filter(|mark| mark.pages > 0), removed };
+        let buckets = snapshot.buckets.clone();
+        let own = to.read(SiteQuery::affected_by(&transfer, &buckets));
+        snapshot.buckets.extend(own.staged.unwrap());
+        let adoption = SiteAdoption { buckets, ..own.settings.plan(&snapshot).adoption };
+        let paged = PagedAdoption { adoption, transfer, behind: Default::default(), grants: false };
+        to.change(SiteChange::AdoptPages(Box::new(paged)))?;
+
+        let copy = to.settings();
+        let confirmation = self.settings().confirmation(&snapshot, copy.cluster, copy.standbys());
+        self.change(SiteChange::ConfirmPages { confirmation, was_awaited: true })?;
+        Ok(sent)
+    }
+
+    fn send_changes(&mut self, to: &mut Self) -> usize {
+        let version = self.link().adopted.min(to.link().adopted).unwrap();
+        let sent = self.transfer(to, PageStart::Since { version, also: BTreeSet::new() }, |_, _| {}).unwrap();
+        assert_eq!(self.read(SiteQuery::Link).digest, to.read(SiteQuery::Link).digest);
+        sent
+    }
+
+    fn hand_over(&mut self, to: &mut Self) {
+        self.change(SiteChange::BeginDemote).unwrap();
+        assert_eq!((self.role(), self.send_changes(to)), (SiteRole::Demoting, 0));
+        self.change(SiteChange::EndDemote { until_ms: self.link().until_ms }).unwrap();
+        self.grant(to).unwrap();
+        to.change(to.promotion(true)).unwrap();
+        assert_eq!((self.role(), to.role()), (SiteRole::Standby, SiteRole::Primary));
+    }
+
+    fn era(&self, name: &str) -> Era {
+        Era::of(&self.bucket(name))
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.index.bucket_named(&name.parse().unwrap()).is_some()
+    }
+}
+
+#[test]
+fn only_changes_travel_and_a_deletion_is_one() {
+    let (mut east, mut west) = Site::paged_pair();
+    east.create("docs").unwrap();
+    east.create("logs").unwrap();
+    assert_eq!(east.send_changes(&mut west), 2);
+    east.configure("docs", policy("deny")).unwrap();
+    assert_eq!(east.send_changes(&mut west), 1);
+    assert_eq!(west.bucket("docs").document(Document::Policy), Some("deny"));
+
+    east.delete("logs").unwrap();
+    assert_eq!(east.send_changes(&mut west), 1);
+    west.end_deletion("logs", true);
+    assert!(west.has("photos") && west.has("docs"));
+}
+
+#[test]
+fn pages_take_effect_together_and_include_what_has_changed_meanwhile() {
+    let (mut east, mut west) = Site::paged_pair();
+    (0..PAGE_BUCKETS + 5).for_each(|number| east.create(&format!("bucket-{number:03}")).unwrap());
+    let change_the_first_page = |east: &mut Site, west: &Site| {
+        assert!(!west.has("bucket-000"));
+        east.configure("bucket-000", policy("deny")).unwrap();
+        east.delete("bucket-001").unwrap();
+    };
+    east.transfer(&mut west, PageStart::All, change_the_first_page).unwrap();
+
+    assert_eq!(west.bucket("bucket-000").document(Document::Policy), Some("deny"));
+    assert!(!west.has("bucket-001"));
+    assert_eq!(east.read(SiteQuery::Link).digest, west.read(SiteQuery::Link).digest);
+}
+
+#[test]
+fn a_standby_refuses_changes_to_a_version_that_it_lacks() {
+    let (mut east, mut west) = Site::paged_pair();
+    east.create("docs").unwrap();
+    let version = east.link().version();
+    east.create("logs").unwrap();
+    let sent = east.transfer(&mut west, PageStart::Since { version, also: BTreeSet::new() }, |_, _| {});
+    assert_eq!(sent.map(drop), refused(SiteRefusal::UnknownBase));
+}
+
+#[test]
+fn a_planned_switch_writes_no_bucket_and_sends_none() {
+    let (mut east, mut west) = Site::paged_pair();
+    let stored = |sites: [&Site; 2]| sites.map(|site| site.index.stored_buckets());
+    let before = stored([&east, &west]);
+
+    east.hand_over(&mut west);
+    assert_eq!(west.send_changes(&mut east), 0);
+    assert_eq!([east.era("photos"), west.era("photos")], [Era(1); 2]);
+    assert!(west.bucket_link("photos").complete);
+    assert_eq!(west.index.replications(ProgressSelection::Due(10)).unwrap(), []);
+    west.hand_over(&mut east);
+    assert_eq!(east.send_changes(&mut west), 0);
+    assert_eq!([east.era("photos"), west.era("photos")], [Era(2); 2]);
+    assert_eq!(stored([&east, &west]), before);
+
+    east.create("docs").unwrap();
+    assert_eq!(east.send_changes(&mut west), 1);
+    east.hand_over(&mut west);
+    west.send_changes(&mut east);
+    assert_eq!([&east, &west].map(|site| [site.era("photos"), site.era("docs")]), [[Era(3), Era(1)]; 2]);
+}
+
+#[test]
+fn an_era_that_a_member_hears_first_counts_once() {
+    let (mut east, mut west) = Site::paged_pair();
+    east.hand_over(&mut west);
+    let id = |site: &Site| SiteId { cluster: site.settings().cluster, bucket: site.bucket("photos").id };
+    let announcement = SiteAnnouncement {
+        from: id(&west),
+        to: id(&east),
+        name: "photos".to_owned(),
+        era: Era(1),
+        revision: 1,
+        settings: holdfast_wire::replication::SharedSettings::of(&west.bucket("photos")),
+        complete_ms: None,
+    };
+    east.replicate("photos", ReplicationChange::Hear(Box::new(announcement))).unwrap();
+    west.send_changes(&mut east);
+    assert_eq!(east.era("photos"), Era(1));
+}
+
+#[test]
+fn a_forced_promotion_after_planned_ones_needs_a_pass_in_a_later_era() {
+    let (mut east, mut west) = Site::paged_pair();
+    east.hand_over(&mut west);
+    west.send_changes(&mut east);
+
+    east.change(east.promotion(false)).unwrap();
+    assert_eq!((east.role(), east.era("photos")), (SiteRole::Primary, Era(2)));
+    assert_eq!(east.change(SiteChange::BeginDemote), refused(SiteRefusal::Incomplete("photos".to_owned())));
+    west.change(SiteChange::Meet { report: east.report(), offer: None }).unwrap();
+    assert_eq!(west.role(), SiteRole::Fenced);
+}
+
+#[test]
+fn a_report_covers_the_members_of_its_version_and_a_forgotten_one_fences_the_primary() {
+    let (mut east, mut west) = Site::paged_pair();
+    let recovery = Some(RecoveryPoints::of(500, Vec::new()));
+    let report = MembersReport { version: east.link().version(), read_ms: 500, time_ms: 500, recovery };
+    east.change(SiteChange::Vouch { report: report.clone(), index: east.log.index }).unwrap();
+    west.change(SiteChange::HearReport { from: ClusterId(1), report }).unwrap();
+    east.create("docs").unwrap();
+    east.send_changes(&mut west);
+    let progress = west.index.replications(ProgressSelection::All).unwrap();
+    assert_eq!(Vec::from_iter(progress.iter().map(|it| it.complete_ms)), [Some(500), None]);
+
+    for (heard_ms, role) in [(500, SiteRole::Primary), (501, SiteRole::Fenced)] {
+        east.change(SiteChange::Recall { era: Era(0), heard_ms }).unwrap();
+        assert_eq!(east.role(), role);
+    }
+}
