@@ -38,11 +38,12 @@ pub fn bucket_name(name: &str) -> BucketName {
 impl WholeSiteOperator {
     pub(super) async fn make_changes(&self, side: SimSide, count: usize) {
         for _ in 0..count {
-            let (what, result) = match self.draw(10) {
+            let (what, result) = match self.draw(11) {
                 0..2 => ("grant", self.grant(side).await),
                 2..6 => ("revoke and write", self.revoke_and_write(side).await),
                 6 => ("recreate a user", self.recreate_user(side).await),
                 7..9 => ("recreate a bucket", self.recreate_bucket(side).await),
+                9 => ("delete a bucket", self.delete_bucket(side).await),
                 _ => ("tag the bucket", self.tag(side).await),
             };
             self.context.note(format!("operator: {what} at {side:?}: {result:?}"));
@@ -129,6 +130,11 @@ impl WholeSiteOperator {
         self.create_bucket(side, name, !was_locked).await
     }
 
+    pub(super) async fn delete_bucket(&self, side: SimSide) -> Result<(), String> {
+        let name = bucket_name(BUCKETS[self.draw(2) as usize]);
+        self.context.site(side).router.delete_bucket(name).await.map(drop).map_err(text)
+    }
+
     pub(super) async fn create_bucket(&self, side: SimSide, name: &str, lock: bool) -> Result<(), String> {
         let (site, number) = (self.context.site(side), self.model.lock().next_number());
         let documents = Vec::from_iter((name != BUCKET).then(|| (Document::Website, format!("document {number}"))));
@@ -144,7 +150,7 @@ impl WholeSiteOperator {
         self.context.site(side).router.change_bucket(bucket_name(BUCKET), tags).await.map(drop).map_err(text)
     }
 
-    fn new_object(&self) -> String {
+    pub(super) fn new_object(&self) -> String {
         format!("object-{}", self.model.lock().next_number())
     }
 
@@ -152,14 +158,19 @@ impl WholeSiteOperator {
         self.put(side, self.new_object()).await
     }
 
-    async fn put(&self, side: SimSide, name: String) -> Result<(), String> {
-        let put = Call::object(Method::PUT, BUCKET, &name).body(name.clone());
-        let outcome = SimOutcome::of(self.context.client(side, 0).call(put).await);
+    pub(super) async fn put(&self, side: SimSide, name: String) -> Result<(), String> {
+        self.change_object(side, Call::object(Method::PUT, BUCKET, &name).body(name.clone())).await?;
+        self.model.lock().objects.insert(name);
+        Ok(())
+    }
+
+    /// Succeeds if the write is acknowledged.
+    pub(super) async fn change_object(&self, side: SimSide, call: Call) -> Result<(), String> {
+        let outcome = SimOutcome::of(self.context.client(side, 0).call(call).await);
         self.context.with_log(|log| log.operations += 1);
         match outcome.inspect_err(|violation| self.context.report(Err(violation.clone())))? {
             SimOutcome::Acknowledged(_) => {
                 self.context.with_log(|log| log.acknowledged += 1);
-                self.model.lock().objects.insert(name);
                 Ok(())
             }
             SimOutcome::Refused => Err("it is refused".to_owned()),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::join;
 use holdfast_gateway_sync::replication::control::{DemotionOutcome, OnDivergence};
 use holdfast_gateway_sync::site::SiteDemotion;
 use holdfast_wire::replication::SiteRole;
@@ -20,11 +21,14 @@ impl WholeSiteOperator {
         if context.site(new).whole.promote(false).await.is_ok() {
             return Err(format!("one writer: {new:?} was promoted without force while {old:?} was the primary"));
         }
-        context.until(&format!("demote {old:?}"), || self.demote(old, OnDivergence::Report)).await;
+        let what = format!("demote {old:?}");
+        let demotion = context.until(&what, || self.demote(old, OnDivergence::Report));
+        let (_, filled) = join(demotion, self.churn(old)).await;
         let last = SharedState::of(&context.until("read the old primary", || self.observe(old)).await);
         self.promote(new, false).await;
         context.with_log(|log| log.stats.planned += 1);
         let first = SharedState::of(&context.until("read the new primary", || self.observe(new)).await);
+        self.check_filled(new, filled).await?;
         let (differing, lost) = (first.differences(&last), self.missing_at(new).await);
         match differing.is_empty() && lost.is_empty() {
             true => Ok(()),
@@ -36,6 +40,9 @@ impl WholeSiteOperator {
     pub(super) async fn force(&self) -> Result<(), String> {
         let context = &self.context;
         let (old, new) = (context.primary(), context.primary().other());
+        let doomed = self.new_object();
+        let _ = self.put(old, doomed.clone()).await;
+        context.think(300).await;
         context.with_log(|log| log.severed = true);
         self.make_changes(old, 3).await;
         self.promote(new, true).await;
@@ -43,8 +50,18 @@ impl WholeSiteOperator {
         self.make_changes(new, 4).await;
         // A revocation at the old primary may be lost.
         self.model.lock().guarded.take_if(|object| object.standby == new);
+        let key = self.delete_and_grant(new, &doomed).await;
         context.with_log(|log| (log.severed, log.stats.forced) = (false, log.stats.forced + 1));
 
+        tokio::select! {
+            biased;
+            violation = self.read_deleted(old, &key, &doomed) => Err(violation),
+            rejoined = self.rejoin(old) => rejoined,
+        }
+    }
+
+    async fn rejoin(&self, old: SimSide) -> Result<(), String> {
+        let context = &self.context;
         let fenced = || async {
             let role = self.observe(old).await?.link.map(|link| link.role);
             if role == Some(SiteRole::Fenced) { Ok(()) } else { Err(format!("its role is {role:?}")) }
@@ -56,6 +73,8 @@ impl WholeSiteOperator {
             context.until(&format!("rejoin {old:?}"), || self.demote(old, OnDivergence::Accept)).await;
         }
         let _ = self.observe(old).await;
+        // The reads go on while the gateways learn of the rejoin.
+        sleep(CACHE_AGE).await;
         Ok(())
     }
 

@@ -1,9 +1,10 @@
 //! The runs of the scenario that pair two whole sites. The operator makes [`changes`] to users, keys and buckets, and
-//! switches the sites in between, by force too ([`failover`]). The [`observer`] checks *access follows* against the
-//! [`model`].
+//! switches the sites in between, by force too ([`failover`]), while clients go on ([`meanwhile`]). The [`observer`]
+//! checks *access follows* against the [`model`].
 
 mod changes;
 mod failover;
+mod meanwhile;
 mod model;
 mod observer;
 

@@ -51,7 +51,13 @@ impl WholeSiteOperator {
     }
 
     /// An error says why there is no decision.
-    async fn read(&self, side: SimSide, key: &Keys, object: &str, gateway: usize) -> Result<StatusCode, String> {
+    pub(super) async fn read(
+        &self,
+        side: SimSide,
+        key: &Keys,
+        object: &str,
+        gateway: usize,
+    ) -> Result<StatusCode, String> {
         let mut client = self.context.client_with(side, gateway, key.clone());
         let status = client.call(Call::object(Method::GET, BUCKET, object)).await.map_err(text)?.status;
         self.context.with_log(|log| log.operations += 1);
