@@ -19,7 +19,7 @@
 ##
 ## Measure
 ##   make bench             benchmark a local cluster (docs/results/benchmarks.md). ARGS begins with one of these:
-##                          peers, scale, identities, cache, erasure, rebuild, folder, events, kms, replication or rewind; peers
+##                          peers, scale, identities, cache, erasure, rebuild, folder, events, kms, replication, sites or rewind; peers
 ##                            and kms use the servers of the suite `interop`, and PLOT=FILE draws peers, erasure or folder
 ##                          measure: optimized microbenchmarks of the log, index, blobs and gateway
 ##                          parsers: the CPU time and peak memory of every parser at two sizes of input

@@ -14,7 +14,8 @@ use holdfast_tests::bench::load::{self, Case, Kind};
 use holdfast_tests::bench::report::{Cost, HEAD, Idle, Report, Row};
 use holdfast_tests::bench::subject::Subject;
 use holdfast_tests::bench::{
-    blobs, erasure, events, folder, identities, kms, meter, peers, rebuild, replication, rewind, scale, training, used,
+    blobs, erasure, events, folder, identities, kms, meter, peers, rebuild, replication, rewind, scale, sites,
+    training, used,
 };
 use holdfast_tests::cluster::{Cluster, Options, binary};
 
@@ -133,6 +134,8 @@ enum Figure {
     Rewind,
     /// Compare the cost of requests and of routine work with a cluster that holds far more data. Requires `strace`.
     Scale,
+    /// Compare the cost of an idle pair of sites, of one change and of a planned switch with 10 and 10,000 buckets.
+    Sites,
     /// Send the fixed load that `packaging/optimize` records for profile-guided optimization.
     Training,
 }
@@ -283,6 +286,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         Some(Figure::Rebuild) => return rebuild::table(&options, asked).await,
         Some(Figure::Replication) => return replication::table(&options, asked).await,
         Some(Figure::Rewind) => return rewind::table(&options, span, arguments.turns, arguments.keys).await,
+        Some(Figure::Sites) => return sites::table(&options).await,
         Some(Figure::Training) => return training::run(options).await,
         Some(Figure::Scale) => {
             let schedule =

@@ -3,6 +3,7 @@
 mod access;
 mod buckets;
 mod check;
+mod cost;
 mod forced;
 mod planned;
 mod provision;

@@ -1,0 +1,163 @@
+//! Measures what a pair of sites costs with few and with many buckets: idle, for one change, and for a planned switch.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use http::Method;
+use tokio::time::sleep;
+
+use super::{Measured, meter};
+use crate::client::checked;
+use crate::client::raw::Call;
+use crate::cluster::Options;
+use crate::cluster::node::Node;
+use crate::sites::{Site, Sites};
+use crate::wait;
+
+const BUCKETS: [usize; 2] = [10, 10_000];
+const IDLE: Duration = Duration::from_secs(30);
+/// The clients that create buckets.
+const CREATORS: usize = 4;
+/// The standby may still be creating the copies of thousands of buckets.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// What both sites have spent together.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PairCost {
+    pub cpu_us: u64,
+    /// The log entries of all groups.
+    pub entries: u64,
+    /// The bytes between the sites, in both directions.
+    pub bytes: u64,
+}
+
+/// Two single nodes, of which east is the primary between measurements.
+pub struct MeasuredPair {
+    sites: Sites,
+    buckets: usize,
+}
+
+pub async fn table(options: &Options) -> Measured<()> {
+    let mut pair = MeasuredPair::start(options.shards).await?;
+    println!("| Operation | Buckets | CPU time in ms | Log entries | Bytes between the sites |\n|---|---|---|---|---|");
+    for buckets in BUCKETS {
+        pair.grow_to(buckets).await?;
+        for (operation, PairCost { cpu_us, entries, bytes }) in pair.costs(IDLE).await? {
+            println!("| {operation} | {buckets} | {} | {entries} | {bytes} |", cpu_us / 1000);
+        }
+    }
+    println!("\nThe pair is idle for {} s. Each bucket has 2 KB of tags.", IDLE.as_secs());
+    Ok(())
+}
+
+impl MeasuredPair {
+    pub async fn start(shards: u32) -> Measured<Self> {
+        let single = || Options { nodes: 1, shards, ..Options::default() };
+        let sites = Sites::start_empty(single(), single()).await?;
+        let Sites { east, west } = &sites;
+        let secret = format!("--secret-file {}", west.cluster.dir().join("site.secret").display());
+        west.run(&format!("site accept east --endpoint {} {secret}", east.relay.endpoint())).await?;
+        east.run(&format!("site start --to west --endpoint {} {secret}", west.relay.endpoint())).await?;
+        Ok(Self { sites, buckets: 0 })
+    }
+
+    pub async fn grow_to(&mut self, buckets: usize) -> Measured<()> {
+        let east = &self.sites.east;
+        let first = self.buckets;
+        let create = async |creator: usize| -> Measured<()> {
+            let mut s3 = east.client();
+            for number in (first + creator..buckets).step_by(CREATORS) {
+                checked::send(&mut s3, Call::bucket(Method::PUT, &name(number))).await?;
+                checked::send(&mut s3, tagging(number, 'a')).await?;
+            }
+            Ok(())
+        };
+        try_join_all((0..CREATORS).map(create)).await?;
+
+        in_sync(east).await?;
+        self.buckets = buckets;
+        Ok(())
+    }
+
+    /// The name and the cost of each operation.
+    pub async fn costs(&self, idle: Duration) -> Measured<[(&'static str, PairCost); 3]> {
+        let Sites { east, west } = &self.sites;
+        let rest = async {
+            sleep(idle).await;
+            Ok(())
+        };
+        let change = async {
+            checked::send(&mut east.client(), tagging(self.buckets - 1, 'b')).await?;
+            in_sync(east).await
+        };
+        let there_and_back = async {
+            for (primary, standby) in [(east, west), (west, east)] {
+                primary.run("site demote").await?;
+                standby.run("site promote").await?;
+                in_sync(standby).await?;
+            }
+            Ok(())
+        };
+        Ok([
+            ("Idle", self.measure(rest).await?),
+            ("Change one bucket", self.measure(change).await?),
+            ("Switch there and back", self.measure(there_and_back).await?),
+        ])
+    }
+
+    async fn measure(&self, work: impl Future<Output = Measured<()>>) -> Measured<PairCost> {
+        // The CPU time of reading the metrics is left out.
+        let entries = self.entries().await?;
+        let cpu_us = self.cpu_us()?;
+        let bytes = self.bytes();
+        work.await?;
+
+        Ok(PairCost {
+            cpu_us: self.cpu_us()?.saturating_sub(cpu_us),
+            bytes: self.bytes() - bytes,
+            entries: self.entries().await? - entries,
+        })
+    }
+
+    fn both(&self) -> [&Site; 2] {
+        [&self.sites.east, &self.sites.west]
+    }
+
+    fn bytes(&self) -> u64 {
+        self.both().iter().map(|site| site.relay.counts().moved()).sum()
+    }
+
+    fn cpu_us(&self) -> Measured<u64> {
+        let pids = self.both().into_iter().flat_map(|site| site.cluster.nodes()).filter_map(Node::pid);
+        pids.map(|pid| Ok(meter::read(pid)?.cpu_us)).sum()
+    }
+
+    async fn entries(&self) -> Measured<u64> {
+        let mut sum = 0;
+        for site in self.both() {
+            sum += site.cluster.metric(0, "holdfast_group_applied_index").await?.ok_or("no group has an index")? as u64;
+        }
+        Ok(sum)
+    }
+}
+
+fn name(number: usize) -> String {
+    format!("bucket-{number:05}")
+}
+
+/// The tags make a bucket's settings large enough to show among the bytes of the requests.
+fn tagging(number: usize, letter: char) -> Call {
+    let value = letter.to_string().repeat(250);
+    let tags: Vec<String> = (0..8).map(|key| format!("<Tag><Key>{key}</Key><Value>{value}</Value></Tag>")).collect();
+    let body = format!("<Tagging><TagSet>{}</TagSet></Tagging>", tags.concat());
+    checked::document(Method::PUT, &name(number), "tagging", body)
+}
+
+async fn in_sync(primary: &Site) -> Measured<()> {
+    let probe = async || {
+        let status = primary.admin("/v1/site").await?;
+        let has_no_lag = status["complete"] == true && status["settings_lag_seconds"].as_f64() == Some(0.0);
+        if has_no_lag { Ok(()) } else { Err(status.to_string()) }
+    };
+    Ok(wait::until("a settings lag of zero", SYNC_TIMEOUT, probe).await?)
+}
