@@ -8,7 +8,7 @@ use super::load::Load;
 use super::rollout::{Programs, replace_nodes};
 use super::{finalize, three_nodes};
 use crate::golden::access::AccessRules;
-use crate::remote::{Test, done, refused};
+use crate::remote::{Test, done, must, refused};
 use crate::replication::{create_versioned, equal_versions, get, put, reads, small};
 use crate::site::{BUCKET, add_user, comes_to, everything, in_sync, is_revoked, pair, share_secret, switch};
 
@@ -56,13 +56,25 @@ async fn whole_cycle(programs: &Programs, sites: &mut Sites) -> Test {
     load.during("upgrade the standby again", replace_nodes(&mut sites.west, &programs.current)).await?;
     load.during("upgrade the primary again", replace_nodes(&mut sites.east, &programs.current)).await?;
     load.during("finalize the standby", finalize::succeeds(&sites.west)).await?;
+    needs_no_pass(sites, "standby").await?;
     fails_over_and_back(sites, &rules, "finalized-standby").await?;
     programs.can_roll_back(&sites.east).await?;
     load.during("finalize the primary", finalize::succeeds(&sites.east)).await?;
+    needs_no_pass(sites, "primary").await?;
     fails_over_and_back(sites, &rules, "both-finalized").await?;
 
     load.verify(&sites.east).await?;
     load.verify(&sites.west).await
+}
+
+/// Checks that east has not compared or copied the bucket again since its promotion. A new user makes it send its settings.
+async fn needs_no_pass(sites: &Sites, finalized: &str) -> Test {
+    let keys = add_user(&sites.east, &format!("after-finalizing-the-{finalized}"), &everything()).await?;
+    comes_to(&mut sites.west.client_with(&keys), get(BUCKET, "missing"), 404, "").await?;
+    in_sync(&sites.east).await?;
+
+    let status = sites.east.drained(BUCKET).await?;
+    must(status["pass"].is_null() && status["last_pass"].is_null(), format!("a pass has begun: {status}"))
 }
 
 /// Makes each site the primary in turn. Its new objects, users and revocations must reach the other, which takes over
