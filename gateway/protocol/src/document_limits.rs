@@ -158,7 +158,7 @@ limits! {
         REPLICA_HEAD_BYTES = 4 * MIB, "bytes before the object's data";
     }
     "Message between paired sites" {
-        // A snapshot has all replicated identities, and the settings of all buckets.
+        // A snapshot has all replicated identities, and before format 5 the settings of all buckets.
         // With its secrets encrypted, it must fit one batch of log entries at the standby, which is limited to 64 MiB.
         SITE_BYTES = 32 * MIB, "bytes";
     }
