@@ -39,7 +39,7 @@ pub struct DeletedObject {
     /// When it was removed, in Unix milliseconds.
     pub since_ms: u64,
     pub why: DeletionCause,
-    /// Whether another object now exists under its key.
+    /// Whether another object now exists under its key, or, in a history, a newer version.
     pub covered: bool,
 }
 

@@ -13,6 +13,10 @@ use crate::id::{BucketId, ObjectKey, Seq};
 pub const DAYS_MAX: u32 = 3650;
 /// The most slots that an [`ActivityQuery`] may have.
 pub const SLOTS_MAX: u32 = 500;
+/// A retained object counts as at least this many bytes, so that a quota also bounds the rows of empty objects.
+pub const RETAINED_BYTES_MIN: u64 = 4096;
+/// A page of a plan ends once its steps copy this many bytes of inline bodies, because its write blocks the shard.
+pub const PAGE_INLINE_BYTES: u64 = 2 << 20;
 
 /// How long a bucket keeps its earlier states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +62,8 @@ pub enum HistoryChange {
 pub struct HistoryUsage {
     /// The number of removed objects that it holds.
     pub objects: u64,
-    /// Their size in bytes, before encryption. It is also part of the bucket's [`Usage`](crate::usage::Usage).
+    /// Their size in bytes, before encryption, and at least [`RETAINED_BYTES_MIN`] for each. It is also part of the
+    /// bucket's [`Usage`](crate::usage::Usage).
     pub bytes: u64,
     /// The number of recorded changes.
     pub changes: u64,
@@ -108,7 +113,7 @@ pub struct HistoryState {
 impl HistoryState {
     /// The time up to which rows are no longer needed, inclusive.
     pub fn cutoff_ms(&self, now_ms: u64) -> u64 {
-        self.keep_ms.map_or(u64::MAX, |keep_ms| now_ms.saturating_sub(keep_ms))
+        self.keep_ms.map_or(u64::MAX, |keep_ms| now_ms.saturating_sub(keep_ms).max(self.horizon_ms))
     }
 
     /// Whether there may be something to erase.
@@ -214,8 +219,8 @@ pub struct RewindStep {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rewind {
     pub bucket: BucketId,
-    /// The history records the steps after this time, whatever the leader's clock says, so that a rewind to it undoes
-    /// them in every shard.
+    /// The history records the steps after this time even if the leader's clock is a few seconds behind, so that a
+    /// rewind to it undoes them in every shard.
     pub undo_ms: u64,
     pub steps: Vec<RewindStep>,
 }

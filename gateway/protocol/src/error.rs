@@ -204,7 +204,9 @@ fn of_shard(refusal: Refusal) -> S3Error {
             "The bucket is fenced after a failover or restore. It takes no writes until an operator promotes it."
         ),
         Refusal::TooEarly(reason) => kms_too_early(&reason),
-        Refusal::NoHistory => s3_error!(InvalidRequest, "The bucket has no history."),
+        refusal @ (Refusal::NoHistory | Refusal::HeldByHistory) => {
+            S3Error::with_message(S3ErrorCode::InvalidRequest, refusal.to_string())
+        }
         Refusal::Demoting => retry_later("Writes are paused while the bucket is switched to its other site."),
         Refusal::SourceChanged
         | Refusal::Replica(_)

@@ -3,12 +3,16 @@
 use std::collections::BTreeSet;
 
 use holdfast_wire::deleted::{DeletedObject, DeletedPage, ListDeleted};
+use holdfast_wire::object::Object;
 
 use super::engine::{KeySpace, behind};
 use super::key::{self, ExpiryKey, ExpiryKind, Table};
-use super::record;
-use super::rows::{GroupRows, read};
+use super::record::{self, DeletionRecord};
+use super::rows::{GroupRow, GroupRows, read};
 use super::{Index, IndexError, IndexReader, apply};
+
+/// A version under this many newer delete markers counts as superseded, so that the search is bounded.
+const MARKERS_MAX: usize = 16;
 
 /// Lists one page of retained objects.
 pub fn page(rows: GroupRows<'_>, list: &ListDeleted) -> Result<DeletedPage, IndexError> {
@@ -27,7 +31,9 @@ pub fn page(rows: GroupRows<'_>, list: &ListDeleted) -> Result<DeletedPage, Inde
         let (suffix, value) = row?;
         let key = key::read_version_key(&suffix).ok_or_else(corrupt)?;
         let (leaving, object) = read(&suffix, record::decode_deleted(&value))?;
-        let covered = rows.get(&key::object(list.bucket, &key))?.is_some();
+        let versions = || rows.under(&key::versions_of(list.bucket, &key));
+        let covered =
+            rows.get(&key::object(list.bucket, &key))?.is_some() || is_superseded(leaving, &object, versions)?;
         page.deleted.push(DeletedObject {
             key: String::from_utf8(key).map_err(|_| corrupt())?,
             seq: object.summary.seq,
@@ -40,6 +46,29 @@ pub fn page(rows: GroupRows<'_>, list: &ListDeleted) -> Result<DeletedPage, Inde
         });
     }
     Ok(page)
+}
+
+/// Whether an object that a history holds is older than one of the key's noncurrent `versions`, as after a lifecycle
+/// rule has expired it. Restoring it would then not undo the key's deletion.
+pub fn is_superseded<Rows: Iterator<Item = GroupRow>>(
+    leaving: DeletionRecord,
+    object: &Object,
+    versions: impl FnOnce() -> Rows,
+) -> Result<bool, IndexError> {
+    if !leaving.in_history {
+        return Ok(false);
+    }
+    for (markers, row) in versions().enumerate() {
+        let (suffix, value) = row?;
+        let version = read(&suffix, record::decode_summary(&value))?;
+        if version.seq < object.summary.seq {
+            break;
+        }
+        if !version.marker || markers == MARKERS_MAX {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl Index {

@@ -1,8 +1,8 @@
 //! Queries on the histories of buckets: their sizes, their activity, and the plan of a rewind.
 
 use holdfast_wire::history::{
-    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, HistoryState, PlannedStep, RewindPlan,
-    RewindQuery, RewindStep, SLOTS_MAX,
+    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, HistoryState, PAGE_INLINE_BYTES,
+    PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
 };
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, PieceSource};
@@ -19,8 +19,6 @@ use super::{Index, IndexError, IndexReader};
 /// A page of a plan ends after this many rows, or this many steps. Tests use fewer, so that their plans have pages.
 const PAGE_ROWS: usize = if cfg!(test) { 7 } else { 8000 };
 const PAGE_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
-/// It also ends once its steps copy this many bytes of inline bodies, because its write blocks the shard meanwhile.
-const PAGE_INLINE_BYTES: u64 = 2 << 20;
 
 impl Index {
     /// The buckets whose histories may have something to erase, the one with the oldest row first.
@@ -194,7 +192,7 @@ fn earlier_object(
     let retained = key::deleted(bucket, name, seq);
     match rows.get(&retained)? {
         Some(value) => Ok(Some(read(&retained, record::decode_deleted(&value))?.1)),
-        None => object_at(rows, &key::version(bucket, name, seq)),
+        None => Ok(object_at(rows, &key::version(bucket, name, seq))?.filter(|object| !object.summary.marker)),
     }
 }
 

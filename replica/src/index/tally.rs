@@ -55,8 +55,9 @@ impl Tally {
             Some(Table::Deleted) => {
                 let (leaving, object) = read(suffix, record::decode_deleted(value))?;
                 if leaving.in_history {
-                    let usage = Some((bucket()?, Usage { bytes: object.summary.size, ..Usage::default() }));
-                    let history = Some((bucket()?, history_usage(&object)));
+                    let held = history_usage(&object);
+                    let usage = Some((bucket()?, Usage { bytes: held.bytes, ..Usage::default() }));
+                    let history = Some((bucket()?, held));
                     return Ok(Self { usage, history, pieces: object.detail.pieces, ..Self::default() });
                 }
                 let bytes = object.detail.pieces.iter().map(|piece| piece.len).sum();

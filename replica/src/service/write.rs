@@ -5,6 +5,7 @@ use std::sync::Arc;
 use holdfast_wire::bucket::{AckMode, Bucket};
 use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
+use holdfast_wire::history::PAGE_INLINE_BYTES;
 use holdfast_wire::id::{BlobId, NodeId, RequestId};
 use holdfast_wire::object::NewBody;
 use holdfast_wire::planted::PlantedBug;
@@ -54,6 +55,10 @@ pub async fn write(handler: &Handler, request: WriteRequest, deadline: Instant) 
         Some(NewBody::Inline(bytes)) => Some(bytes.len() as u64),
         // The reserve for blobs stops their entries only if they are on the log's disk.
         Some(NewBody::Blob { .. }) if handler.custody.blobs.separate_dir().is_some() => Some(0),
+        // A rewind copies the inline bodies that it restores.
+        None if matches!(&write, Write::Rewind(rewind) if rewind.steps.iter().any(|step| step.target.is_some())) => {
+            Some(PAGE_INLINE_BYTES)
+        }
         _ => None,
     };
     if let Some(bytes) = logged

@@ -11,6 +11,8 @@ use crate::text::timestamp;
 
 /// Histories are not named as a cause if they take less than this share of the disks.
 const NOTABLE_PERCENT: u128 = 2;
+/// The estimated size of the rows of one change. No quota counts them.
+const CHANGE_BYTES: u64 = 256;
 
 /// A bucket's history. The optional fields are null if a shard has not reported it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,7 +25,7 @@ pub struct HistoryStatus {
     pub objects: Option<u64>,
     /// Their size.
     pub bytes: Option<u64>,
-    /// The size once its window is full, if it goes on growing as it has.
+    /// The size with its recorded changes once its window is full, if it goes on growing as it has.
     pub expected_bytes: Option<u64>,
 }
 
@@ -33,8 +35,9 @@ impl HistoryStatus {
         let expected = |(usage, earliest_ms): (HistoryUsage, u64)| {
             // A single deletion in the first minutes says nothing about the rate of a day.
             let covered_ms = now_ms.saturating_sub(earliest_ms).max(window.day_ms).max(1);
-            let bytes = u128::from(usage.bytes) * u128::from(window.ms()) / u128::from(covered_ms);
-            u64::try_from(bytes).unwrap_or(u64::MAX).max(usage.bytes)
+            let size = usage.bytes.saturating_add(usage.changes.saturating_mul(CHANGE_BYTES));
+            let bytes = u128::from(size) * u128::from(window.ms()) / u128::from(covered_ms);
+            u64::try_from(bytes).unwrap_or(u64::MAX).max(size)
         };
         Self {
             bucket,

@@ -342,7 +342,7 @@ async fn restore(
         Ok(WriteOutcome::Stored { seq, .. }) => (true, seq.to_string()),
         Ok(_) => return Err(OperationError::UnexpectedResponse.into()),
         Err(OperationError::Write(Refusal::InTheWay)) => {
-            (false, "the key has a current object: use --replace to overwrite it".to_owned())
+            (false, "the key has a current object or a newer version: use --replace to overwrite it".to_owned())
         }
         Err(OperationError::Write(refusal)) => (false, refusal.to_string()),
         Err(error) => return Err(error.into()),

@@ -435,6 +435,9 @@ pub enum Refusal {
     TooEarly(String),
     #[error("the bucket has no history")]
     NoHistory,
+    /// A primary has sent other data for a version that its standby has, or has retained.
+    #[error("the bucket has a history, so the data of a version cannot be replaced")]
+    HeldByHistory,
 }
 
 impl WriteOutcome {

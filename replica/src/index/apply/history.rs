@@ -5,7 +5,7 @@
 //! [`LastChanges`](Table::LastChanges) links a key's changes, and keeps their times from going backwards.
 //! [`Activity`](Table::Activity) has the running totals at the start of every second with a change.
 
-use holdfast_wire::history::{HistoryState, HistoryUsage, HistoryWindow};
+use holdfast_wire::history::{HistoryState, HistoryUsage, HistoryWindow, RETAINED_BYTES_MIN};
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::Object;
 
@@ -28,8 +28,12 @@ pub fn configure(draft: &mut Draft<'_>, bucket: BucketId, window: Option<History
         return;
     }
 
+    // What is outside the window now stays to be erased, even if the window grows again before it is.
+    let now_ms = draft.place.now_ms;
     if before.keep_ms.is_none() {
-        history.horizon_ms = before.horizon_ms.max(before.latest_ms).max(draft.place.now_ms);
+        history.horizon_ms = before.horizon_ms.max(before.latest_ms).max(now_ms);
+    } else if history.keep_ms.is_some() && history.keep_ms < before.keep_ms {
+        history.horizon_ms = history.cutoff_ms(now_ms);
     }
     draft.put_history(bucket, Some(history));
 }
@@ -92,11 +96,10 @@ pub fn note(
     draft.put(key::history::change(bucket, time_ms, key), &KeyChange { before, since_ms });
     let Some(mut history) = draft.history(bucket) else { return Ok(()) };
     let second_ms = time_ms - time_ms % SECOND_MS;
-    let starts_second = history.latest_ms < second_ms;
-    if starts_second {
+    if history.latest_ms < second_ms {
         draft.put(key::history::at(Table::Activity, bucket, second_ms), &history.totals);
     }
-    include(&mut history, if starts_second { second_ms } else { time_ms });
+    include(&mut history, time_ms);
     history.latest_ms = history.latest_ms.max(time_ms);
     history.usage.changes += 1;
     draft.put_history(bucket, Some(history));
@@ -121,7 +124,7 @@ pub fn hold(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &O
     let time_ms = last.map_or(0, |last| last.time_ms).max(draft.place.now_ms);
 
     draft.mark(key::history::retained(bucket, time_ms, key.as_str().as_bytes(), object.summary.seq));
-    draft.recount(bucket, |usage| usage.bytes += object.summary.size);
+    draft.recount(bucket, |usage| usage.bytes += usage_of(object).bytes);
     draft.change_history(bucket, |history| {
         history.usage = history.usage.plus(usage_of(object));
         include(history, time_ms);
@@ -132,13 +135,13 @@ pub fn hold(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &O
 /// The inverse of [`hold`].
 pub fn release(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, object: &Object, time_ms: u64) {
     draft.remove(key::history::retained(bucket, time_ms, key.as_str().as_bytes(), object.summary.seq));
-    draft.recount(bucket, |usage| usage.bytes -= object.summary.size);
+    draft.recount(bucket, |usage| usage.bytes -= usage_of(object).bytes);
     draft.change_history(bucket, |history| history.usage = history.usage.less(usage_of(object)));
 }
 
 /// What a retained object adds to a history.
 pub fn usage_of(object: &Object) -> HistoryUsage {
-    HistoryUsage { objects: 1, bytes: object.summary.size, changes: 0 }
+    HistoryUsage { objects: 1, bytes: object.summary.size.max(RETAINED_BYTES_MIN), changes: 0 }
 }
 
 fn include(history: &mut HistoryState, time_ms: u64) {
@@ -193,11 +196,12 @@ fn forget_change(draft: &mut Draft<'_>, bucket: BucketId, key: &ObjectKey, time_
     Ok(())
 }
 
-/// Returns the time of the first row that is left.
+/// Returns the time of the first row that is left. Each counts as of the end of its second.
 fn trim_activity(draft: &mut Draft<'_>, bucket: BucketId, cutoff_ms: u64) -> Result<Option<u64>, IndexError> {
     for (count, row) in draft.before().under(&key::bucket(Table::Activity, bucket)).enumerate() {
         let (suffix, _) = row?;
-        let time_ms = key::history::read_time(&suffix).ok_or(IndexError::Corrupt { table: Table::Activity as u8 })?;
+        let second_ms = key::history::read_time(&suffix).ok_or(IndexError::Corrupt { table: Table::Activity as u8 })?;
+        let time_ms = second_ms + (SECOND_MS - 1);
         if time_ms > cutoff_ms || count == BATCH_SIZE {
             return Ok(Some(time_ms));
         }

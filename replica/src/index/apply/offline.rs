@@ -30,9 +30,12 @@ pub fn remove(draft: &mut Draft<'_>, BlobReference { bucket, key, named }: &Blob
     }
 }
 
-/// Gives a shard its copy of a bucket.
+/// Gives an empty shard, which replaces a lost one, its copy of a bucket.
 pub fn install_bucket(draft: &mut Draft<'_>, bucket: &Bucket) -> Result<(), IndexError> {
-    bucket::install(draft, bucket.clone()).map(drop)
+    bucket::install(draft, bucket.clone())?;
+    // A horizon of now would make the history of every other shard unusable.
+    draft.change_history(bucket.id, |history| history.horizon_ms = 0);
+    Ok(())
 }
 
 /// Removes a shard's copy of an empty bucket, as the last step of its deletion would have.

@@ -11,15 +11,20 @@ use super::draft::Draft;
 use super::{ApplyError, copy, held, history, object, undelete, version};
 use crate::index::{IndexError, key};
 
+/// How far ahead of the leader's clock a step may be recorded. The time comes from a client's cursor, and a key's later
+/// changes cannot be recorded before it.
+const LEAD_MAX_MS: u64 = 5000;
+
 pub(super) fn apply(draft: &mut Draft<'_>, bucket: &Bucket, rewind: Rewind) -> Result<WriteOutcome, ApplyError> {
     // Without a history, the rewind could not be undone.
     if !history::is_on(draft, bucket.id) {
         return Err(Refusal::NoHistory.into());
     }
 
+    let not_before_ms = rewind.undo_ms.min(draft.place.now_ms + LEAD_MAX_MS) + 1;
     let mut keys = Vec::with_capacity(rewind.steps.len());
     for step in rewind.steps {
-        keys.push(match apply_step(draft, bucket, step, rewind.undo_ms) {
+        keys.push(match apply_step(draft, bucket, step, not_before_ms) {
             Ok(()) => Ok(Deleted::default()),
             Err(ApplyError::Refused(refusal)) => Err(refusal),
             Err(ApplyError::Failed(error)) => return Err(error.into()),
@@ -28,7 +33,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, bucket: &Bucket, rewind: Rewind) -> R
     Ok(WriteOutcome::Deleted { seq: draft.place.seq(), keys })
 }
 
-fn apply_step(draft: &mut Draft<'_>, bucket: &Bucket, step: RewindStep, undo_ms: u64) -> Result<(), ApplyError> {
+fn apply_step(draft: &mut Draft<'_>, bucket: &Bucket, step: RewindStep, not_before_ms: u64) -> Result<(), ApplyError> {
     held(draft, bucket, &step.key)?;
     let current = draft.object(bucket.id, &step.key)?;
     if current.as_ref().map(|object| object.summary.seq) != step.current {
@@ -39,7 +44,7 @@ fn apply_step(draft: &mut Draft<'_>, bucket: &Bucket, step: RewindStep, undo_ms:
         None => None,
     };
 
-    history::note(draft, bucket.id, &step.key, step.current, undo_ms.saturating_add(1))?;
+    history::note(draft, bucket.id, &step.key, step.current, not_before_ms)?;
     match source {
         Some(mut source) => {
             source.detail.pieces = copy::share(draft, &source.detail.pieces)?;
@@ -58,6 +63,6 @@ fn earlier_object(
 ) -> Result<Option<Object>, IndexError> {
     match draft.deleted_at(&key::deleted(bucket, key.as_str().as_bytes(), seq))? {
         Some((_, object)) => Ok(Some(object)),
-        None => draft.object_at(&version::row(bucket, key, seq, false)),
+        None => Ok(draft.object_at(&version::row(bucket, key, seq, false))?.filter(|object| !object.summary.marker)),
     }
 }

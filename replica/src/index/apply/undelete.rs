@@ -21,6 +21,7 @@ use super::object::{modified_ms, stored};
 use super::{ApplyError, copy, feed, held, history, lock, version};
 use crate::index::IndexError;
 use crate::index::command::CommandOutcome;
+use crate::index::deleted::is_superseded;
 use crate::index::engine::KeySpace;
 use crate::index::key::{self, ExpiryKey, ExpiryKind, Table};
 use crate::index::purged::{Purge, PurgedObject};
@@ -68,7 +69,8 @@ pub fn undelete(draft: &mut Draft<'_>, bucket: &Bucket, wish: Undelete) -> Resul
     };
     let (leaving, mut object) = found.ok_or(Refusal::NotKept)?;
     let current = draft.object(bucket.id, &key)?;
-    if current.is_some() && !replace {
+    let versions = key::versions_of(bucket.id, bytes);
+    if !replace && (current.is_some() || is_superseded(leaving, &object, || draft.under(&versions))?) {
         return Err(Refusal::InTheWay.into());
     }
 

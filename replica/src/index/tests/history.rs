@@ -8,12 +8,13 @@ use holdfast_wire::encryption::rewrap::{Rewrap, SealSwap};
 use holdfast_wire::encryption::{Encryption, Salt, SealedBy};
 use holdfast_wire::feed::ChangeKind;
 use holdfast_wire::history::{
-    ActivityQuery, HistoryChange, HistoryQuery, HistoryResponse, HistoryUsage, HistoryWindow, PlannedStep, Rewind,
-    RewindQuery,
+    ActivityQuery, HistoryChange, HistoryQuery, HistoryResponse, HistoryUsage, HistoryWindow, PlannedStep,
+    RETAINED_BYTES_MIN, Rewind, RewindQuery,
 };
 use holdfast_wire::lifecycle::{Expiration, Lifecycle, Noncurrent, Rule};
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
-use holdfast_wire::request::{Refusal, RootRefusal, StateConflict, Write, WriteOutcome};
+use holdfast_wire::request::{DeleteKey, Refusal, RootRefusal, StateConflict, Write, WriteOutcome};
+use holdfast_wire::split::SplitGoal;
 use holdfast_wire::usage::{Quota, QuotaShare};
 
 use super::support::*;
@@ -122,7 +123,7 @@ fn a_history_outlasts_purges_and_the_deletion_of_its_bucket_until_its_window_end
     let full_ms = shard.now_ms;
     shard.apply(delete(&["a"]));
     shard.apply(forget());
-    assert_eq!(shard.usage(), Some(HistoryUsage { objects: 1, bytes: 100, changes: 2 }));
+    assert_eq!(shard.usage(), Some(HistoryUsage { objects: 1, bytes: RETAINED_BYTES_MIN, changes: 2 }));
     assert_eq!(shard.index.kept(), RetainedUsage::default(), "the budget of undelete does not see it");
 
     assert_eq!(shard.install(|home| home.state = BucketState::Deleting), CommandOutcome::HasHistory);
@@ -216,22 +217,86 @@ fn lifecycle_rules_destroy_no_state() {
 }
 
 #[test]
+fn undelete_does_not_take_an_expired_version_for_the_deleted_one() {
+    let mut shard = Shard::new(Versioning::Enabled);
+    shard.apply(put("a", inline("stale")));
+    let version = shard.index.object(BUCKET, &key("a")).unwrap().map(|object| object.summary.version());
+    shard.apply(put("a", inline("newest")));
+    let keys = vec![DeleteKey { key: key("a"), version, condition: Default::default() }];
+    shard.apply(Command::Write(Write::Delete { bucket: BUCKET, keys, bypass_governance: false }));
+    shard.apply(delete(&["a"]));
+
+    let refused = CommandOutcome::Written(WriteOutcome::Refused(Refusal::InTheWay));
+    assert_eq!(shard.apply(undelete("a", None, false)), refused);
+    shard.apply(undelete("a", None, true));
+    assert_eq!(shard.text("a").unwrap(), "stale");
+}
+
+#[test]
+fn what_a_shorter_window_has_given_up_is_erased_although_the_window_grows_again() {
+    for shorter in [None, Some(HistoryWindow { days: 1, ..WINDOW })] {
+        let mut shard = Shard::new(Versioning::Off);
+        shard.apply(put("a", inline("secret")));
+        shard.apply(delete(&["a"]));
+        shard.now_ms += 2000;
+
+        shard.install(|home| home.configuration.relations.history = shorter);
+        shard.install(|home| home.configuration.relations.history = Some(WINDOW));
+        shard.trim();
+        assert_eq!(shard.usage(), Some(HistoryUsage::default()), "{shorter:?}");
+    }
+}
+
+#[test]
+fn a_forged_time_of_undoing_hides_no_change() {
+    let mut shard = Shard::new(Versioning::Off);
+    shard.apply(put("a", inline("good")));
+    let good_ms = shard.now_ms;
+    let steps = plan(&shard.index, to(START_MS)).unwrap();
+    shard.apply(rewind(steps, u64::MAX));
+
+    shard.now_ms += 6000;
+    shard.apply(put("a", inline("later")));
+    let later_ms = shard.now_ms;
+    for (to_ms, text) in [(good_ms, "good"), (later_ms, "later")] {
+        shard.rewind(to_ms);
+        assert_eq!(shard.text("a").unwrap(), text);
+    }
+}
+
+#[test]
+fn a_split_divides_a_history_whose_keys_are_all_deleted() {
+    let point = |names: &[String]| {
+        let mut shard = Shard::new(Versioning::Off);
+        shard.apply(Command::SetRange { range: HashRange::ALL, epoch: Epoch(1) });
+        for name in names {
+            shard.apply(put(name, inline("1")));
+            shard.apply(delete(&[name]));
+        }
+        middle(&shard.index.reader(), SplitGoal::Rows, BucketId(0), shard.now_ms).unwrap()
+    };
+
+    assert!(point(&Vec::from_iter((0..10).map(|number| number.to_string()))).is_some());
+    assert!(point(&vec!["hot".to_owned(); 10]).is_none(), "one key cannot be divided");
+}
+
+#[test]
 fn a_history_counts_toward_the_quota_which_blocks_neither_a_delete_nor_a_rewind() {
     let mut shard = Shard::new(Versioning::Off);
-    shard.install(|home| home.configuration.quota = Some(Quota { bytes: Some(8), objects: None }));
-    let share = QuotaShare { bytes: 8, objects: u64::MAX };
+    shard.install(|home| home.configuration.quota = Some(Quota { bytes: Some(4000), objects: None }));
+    let share = QuotaShare { bytes: 4000, objects: u64::MAX };
     for step in [QuotaStep::Return { spare: share }, QuotaStep::Take { share }] {
         shard.apply(Command::Quota { bucket: BUCKET, round: 1, step });
     }
     shard.apply(put("a", inline("12345")));
     let before_ms = shard.now_ms;
 
-    let refusal = Refusal::ShareUsedUp { need: QuotaShare { bytes: 4, objects: 0 } };
-    assert_eq!(shard.apply(put("a", inline("1234"))), CommandOutcome::Written(WriteOutcome::Refused(refusal)));
+    let refusal = Refusal::ShareUsedUp { need: QuotaShare { bytes: RETAINED_BYTES_MIN - 5, objects: 0 } };
+    assert_eq!(shard.apply(put("a", inline(""))), CommandOutcome::Written(WriteOutcome::Refused(refusal)));
     assert_eq!(refusals(shard.apply(delete(&["a"]))), []);
     shard.rewind(before_ms);
     assert_eq!(shard.text("a").unwrap(), "12345");
-    assert_eq!(shard.index.usage(BUCKET).bytes, 10);
+    assert_eq!(shard.index.usage(BUCKET).bytes, RETAINED_BYTES_MIN + 5);
 }
 
 #[test]

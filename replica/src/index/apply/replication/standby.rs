@@ -1,7 +1,8 @@
 //! Stores a primary's versions under their own sequence numbers, and removes those that the primary lacks.
 //!
 //! The primary decides about governance retentions and legal holds, because it could lift them anyway. It cannot remove,
-//! replace or release what a compliance retention holds here.
+//! replace or release what a compliance retention holds here, nor replace the data of a version if the standby has a
+//! history.
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Versioning;
@@ -21,7 +22,7 @@ use holdfast_wire::request::{Refusal, WriteOutcome};
 use super::{done, marks};
 use crate::index::apply::object::{stored, take_body};
 use crate::index::apply::version::{self, LocatedVersion};
-use crate::index::apply::{ApplyError, Draft, feed, held, lock, multipart, undelete};
+use crate::index::apply::{ApplyError, Draft, copy, feed, held, history, lock, multipart, undelete};
 use crate::index::rows::read;
 use crate::index::{IndexError, key, record};
 
@@ -105,9 +106,15 @@ impl StandbyKey<'_, '_> {
                 return self.amend(known, object.detail, &content);
             }
             self.check_removable(&known.object)?;
+            if history::is_on(self.draft, bucket) && !known.object.summary.marker {
+                return Err(Refusal::HeldByHistory.into());
+            }
             version::remove(self.draft, bucket, key, known)?;
         }
-        object.detail.pieces = self.take_content(&object, content)?;
+        match self.in_history(seq)? {
+            Some(retained) => self.revive(&mut object, retained, &content)?,
+            None => object.detail.pieces = self.take_content(&object, content)?,
+        }
         if !object.summary.versioned
             && let Some(replaced) = version::find(self.draft, bucket, key, VersionId::Null)?
         {
@@ -125,6 +132,29 @@ impl StandbyKey<'_, '_> {
             feed::record(self.draft, self.bucket, kind, key, &object);
         }
         Ok(object)
+    }
+
+    /// The removed version with this sequence number that the history holds.
+    fn in_history(&self, seq: Seq) -> Result<Option<Object>, IndexError> {
+        if !history::is_on(self.draft, self.bucket.id) {
+            return Ok(None);
+        }
+        let retained = self.draft.deleted_at(&key::deleted(self.bucket.id, self.key.as_str().as_bytes(), seq))?;
+        Ok(retained.filter(|(leaving, _)| leaving.in_history).map(|(_, object)| object))
+    }
+
+    /// Gives a version that is sent again the data and the data key that the history holds, and drops what was sent. The
+    /// sender only claims that they are the same.
+    fn revive(&mut self, object: &mut Object, retained: Object, content: &ReplicaContent) -> Result<(), ApplyError> {
+        if !has_same_data(&retained, object) {
+            return Err(Refusal::HeldByHistory.into());
+        }
+        if let ReplicaContent::Parts(upload) = content {
+            multipart::abandon_if_open(self.draft, self.bucket, self.key, *upload)?;
+        }
+        object.detail.pieces = copy::share(self.draft, &retained.detail.pieces)?;
+        object.detail.seal = retained.detail.seal;
+        Ok(())
     }
 
     /// Gives a version that is stored already its present tags, ACL, lock, SSE-KMS key and noncurrent time.

@@ -58,6 +58,31 @@ fn a_standby_keeps_its_own_history_and_rewinds_only_after_its_promotion() {
 }
 
 #[test]
+fn a_primary_cannot_replace_the_data_that_the_history_of_its_standby_holds() {
+    let (mut east, mut west) = Side::pair(Versioning::Enabled);
+    west.install(|home| home.configuration.relations.history = Some(HistoryWindow { days: 1, day_ms: 60_000 }));
+    let id = east.put("k", "data");
+    west.receive(east.steps("k", id)).unwrap();
+
+    let forged = |change: fn(&mut ReplicaVersion)| {
+        changed(east.steps("k", id), |version| {
+            version.content = ReplicaContent::Body(inline("evil"));
+            change(version);
+        })
+    };
+    let other_record = forged(|version| version.object.summary.etag.clear());
+    assert_eq!(west.receive(other_record.clone()), Err(Refusal::HeldByHistory));
+    assert_eq!(west.receive(forged(|version| version.damaged = true)), Err(Refusal::HeldByHistory));
+
+    let mut removal = east.steps("k", id);
+    removal[0].step = ReplicaStep::Absent(id);
+    west.receive(removal).unwrap();
+    assert_eq!(west.receive(other_record), Err(Refusal::HeldByHistory));
+    west.receive(forged(|_| {})).unwrap();
+    assert_eq!(west.current("k").as_deref(), Some("data"));
+}
+
+#[test]
 fn a_new_key_id_needs_no_data_and_takes_no_data_key_from_the_primary() {
     let (mut east, mut west) = Side::pair(Versioning::Enabled);
     let id = east.put("k", "data");
