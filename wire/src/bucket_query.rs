@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::{Bucket, BucketState};
-use crate::configuration::{Configuration, Document};
+use crate::configuration::Document;
 use crate::id::{BucketId, BucketName};
 use crate::relations::Relations;
 
@@ -120,27 +120,9 @@ impl BucketDetail {
     pub const BARE: Self = Self::Only(Vec::new());
 
     pub fn of(&self, bucket: &Bucket) -> Bucket {
-        let Self::Only(kinds) = self else { return bucket.clone() };
-        let whole = &bucket.configuration;
-        let configuration = Configuration {
-            versioning: whole.versioning,
-            lock: whole.lock,
-            lifecycle: None,
-            quota: whole.quota,
-            documents: kinds.iter().filter_map(|kind| Some((*kind, bucket.document(*kind)?.to_owned()))).collect(),
-            relations: whole.relations.clone(),
-        };
-
-        Bucket {
-            id: bucket.id,
-            name: bucket.name.clone(),
-            owner: bucket.owner.clone(),
-            created_ms: bucket.created_ms,
-            revision: bucket.revision,
-            state: bucket.state,
-            placement: bucket.placement,
-            tags: Vec::new(),
-            configuration,
+        match self {
+            Self::Whole => bucket.clone(),
+            Self::Only(kinds) => bucket.outline(kinds),
         }
     }
 }
@@ -160,6 +142,7 @@ pub fn encoded_len(value: &impl Serialize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::configuration::Configuration;
     use crate::placement::Placement;
 
     fn bucket(number: usize, policy_len: usize) -> Arc<Bucket> {

@@ -21,8 +21,8 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{ATTEMPT_TIMEOUT, Coordinator, push};
-use crate::index::Index;
 use crate::index::command::Command;
+use crate::index::{Index, TermRecord};
 use crate::member::Member;
 
 /// The path that takes an [`InventoryQuery`] and returns a [`ShardInventory`].
@@ -77,8 +77,9 @@ pub struct ShardSurvey {
 impl ShardSurvey {
     /// `root` must have applied the entries of all earlier leaders.
     pub fn new(root: &Index) -> Self {
-        let active = root.buckets().into_iter().filter(|bucket| bucket.state == BucketState::Active);
-        let mut buckets: Vec<_> = active.map(|bucket| (bucket.clone(), fingerprint(&bucket))).collect();
+        let term = TermRecord { term: root.site_term(), ..TermRecord::default() };
+        let active = root.stored_buckets().into_iter().filter(|bucket| bucket.state == BucketState::Active);
+        let mut buckets: Vec<_> = active.map(|bucket| (bucket.clone(), fingerprint(&term.bucket(&bucket)))).collect();
         buckets.sort_by_key(|(bucket, _)| bucket.id);
         Self { buckets, surveyed: BTreeSet::new(), lacking: BTreeSet::new() }
     }

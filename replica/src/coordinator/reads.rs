@@ -52,7 +52,8 @@ pub async fn bucket_summaries(
 ) -> Result<Response, CallError> {
     let root = fresh(coordinator, deadline).await?;
     // The number of buckets in a page bounds its size.
-    Ok(Response::BucketSummaries(page(root.index(), &query, |bucket| (BucketSummary::of(bucket), 0))))
+    let summaries = page(root.index(), &query, &BucketDetail::BARE, |bucket| (BucketSummary::of(&bucket), 0));
+    Ok(Response::BucketSummaries(summaries))
 }
 
 pub async fn bucket_page(
@@ -62,15 +63,19 @@ pub async fn bucket_page(
     deadline: Instant,
 ) -> Result<Response, CallError> {
     let root = fresh(coordinator, deadline).await?;
-    let convert = |bucket: &Bucket| {
-        let record = detail.of(bucket);
+    let convert = |record: Bucket| {
         let size = encoded_len(&record);
         (record, size)
     };
-    Ok(Response::BucketPage(page(root.index(), &query, convert)))
+    Ok(Response::BucketPage(page(root.index(), &query, &detail, convert)))
 }
 
-fn page<T>(index: &Index, query: &BucketQuery, convert: impl Fn(&Bucket) -> (T, usize)) -> BucketPage<T> {
+fn page<T>(
+    index: &Index,
+    query: &BucketQuery,
+    detail: &BucketDetail,
+    convert: impl Fn(Bucket) -> (T, usize),
+) -> BucketPage<T> {
     // One name more than a page looks at shows whether another page follows.
     let limit = PAGE_BUCKETS + 1;
     let names: Vec<BucketName> = match &query.filter {
@@ -78,7 +83,14 @@ fn page<T>(index: &Index, query: &BucketQuery, convert: impl Fn(&Bucket) -> (T, 
         _ => index.bucket_names(query.after.as_ref(), &query.prefix, limit),
     };
 
-    let mut page = query.page(names.iter().filter_map(|name| index.bucket_named(name)), convert);
+    // The term is read first, because it must not apply to a record that has been replaced before it.
+    let term = index.site_term();
+    let select = |stored: &Bucket| {
+        let mut record = detail.of(stored);
+        term.apply_to(&mut record);
+        convert(record)
+    };
+    let mut page = query.page(names.iter().filter_map(|name| index.stored_bucket_named(name)), select);
     // Some of the names have no bucket any more.
     if page.next.is_none() && names.len() == limit {
         page.next = names.last().cloned();

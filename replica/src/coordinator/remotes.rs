@@ -20,7 +20,7 @@ pub async fn change(
 
     if outcome == CommandOutcome::Done {
         // A change of `strict` changes the buckets that use the remote.
-        let buckets = coordinator.member.group(GroupId::ROOT)?.index().buckets();
+        let buckets = coordinator.member.group(GroupId::ROOT)?.index().stored_buckets();
         for bucket in buckets.iter().filter(|bucket| bucket.configuration.relations.feed.is_some()) {
             if !coordinator.is_installed(bucket) {
                 install_everywhere(coordinator, bucket, deadline).await?;

@@ -78,6 +78,7 @@ pub use reconcile::{drop_deleted_buckets, reconcile_buckets};
 pub use record::{ActiveSplit, BlobRow, Lineage, RetainedUsage, RootRecord, Usage};
 pub use requests::Remembered;
 pub use seals::CensusScan;
+pub use site::TermRecord;
 pub use snapshot::{IndexSnapshot, Installer};
 pub use split::{RowLocator, RowWeight, is_in_force, middle};
 pub use totals::BlobTotals;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
+use holdfast_wire::configuration::Document;
 use holdfast_wire::erasure::{ErasureSetting, ShardCoding};
 use holdfast_wire::history::HistoryState;
 use holdfast_wire::id::{BucketId, BucketName};
@@ -151,6 +152,10 @@ impl Resident {
 
     pub fn bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
         self.buckets.get(&id).map(|stored| self.term.bucket(stored))
+    }
+
+    pub fn outline(&self, id: BucketId, kept: &[Document]) -> Option<Bucket> {
+        Some(self.term.outline(self.buckets.get(&id)?, kept))
     }
 
     pub fn bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {

@@ -27,7 +27,7 @@ impl Host {
         let groups = self.groups();
         for group in groups.iter().filter(|group| group.id() != GroupId::ROOT && group.leads()) {
             for one in group.index().usages() {
-                let name = || group.index().bucket(one.bucket).map(|bucket| bucket.name.to_string());
+                let name = || group.index().stored_bucket(one.bucket).map(|bucket| bucket.name.to_string());
                 let (_, sum) = sums.entry(one.bucket).or_insert_with(|| (name(), Usage::default()));
                 *sum = sum.plus(one.usage);
             }

@@ -112,7 +112,7 @@ async fn freshen(
         Freshness::AtLeast(index) => (ReadMode::Session, Some(index)),
         Freshness::Mode(mode) => (mode, None),
         Freshness::AsBucketSays(session) => {
-            let bucket = bucket.and_then(|bucket| group.index().bucket(bucket));
+            let bucket = bucket.and_then(|bucket| group.index().stored_bucket(bucket));
             // An unknown bucket may not have been replicated here yet. Only a strong read can tell that it does not
             // exist.
             (bucket.map_or(ReadMode::Strong, |bucket| bucket.read()), session)
@@ -143,7 +143,8 @@ async fn answer(handler: &Handler, group: &Arc<RaftGroup>, read: Read, asked: Op
     if asked.is_some() || !matches!(read, Read::Get(_)) {
         fits(reader.range())?;
     }
-    let home = bucket_of(&read).map(|bucket| index.bucket(bucket));
+    // Nothing below depends on a member's role or era.
+    let home = bucket_of(&read).map(|bucket| index.stored_bucket(bucket));
     if home == Some(None) {
         return done(Response::NotRead(NotRead::NoSuchBucket));
     }

@@ -134,9 +134,11 @@ impl RootWorker {
     async fn finish_buckets(&mut self, root: &RaftGroup, deadline: Instant) -> Result<(), CallError> {
         let (coordinator, state, all) = (&self.coordinator, &mut self.state, root.index().stored_buckets());
         let is_finished = |bucket: &Bucket| bucket.state == BucketState::Active && coordinator.is_installed(bucket);
-        coordinator.retain_installed(|id| root.index().bucket(id).is_some());
+        coordinator.retain_installed(|id| root.index().stored_bucket(id).is_some());
         state.unfinished.retain(|id, (revision, _)| {
-            root.index().bucket(*id).is_some_and(|bucket| bucket.own_revision() == *revision && !is_finished(&bucket))
+            root.index()
+                .stored_bucket(*id)
+                .is_some_and(|bucket| bucket.own_revision() == *revision && !is_finished(&bucket))
         });
         for bucket in all {
             if bucket.state == BucketState::Active && !state.all_installed && !state.installed.contains(&bucket.id) {

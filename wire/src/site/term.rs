@@ -124,7 +124,7 @@ impl SiteTerm {
         *progress = ReplicationProgress::new(bucket, time_ms);
         progress.begin_epoch(index);
         // The shards of a restored site may be older than the handover.
-        progress.complete_ms = Some(time_ms).filter(|_| SiteRole::of(bucket) != Some(SiteRole::Fenced));
+        progress.complete_ms = (SiteRole::of(bucket) != Some(SiteRole::Fenced)).then_some(time_ms);
     }
 }
 

@@ -26,7 +26,7 @@ impl Index {
         let resident = &state.resident;
         let stored = resident.feeds.get(&bucket).cloned();
         match resident.buckets.get(&bucket).filter(|it| resident.term.term.is_ahead_of(it)) {
-            Some(behind) => Some(resident.term.feed(stored, &resident.term.bucket(behind))),
+            Some(behind) => Some(resident.term.feed(stored, &resident.term.outline(behind, &[]))),
             None => stored,
         }
     }

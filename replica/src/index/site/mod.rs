@@ -64,23 +64,23 @@ impl Index {
                 }
             }
             SiteQuery::Named(names) => {
-                let found = names.iter().filter_map(|name| resident.bucket_named(name));
-                reading.settings.buckets = found.map(|bucket| bucket.outline(&[])).collect();
+                let ids = names.iter().filter_map(|name| resident.names.get(name));
+                reading.settings.buckets = ids.filter_map(|id| resident.outline(*id, &[])).collect();
             }
             SiteQuery::Overview { also, after_index, samples } => {
                 let ids = progress::overview(resident, also, *after_index, *samples);
                 // No client can see a bucket that is still being created.
-                let buckets = ids.into_iter().filter_map(|id| resident.bucket(id));
+                let buckets = ids.into_iter().filter_map(|id| resident.outline(id, &[Document::Replication]));
                 for bucket in buckets.filter(|bucket| bucket.state != BucketState::Creating) {
                     reading.replications.extend(progress::progress_of(resident, reader.rows(), &bucket)?);
-                    reading.settings.buckets.push(bucket.outline(&[Document::Replication]));
+                    reading.settings.buckets.push(bucket);
                 }
                 reading.settings.buckets.sort_by(|one, other| one.name.cmp(&other.name));
             }
             SiteQuery::Encrypted => {
                 let ids = resident.members.encrypted.values().flat_map(|ids| ids.iter().take(KEY_EXAMPLES));
-                let buckets = ids.filter_map(|id| resident.bucket(*id));
-                reading.settings.buckets = buckets.map(|bucket| bucket.outline(&[Document::Encryption])).collect();
+                reading.settings.buckets =
+                    ids.filter_map(|id| resident.outline(*id, &[Document::Encryption])).collect();
             }
         }
         Ok(Some(reading))

@@ -71,7 +71,7 @@ impl Index {
         };
 
         let mut records = Vec::new();
-        for bucket in ids.into_iter().filter_map(|id| resident.bucket(id)) {
+        for bucket in ids.into_iter().filter_map(|id| resident.outline(id, &[])) {
             let progress = progress_of(resident, reader.rows(), &bucket)?;
             records.extend(progress.filter(|progress| match selection {
                 ProgressSelection::Due(now_ms) => is_due(resident, &bucket, progress, now_ms),

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::id::BucketId;
+use holdfast_wire::configuration::Document;
+use holdfast_wire::id::{BucketId, BucketName};
 use holdfast_wire::site::{SiteMember, SiteTerm};
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,14 @@ pub struct TermRecord {
 }
 
 impl TermRecord {
-    /// A stored bucket with the term applied.
+    /// The [outline](Bucket::outline) of a stored bucket with the term applied.
+    pub fn outline(&self, stored: &Bucket, kept: &[Document]) -> Bucket {
+        let mut outline = stored.outline(kept);
+        self.term.apply_to(&mut outline);
+        outline
+    }
+
+    /// A stored bucket with the term applied. That may copy all its documents.
     pub fn bucket(&self, stored: &Arc<Bucket>) -> Arc<Bucket> {
         let mut bucket = stored.clone();
         if self.term.is_ahead_of(stored) {
@@ -78,6 +86,17 @@ impl Index {
     /// Root: see [`SiteProgress::is_paged`](holdfast_wire::site::SiteProgress::is_paged).
     pub fn is_site_paged(&self) -> bool {
         self.0.state.read().resident.site_progress.is_paged
+    }
+
+    /// See [`stored_buckets`](Self::stored_buckets).
+    pub fn stored_bucket(&self, id: BucketId) -> Option<Arc<Bucket>> {
+        self.0.state.read().resident.buckets.get(&id).cloned()
+    }
+
+    /// See [`stored_buckets`](Self::stored_buckets).
+    pub fn stored_bucket_named(&self, name: &BucketName) -> Option<Arc<Bucket>> {
+        let state = self.0.state.read();
+        state.resident.buckets.get(state.resident.names.get(name)?).cloned()
     }
 
     /// All buckets, sorted by name. Unlike [`buckets`](Self::buckets), it copies no record, so the roles, eras and

@@ -395,7 +395,8 @@ impl Index {
         if !child.known {
             let shard = ShardRecord { range: child.range, epoch: Epoch::default() };
             let lineage = Lineage { parent: progress.position.map(|at| (inner.group, at)), child: None };
-            let resident = Resident { shard: Some(shard), lineage, split: None, ..state.resident.clone() };
+            let term = if PlantedBug::TermLostInSplit.is_planted() { Default::default() } else { state.resident.term };
+            let resident = Resident { shard: Some(shard), lineage, split: None, term, ..state.resident.clone() };
             // It lacks the blobs that its parent lacked on this node, and may lack links to the others.
             let local = LocalRecord::default().replaced(progress, BlobCount::default());
             let state = settle(&child, IndexState { resident, progress, local, ..state.clone() }, &mut batch);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use holdfast_wire::id::BucketId;
-use holdfast_wire::replication::ReplicationProgress;
-use holdfast_wire::site::SiteProgress;
+use holdfast_wire::replication::{ReplicationProgress, SiteRole};
+use holdfast_wire::site::{SiteMember, SiteProgress};
 
 use super::Draft;
 use crate::index::key::{self, Table};
@@ -30,10 +30,11 @@ impl Draft<'_> {
         self.resident.active_feeds.iter().copied().collect()
     }
 
-    /// The buckets that had lifecycle rules and contents in this shard before the entry.
-    pub fn expiring_buckets(&self) -> Vec<BucketId> {
+    /// The members with lifecycle rules and contents in this shard, whose stored records are those of standbys.
+    pub fn buckets_with_suspended_rules(&self) -> Vec<BucketId> {
         let used = self.resident.usage.keys().filter_map(|id| self.resident.buckets.get(id));
-        used.filter(|bucket| bucket.configuration.lifecycle.is_some()).map(|bucket| bucket.id).collect()
+        let standbys = used.filter(|it| SiteMember::of(it).is_some() && SiteRole::of(it) == Some(SiteRole::Standby));
+        standbys.filter(|bucket| bucket.configuration.lifecycle.is_some()).map(|bucket| bucket.id).collect()
     }
 
     pub fn put_progress(&mut self, progress: &ReplicationProgress) {

@@ -8,6 +8,8 @@ use super::history;
 use crate::index::IndexError;
 use crate::index::apply::{Draft, lifecycle};
 use crate::index::command::CommandOutcome;
+use crate::index::key::{self, Table};
+use crate::index::record::Reindex;
 use crate::index::site::TermRecord;
 
 pub fn install(draft: &mut Draft<'_>, term: SiteTerm) -> Result<CommandOutcome, IndexError> {
@@ -20,14 +22,17 @@ pub fn install(draft: &mut Draft<'_>, term: SiteTerm) -> Result<CommandOutcome, 
     let index = if is_handed_over { draft.place.position.index } else { before.index };
     draft.put_term(TermRecord { term, index, ..before });
 
-    // No write may come to end a reader that has work, or to start the expiry of objects.
-    if is_handed_over {
-        let mut urgent = draft.active_feeds();
-        if term.role.sends() {
-            urgent.extend(draft.expiring_buckets());
-        }
-        urgent.into_iter().try_for_each(|id| settle(draft, id))?;
+    if !is_handed_over {
+        return Ok(CommandOutcome::Done);
     }
+
+    // Without a write, nothing else would end a reader that has work, or begin the expiry of objects.
+    if term.role.sends() {
+        for id in draft.buckets_with_suspended_rules() {
+            draft.put(key::bucket(Table::Reindex, id), &Reindex::default());
+        }
+    }
+    draft.active_feeds().into_iter().try_for_each(|id| settle(draft, id))?;
     Ok(CommandOutcome::Done)
 }
 
