@@ -1,6 +1,7 @@
 //! Reads and changes the root group's record of a pair of sites. Reads are always strong.
 
 use holdfast_wire::format::SITE_CHANGES_FORMAT;
+use holdfast_wire::id::GroupId;
 use holdfast_wire::request::{Response, RootRequest, TrailingField};
 use holdfast_wire::site::{SiteChange, SiteLink, SiteProgress, SiteQuery, SiteReading, SiteSettings};
 
@@ -28,6 +29,18 @@ impl Router {
     pub fn site_format(&self) -> u8 {
         let view = self.core.view();
         view.nodes().filter_map(|node| node.heard.as_ref()?.heartbeat.cluster_format).max().unwrap_or(0)
+    }
+
+    /// Fails while [`site_format`](Self::site_format) may be 0 only because no voter of the root group has been heard.
+    pub fn check_format_is_known(&self) -> Result<(), RouteError> {
+        let view = self.core.view();
+        let mut heard = view.nodes().filter_map(|node| node.heard.as_ref());
+        if self.site_format() > 0
+            || heard.any(|heard| heard.heartbeat.groups.iter().any(|it| it.group == GroupId::ROOT))
+        {
+            return Ok(());
+        }
+        Err(RouteError::SlowDown("the cluster's data format is not known yet".to_owned()))
     }
 
     /// Whether the root group understands [`read_site`](Self::read_site).

@@ -32,7 +32,7 @@ pub struct SiteProgress {
     pub vouched_ms: Option<u64>,
     /// The time of the last report that the standby has heard in this era. A primary has the one that was confirmed.
     pub heard_ms: Option<u64>,
-    /// The same for the announcements of single members, once a report has been heard.
+    /// The same for the announcements of single members.
     pub announced_ms: Option<u64>,
     pub recovery: RecoveryPoints,
     /// `recovery` holds for the members whose [epoch](ReplicationProgress::epoch) is at most this root log index.
@@ -90,16 +90,19 @@ impl SiteProgress {
         PartnerState { format, is_paged: self.is_paged, heard_ms: self.heard_ms, latest_ms: self.latest_ms() }
     }
 
-    /// At a standby, the latest time that it has heard from its primary or from any member.
+    /// At a standby, the latest time that it has heard from its primary or from any member. It is `None` before the first
+    /// report, until which the primary's own time does not cover those of its members.
     pub fn latest_ms(&self) -> Option<u64> {
-        self.heard_ms.max(self.announced_ms)
+        self.heard_ms.and(self.heard_ms.max(self.announced_ms))
     }
 
     /// Whether a standby has lost something that it has confirmed. `self` must have been read before `standby`.
     pub fn is_forgotten_by(&self, standby: PartnerState) -> bool {
         // The announcement of a member carries only whole seconds.
         let seconds = |time_ms: Option<u64>| time_ms.map(|time_ms| time_ms / 1000);
-        standby.heard_ms < self.heard_ms || seconds(standby.latest_ms) < seconds(self.announced_ms)
+        // A transfer of all buckets awaits copies, and may already be the response to that loss.
+        let has_lost_pages = self.is_paged && !self.awaits_copies && !standby.is_paged;
+        has_lost_pages || standby.heard_ms < self.heard_ms || seconds(standby.latest_ms) < seconds(self.announced_ms)
     }
 
     pub fn forget_reports(&mut self) {
@@ -107,9 +110,10 @@ impl SiteProgress {
         self.announced_ms = None;
     }
 
-    /// Takes note of a member's announcement that the standby has heard at, or confirmed up to, this time.
-    pub fn note_announcement(&mut self, time_ms: Option<u64>) {
-        if self.heard_ms.is_some() {
+    /// Takes note of a member's announcement that the standby has heard at, or confirmed up to, this time. A standby
+    /// begins earlier than its primary, so that it has every time that the primary expects.
+    pub fn note_announcement(&mut self, role: SiteRole, time_ms: Option<u64>) {
+        if self.heard_ms.is_some() || self.is_paged && role == SiteRole::Standby {
             self.announced_ms = self.announced_ms.max(time_ms);
         }
     }

@@ -1,7 +1,7 @@
 //! The primary's part in the [holds](holdfast_wire::site::SiteLink::held) of its standby: it says which buckets are
 //! behind the settings, and when they have caught up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
@@ -12,6 +12,7 @@ use holdfast_wire::replication::{
     PassCause, ReplicationBacklog, ReplicationChange, ReplicationLink, ReplicationProgress,
 };
 use holdfast_wire::site::{SiteChange, SiteLink, SiteMember, SitePeer, SiteQuery};
+use parking_lot::Mutex;
 
 use super::overview::feeds_of;
 use super::partner::SitePartner;
@@ -58,22 +59,33 @@ impl SiteReplicator {
 
     /// Records a gap for each copy at the cluster `standby` that has gone back to an older state. Unless the site
     /// [reports](super::report) for them, the buckets would notice that only after a grant has reached the standby.
-    pub(super) async fn find_gaps(&self, standby: ClusterId) -> Result<(), SiteError> {
-        let buckets = self.router().buckets().await?;
+    /// It skips the members in `compared` and adds those that it has compared. Returns whether none is left.
+    pub(super) async fn find_gaps(
+        &self,
+        standby: ClusterId,
+        compared: &Mutex<BTreeSet<BucketId>>,
+    ) -> Result<bool, SiteError> {
+        let mut buckets = self.router().buckets().await?;
+        buckets.retain(|bucket| SiteMember::of(bucket).is_some() && !compared.lock().contains(&bucket.id));
         let mut checks = Vec::new();
-        for bucket in buckets.iter().filter(|bucket| SiteMember::of(bucket).is_some()) {
+        for bucket in &buckets {
             let Some(link) = ReplicationLink::of(bucket) else { continue };
             if link.role.sends() && link.complete && link.partner.is_some_and(|copy| copy.cluster == standby) {
                 // The bucket's job repeats a check that fails, and reports its error.
-                checks.push(async move { drop(Box::pin(self.replicator.check_history(bucket, &link)).await) });
+                checks.push(async move {
+                    let is_compared = Box::pin(self.replicator.check_history(bucket, &link)).await.is_ok();
+                    compared.lock().extend(is_compared.then_some(bucket.id));
+                    is_compared
+                });
             }
         }
 
-        let all = stream::iter(checks).buffer_unordered(REQUESTS_MAX).collect::<()>();
-        if tokio::time::timeout(HISTORY_TIMEOUT, all).await.is_err() {
+        let all = stream::iter(checks).buffer_unordered(REQUESTS_MAX).collect::<Vec<bool>>();
+        let Ok(results) = tokio::time::timeout(HISTORY_TIMEOUT, all).await else {
             tracing::warn!("not all buckets were compared with the standby in time; sending the settings regardless");
-        }
-        Ok(())
+            return Ok(false);
+        };
+        Ok(!results.contains(&false))
     }
 
     /// See [`SiteSnapshot::behind`](holdfast_wire::site::SiteSnapshot::behind). A backlog that is unknown counts.

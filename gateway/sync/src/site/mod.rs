@@ -42,12 +42,13 @@ mod start;
 mod status;
 mod switch;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_cluster::router::{RouteError, Router};
 use holdfast_wire::encryption::secrets::Seal;
-use holdfast_wire::id::ClusterId;
+use holdfast_wire::id::{BucketId, ClusterId};
 use holdfast_wire::site::{SiteChange, SiteLink, SiteQuery, SiteSettings};
 use parking_lot::Mutex;
 
@@ -73,13 +74,22 @@ pub struct SiteReplicator {
     /// The root access key ID, which owns buckets and objects, and so must be the same at both sites.
     root_key: String,
     sent: Arc<Mutex<Option<SentSnapshot>>>,
+    /// The members whose histories were compared for the first transfer in pages, since the standby last failed to respond.
+    compared: Arc<Mutex<BTreeSet<BucketId>>>,
     roster: Option<Arc<dyn GatewayRoster>>,
 }
 
 impl SiteReplicator {
     /// `seal` is the key with which this cluster encrypts secret keys.
     pub fn new(replicator: Replicator, seal: Seal, root_key: String) -> Self {
-        Self { replicator, seal: Arc::new(seal), root_key, sent: Arc::default(), roster: None }
+        Self {
+            replicator,
+            seal: Arc::new(seal),
+            root_key,
+            sent: Arc::default(),
+            compared: Arc::default(),
+            roster: None,
+        }
     }
 
     /// Without a roster, the settings of this site's gateways are reported as unknown.

@@ -38,6 +38,17 @@ impl SiteReplicator {
         Ok(after)
     }
 
+    /// Begins passes for the copies at the cluster `standby`, which lacks a report that was confirmed.
+    pub(super) async fn repair_rollback(&self, link: &SiteLink, standby: ClusterId) -> Result<(), SiteError> {
+        self.record_gaps(link, standby).await?;
+        // Otherwise the report went to another cluster, and is forgotten when this one has replaced that.
+        if link.partner == Some(standby) && link.adopted.is_some() {
+            tracing::warn!("the standby has gone back to an older state; passes repair it");
+            self.transition(SiteChange::ConfirmReport { standby, era: link.era, time_ms: None }).await?;
+        }
+        Ok(())
+    }
+
     /// Stores up to when the standby is complete, and then tells it. Returns its report, unless this site's role has
     /// changed. `state` is what the standby has just said.
     pub(super) async fn report_members(

@@ -18,6 +18,7 @@ use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
     PartnerState, SettingsVersion, SiteChange, SiteLink, SitePeer, SiteRefusal, SiteSettings, SiteSnapshot,
 };
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::pages::first_page;
@@ -54,9 +55,13 @@ impl SiteReplicator {
         heartbeat: Heartbeat,
     ) -> Result<SiteLink, SiteError> {
         let (own, partner) = (self.cluster()?, self.partner(&link.remote).await?);
+        self.router().check_format_is_known()?;
         let stored = self.router().site_progress().await?;
         // A standby that comes back may have lost the cluster secret with which it had encrypted the keys.
-        let (report, state) = partner.probe_state().await.inspect_err(|_| *self.sent.lock() = None)?;
+        let (report, state) = partner.probe_state().await.inspect_err(|_| {
+            *self.sent.lock() = None;
+            self.compared.lock().clear();
+        })?;
         let is_following = is_own_standby(own, &link, &report);
         if let Some(stored) = stored.as_ref().filter(|_| is_following) {
             link = Box::pin(self.recall(link, stored, state)).await?;
@@ -66,28 +71,30 @@ impl SiteReplicator {
         }
 
         // The link was read before the probe, so a concurrent exchange cannot look like a rollback.
-        let is_known = report.follows(own) && report.era <= link.era && link.partner == Some(report.cluster);
-        let has_forgotten = is_known && stored.as_ref().is_some_and(|stored| stored.is_forgotten_by(state));
+        let follows = report.follows(own) && report.era <= link.era;
+        let has_forgotten = follows && stored.as_ref().is_some_and(|stored| stored.is_forgotten_by(state));
         if has_forgotten {
-            tracing::warn!("the standby has gone back to an older state; passes repair it");
-            Box::pin(self.record_gaps(&link, report.cluster)).await?;
-            self.transition(SiteChange::ConfirmReport { standby: report.cluster, era: link.era, time_ms: None })
-                .await?;
+            Box::pin(self.repair_rollback(&link, report.cluster)).await?;
         }
 
-        let paged = stored.as_ref().filter(|_| state.format >= SITE_CHANGES_FORMAT);
+        let mut paged = stored.as_ref().filter(|_| state.format >= SITE_CHANGES_FORMAT);
+        // The members stop comparing their own histories with the first pages, so each must have done so once more.
+        let is_converting = follows && !state.is_paged && paged.is_some_and(|progress| !progress.is_paged);
+        if is_converting && !Box::pin(self.find_gaps(report.cluster, &self.compared)).await? {
+            paged = None;
+        }
         let has_other_form = match paged {
             Some(progress) => !progress.is_paged || !state.is_paged || progress.awaits_copies,
             None => stored.as_ref().is_some_and(|progress| progress.is_paged),
         };
         let is_lacking = link.needs_snapshot(&report) || link.partner != Some(report.cluster) || has_other_form;
-        if report.follows(own) && report.era <= link.era && is_lacking {
+        if follows && is_lacking {
             let follows_an_interruption = self.sent.lock().is_none();
-            let is_compared = has_forgotten || paged.is_some_and(|progress| progress.is_paged);
+            let is_compared = has_forgotten || is_converting || paged.is_some_and(|progress| progress.is_paged);
             if report.adopted < link.adopted && !has_forgotten {
                 Box::pin(self.record_gaps(&link, report.cluster)).await?;
             } else if follows_an_interruption && link.role == SiteRole::Primary && !is_compared {
-                Box::pin(self.find_gaps(report.cluster)).await?;
+                Box::pin(self.find_gaps(report.cluster, &Mutex::default())).await?;
             }
 
             let sent = match paged.map(|progress| first_page(&link, progress, &report, state)) {

@@ -74,6 +74,7 @@ impl SiteReplicator {
     }
 
     async fn state(&self) -> Result<PartnerState, RouteError> {
+        self.router().check_format_is_known()?;
         let format = self.router().site_format();
         Ok(self.router().site_progress().await?.unwrap_or_default().state(format))
     }

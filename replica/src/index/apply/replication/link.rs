@@ -295,15 +295,12 @@ fn member_round(bucket: &Bucket) -> Option<u64> {
 
 /// Lets the site's times cover those of a member, so that comparing the sites compares every member.
 fn note_times(draft: &mut Draft<'_>, bucket: &Bucket, vouched_ms: Option<u64>, announced_ms: Option<u64>) {
-    if SiteMember::of(bucket).is_none() {
-        return;
-    }
-
+    let Some(role) = SiteMember::of(bucket).and(draft.site()).map(|site| site.role) else { return };
     let mut site = draft.site_progress().clone();
     if site.vouched_ms.is_some() {
         site.vouched_ms = site.vouched_ms.max(vouched_ms);
     }
-    site.note_announcement(announced_ms);
+    site.note_announcement(role, announced_ms);
     draft.put_site_progress(site);
 }
 

@@ -266,6 +266,10 @@ impl<'d, 'a> LinkedSite<'d, 'a> {
         if Some(version) < self.link.adopted {
             return Ok(());
         }
+        // What another standby has heard stays known until now, in case that one returns with less.
+        if self.link.adopted.is_none() {
+            self.progress.forget_reports();
+        }
         (self.link.adopted, self.link.contact_ms) = (Some(version), Some(self.now_ms()));
         self.link.complete_ms = self.link.complete_ms.max(Some(read_ms));
         partners.into_iter().try_for_each(|(bucket, copy)| self.set_partner(bucket, standby, copy))

@@ -82,7 +82,13 @@ impl LinkedSite<'_, '_> {
 
         if time_ms.is_none() {
             self.progress.forget_reports();
-        } else if self.progress.is_paged {
+            // Nobody knows how far the standby has gone back.
+            return self.update_members(|linked, _| {
+                linked.progress.complete_ms = linked.progress.complete_ms.filter(|_| linked.link.complete);
+                Ok(())
+            });
+        }
+        if self.progress.is_paged {
             self.progress.heard_ms = self.progress.heard_ms.max(time_ms);
         }
         Ok(())

@@ -74,10 +74,6 @@ impl LinkedSite<'_, '_> {
         if report.partner == Some(own) && report.adopted > Some(self.link.offered) {
             self.fence()?;
         }
-        // A site that does not follow gets a pass when it does again.
-        if !report.follows(own) || report.is_waiting() || self.link.partner != Some(report.cluster) {
-            self.progress.forget_reports();
-        }
         let (now_ms, link) = (self.now_ms(), &mut self.link);
         if link.role.sends() {
             if report.follows(own) && (link.partner != Some(report.cluster) || report.is_waiting()) {

@@ -1,6 +1,6 @@
 //! Two sites with format 5 exchange only what has changed, report once, and switch without writing any bucket.
 
-use holdfast_wire::replication::{Era, SiteAnnouncement, SiteId};
+use holdfast_wire::replication::{Era, PassCause, SiteAnnouncement, SiteId};
 use holdfast_wire::site::{
     BucketTransfer, MembersReport, PAGE_BUCKETS, PageStart, PagedAdoption, RecoveryPoints, SiteQuery, SiteReading,
     StageMark, StagedPage,
@@ -201,4 +201,21 @@ fn a_report_covers_the_members_of_its_version_and_a_forgotten_one_fences_the_pri
         east.change(SiteChange::Recall { era: Era(0), heard_ms }).unwrap();
         assert_eq!(east.role(), role);
     }
+}
+
+#[test]
+fn a_stranger_at_the_address_of_the_standby_does_not_erase_what_that_has_confirmed() {
+    let (mut east, west) = Site::paged_pair();
+    let older = west.read(SiteQuery::Link).progress.state(5);
+    let confirm = |time_ms| SiteChange::ConfirmReport { standby: ClusterId(2), era: Era(0), time_ms };
+    east.change(confirm(Some(500))).unwrap();
+
+    let stranger = SitePeer { cluster: ClusterId(3), role: SiteRole::Fenced, ..west.report() };
+    east.change(SiteChange::Meet { report: stranger, offer: None }).unwrap();
+    assert!(east.read(SiteQuery::Link).progress.is_forgotten_by(older));
+
+    east.replicate("photos", ReplicationChange::RequestPass { cause: PassCause::Gap, bytes_ppm: 0 }).unwrap();
+    east.change(confirm(None)).unwrap();
+    assert!(!east.read(SiteQuery::Link).progress.is_forgotten_by(older));
+    assert_eq!(east.index.replications(ProgressSelection::All).unwrap()[0].complete_ms, None);
 }
