@@ -54,7 +54,7 @@ pub struct ChangePage {
 /// Identifies the pages that a standby has staged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StageMark {
-    /// A random number. The first page of another transfer replaces the stage.
+    /// A random number. Another transfer replaces the stage only once it has been idle for some seconds.
     pub transfer: u64,
     pub pages: u32,
 }

@@ -1,17 +1,22 @@
 //! The primary's side of a [transfer in pages](BucketTransfer).
 //!
 //! ```text
-//! read a page ─▶ stage it ─▶ … ─▶ read the last ─▶ Meet ─▶ AdoptPages ─▶ the IDs of the copies ─▶ ConfirmPages
+//! read all pages ─▶ stage all but the last ─▶ Meet ─▶ AdoptPages ─▶ the IDs of the copies ─▶ ConfirmPages
 //! ```
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::format::SITE_CHANGES_FORMAT;
+use holdfast_wire::id::BucketName;
 use holdfast_wire::identity::Identities;
 use holdfast_wire::replication::SiteRole;
 use holdfast_wire::site::{
-    BucketTransfer, ChangePage, PageCursor, PageStart, PartnerState, SiteChange, SiteLink, SitePeer, SiteProgress,
-    SiteQuery, SiteRefusal, SiteSettings, SiteSnapshot, StageMark, StagedPage,
+    BucketTransfer, ChangePage, PageBudget, PageCursor, PageStart, PartnerState, SiteChange, SiteLink, SitePeer,
+    SiteProgress, SiteQuery, SiteRefusal, SiteSettings, SiteSnapshot, StageMark, StagedPage,
 };
+use tokio::time::sleep;
 
 use super::partner::SitePartner;
 use super::protocol::{SiteAnswer, SiteCall};
@@ -22,6 +27,12 @@ use super::{SiteError, SiteReplicator};
 /// The most blocked names that are added to the changes. With more, all buckets are sent.
 const BLOCKED_MAX: usize = 16;
 
+/// How long a sender leaves the standby to another one that is staging pages. During a demotion there are two.
+const STAGE_BUSY_DELAY: Duration = Duration::from_secs(1);
+
+/// `None` stands for a removal.
+type ChangedBuckets = BTreeMap<BucketName, Option<Bucket>>;
+
 /// One page as the primary has read it.
 struct ReadPage {
     /// It has the page's buckets.
@@ -29,6 +40,27 @@ struct ReadPage {
     bare: SiteSnapshot,
     page: ChangePage,
     digest: u64,
+}
+
+impl ReadPage {
+    /// Replaces the buckets by one page of `changed`, and returns the removals of that page.
+    fn fill_from(&mut self, changed: &mut impl Iterator<Item = (BucketName, Option<Bucket>)>) -> Vec<BucketName> {
+        let mut budget = PageBudget::default();
+        let mut removed = Vec::new();
+        self.settings.buckets.clear();
+        while !budget.is_spent()
+            && let Some((name, bucket)) = changed.next()
+        {
+            budget.spend(&bucket);
+            match bucket {
+                Some(bucket) => self.settings.buckets.push(bucket),
+                None => removed.push(name),
+            }
+        }
+
+        self.bare.buckets = self.settings.bare_snapshot(self.bare.read_ms).map(|it| it.buckets).unwrap_or_default();
+        removed
+    }
 }
 
 /// A transfer whose last page is still to be sent.
@@ -116,12 +148,12 @@ impl SiteReplicator {
         Box::pin(self.confirm(partner, confirm, probed, report)).await.map(Some)
     }
 
-    /// Sends all pages but the last. Returns `None` if another sender has replaced the stage.
+    /// Sends all pages but the last. Returns `None` if another sender has the stage.
     async fn stage_pages(&self, partner: &SitePartner, start: PageStart) -> Result<Option<StagedTransfer>, SiteError> {
-        let mut read = self.read_page(start.clone()).await?;
+        let (mut last, changed) = Box::pin(self.read_changes(start.clone())).await?;
         let (base, is_awaited) = match start {
-            PageStart::Since { version, also } if !read.page.is_walking => {
-                let confirmed = read.settings.link.as_ref().and_then(|link| link.adopted);
+            PageStart::Since { version, also } if !last.page.is_walking => {
+                let confirmed = last.settings.link.as_ref().and_then(|link| link.adopted);
                 (Some(version), !also.is_empty() || Some(version) < confirmed)
             }
             _ => (None, true),
@@ -130,29 +162,52 @@ impl SiteReplicator {
             self.transition(SiteChange::AwaitCopies).await?;
         }
 
-        let era = read.bare.version.era;
         let mut mark = StageMark { transfer: self.replicator.seams().random.next_u64(), pages: 0 };
         let mut staged = Vec::new();
-        while let Some(cursor) = read.page.next.clone() {
+        let mut rest = changed.into_iter();
+        let removed = loop {
+            let removed = last.fill_from(&mut rest);
+            if rest.len() == 0 {
+                break removed;
+            }
+
             mark.pages += 1;
-            staged.push(read.settings.buckets.iter().map(|bucket| bucket.outline(&[])).collect());
-            let page =
-                StagedPage { from: read.bare.from, mark, buckets: read.bare.buckets, removed: read.page.removed };
+            staged.push(last.settings.buckets.iter().map(|bucket| bucket.outline(&[])).collect());
+            let buckets = std::mem::take(&mut last.bare.buckets);
+            let page = StagedPage { from: last.bare.from, mark, buckets, removed };
             match partner.call(SiteCall::Stage(Box::new(page))).await? {
                 (_, SiteAnswer::Done) => {}
-                (_, SiteAnswer::Outdated) => return Ok(None),
+                (_, SiteAnswer::Outdated) => {
+                    sleep(STAGE_BUSY_DELAY).await;
+                    return Ok(None);
+                }
                 _ => return Err(SiteError::unexpected_response()),
             }
+        };
+
+        let transfer = BucketTransfer { base, stage: (mark.pages > 0).then_some(mark), removed };
+        Ok(Some(StagedTransfer { last, transfer, staged, is_awaited }))
+    }
+
+    /// Reads all pages before any is sent, so that buckets which keep changing cannot outrun a slow link. Returns the
+    /// last page, which says whether the first was walking, and the changes up to it.
+    async fn read_changes(&self, start: PageStart) -> Result<(ReadPage, ChangedBuckets), SiteError> {
+        let mut read = self.read_page(start).await?;
+        let era = read.bare.version.era;
+        let is_walking = read.page.is_walking;
+        let mut changed = ChangedBuckets::new();
+        loop {
+            changed.extend(read.page.removed.drain(..).map(|name| (name, None)));
+            changed.extend(read.settings.buckets.drain(..).map(|bucket| (bucket.name.clone(), Some(bucket))));
+            let Some(cursor) = read.page.next.take() else { break };
 
             read = self.read_page(PageStart::Next(cursor)).await?;
             if read.bare.version.era != era {
                 return Err(SiteRefusal::EraOver(era).into());
             }
         }
-
-        let stage = Some(mark).filter(|mark| mark.pages > 0);
-        let transfer = BucketTransfer { base, stage, removed: read.page.removed.clone() };
-        Ok(Some(StagedTransfer { last: read, transfer, staged, is_awaited }))
+        read.page.is_walking = is_walking;
+        Ok((read, changed))
     }
 
     /// Fails with [`SiteRefusal::Role`] unless this site still sends.

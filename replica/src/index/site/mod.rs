@@ -14,6 +14,7 @@ use holdfast_wire::replication::SiteId;
 use holdfast_wire::site::{
     AccessSettings, KEY_EXAMPLES, SiteBucket, SiteMember, SiteQuery, SiteReading, SiteSettings, StageMark,
 };
+use serde::{Deserialize, Serialize};
 
 pub use self::changes::ChangeLog;
 pub use self::members::{EARLY_ERA, MemberIndex};
@@ -26,6 +27,14 @@ use super::{Index, IndexError, record};
 
 /// The buckets of a transfer by name; `None` stands for a removal.
 pub type TransferredBuckets = BTreeMap<BucketName, Option<SiteBucket>>;
+
+/// The first row of [`Table::SiteStage`].
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct StageRecord {
+    pub mark: StageMark,
+    /// When its last page was stored, in Unix milliseconds.
+    pub time_ms: u64,
+}
 
 impl Index {
     /// `None` before genesis and in shards.
@@ -99,7 +108,7 @@ pub fn staged(rows: GroupRows<'_>, mark: Option<StageMark>) -> Result<Option<Tra
     if mark.is_none() {
         return Ok(Some(buckets));
     }
-    if rows.record::<StageMark>(&table)? != mark {
+    if rows.record::<StageRecord>(&table)?.map(|stage| stage.mark) != mark {
         return Ok(None);
     }
 

@@ -12,7 +12,10 @@ use holdfast_wire::site::{
 
 use super::{Decision, LinkedSite};
 use crate::index::key::{self, Table};
-use crate::index::site::{self, TransferredBuckets};
+use crate::index::site::{self, StageRecord, TransferredBuckets};
+
+/// How long after a page no other transfer may replace the stage, in milliseconds.
+const STAGE_LEASE_MS: u64 = 10_000;
 
 impl LinkedSite<'_, '_> {
     pub(super) fn set_paged(&mut self, is_paged: bool) {
@@ -32,18 +35,30 @@ impl LinkedSite<'_, '_> {
         }
 
         let table = key::table(Table::SiteStage);
-        if mark.pages <= 1 {
-            self.clear_stage()?;
-        } else if self.draft.record::<StageMark>(&table)? != Some(StageMark { pages: mark.pages - 1, ..mark }) {
+        let before: Option<StageRecord> = self.draft.record(&table)?;
+        let is_next = match mark.pages {
+            0 | 1 => self.link.role == SiteRole::Fenced || self.is_abandoned(before),
+            pages => before.map(|stage| stage.mark) == Some(StageMark { pages: pages - 1, ..mark }),
+        };
+        if !is_next {
             return Err(SiteRefusal::Outdated.into());
         }
+        if mark.pages <= 1 {
+            self.clear_stage()?;
+        }
 
-        self.draft.put(table, &mark);
+        let time_ms = self.now_ms();
+        self.draft.put(table, &StageRecord { mark, time_ms });
         let present = buckets.into_iter().map(|bucket| (bucket.name.clone(), Some(bucket)));
         for row in removed.into_iter().map(|name| (name, None)).chain(present) {
             self.draft.put(key::replication::staged(&row.0), &row);
         }
         Ok(())
+    }
+
+    /// Two senders that kept replacing each other's stage would never finish.
+    fn is_abandoned(&self, stage: Option<StageRecord>) -> bool {
+        stage.is_none_or(|stage| self.now_ms().abs_diff(stage.time_ms) >= STAGE_LEASE_MS)
     }
 
     pub(super) fn clear_stage(&mut self) -> Decision {
@@ -63,7 +78,9 @@ impl LinkedSite<'_, '_> {
         let mut buckets = site::staged(self.draft.before(), transfer.stage)?.ok_or(SiteRefusal::Outdated)?;
         buckets.extend(transfer.removed.into_iter().map(|name| (name, None)));
         buckets.extend(adoption.buckets.drain(..).map(|bucket| (bucket.name.clone(), Some(bucket))));
-        self.clear_stage()?;
+        if transfer.stage.is_some() || self.is_abandoned(self.draft.record(&key::table(Table::SiteStage))?) {
+            self.clear_stage()?;
+        }
 
         adoption.held = self.holds(adoption.from, &buckets, behind, grants);
         self.link.blocked.retain(|name| transfer.base.is_some() && !buckets.contains_key(name));

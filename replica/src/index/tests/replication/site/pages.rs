@@ -121,6 +121,22 @@ fn pages_take_effect_together_and_include_what_has_changed_meanwhile() {
 }
 
 #[test]
+fn a_second_sender_neither_replaces_nor_clears_the_stage_of_the_first() {
+    let (mut east, mut west) = Site::paged_pair();
+    let page = |transfer, pages| {
+        let mark = StageMark { transfer, pages };
+        SiteChange::Stage(Box::new(StagedPage { from: ClusterId(1), mark, buckets: Vec::new(), removed: Vec::new() }))
+    };
+    west.change(page(1, 1)).unwrap();
+    assert_eq!(west.change(page(2, 1)), refused(SiteRefusal::Outdated));
+    east.send_changes(&mut west);
+    west.change(page(1, 2)).unwrap();
+
+    west.log.apply(&west.index, 20_000, Command::Root(RootCommand::ChangeSite(page(2, 1))));
+    west.change(page(2, 2)).unwrap();
+}
+
+#[test]
 fn a_standby_refuses_changes_to_a_version_that_it_lacks() {
     let (mut east, mut west) = Site::paged_pair();
     east.create("docs").unwrap();
