@@ -5,10 +5,12 @@
 pub mod bound;
 pub mod leases;
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_wire::error::CallError;
-use holdfast_wire::feed::{Assignment, FeedSelection, FeedStatus, ReaderRef, ShardFeeds};
+use holdfast_wire::feed::{Assignment, FeedSelection, FeedStatus, ReaderRef, ReaderStatus, ShardFeeds};
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::placement::HashRange;
 use holdfast_wire::site::NAMED_MEMBERS_MAX;
@@ -99,9 +101,25 @@ impl Feeds {
         Ok(self.with_errors(group, statuses.map_err(CallError::unavailable)?))
     }
 
-    /// The state of the feeds that may have metrics.
-    pub fn notable(&self, group: &RaftGroup) -> Result<ShardFeeds, CallError> {
-        self.select(group, FeedSelection::Of(group.index().notable_feeds(NAMED_MEMBERS_MAX)))
+    /// The state of the feeds that have metrics, in the shards that this node leads. Of those that only replicate a
+    /// member of a pair of sites, it has the [worst](worst_members).
+    pub fn measured(&self) -> Vec<ShardFeeds> {
+        let mut members = BTreeSet::new();
+        let mut shards = Vec::new();
+        for group in self.led() {
+            let mut feeds = group.index().classified_feeds();
+            feeds.quiet_members.truncate(NAMED_MEMBERS_MAX);
+            members.extend(feeds.notable_members.iter().chain(&feeds.quiet_members).copied());
+            let all = [feeds.others, feeds.notable_members, feeds.quiet_members].concat();
+            shards.extend(self.select(&group, FeedSelection::Of(all)).ok());
+        }
+
+        let all = shards.iter().flat_map(|shard| &shard.feeds);
+        let named = worst_members(all.filter(|feed| members.contains(&feed.bucket)).collect());
+        for shard in &mut shards {
+            shard.feeds.retain(|feed| !members.contains(&feed.bucket) || named.contains(&feed.bucket));
+        }
+        shards
     }
 
     fn with_errors(&self, group: &RaftGroup, (range, mut feeds): (HashRange, Vec<FeedStatus>)) -> ShardFeeds {
@@ -119,4 +137,26 @@ impl Feeds {
 fn readers_with_work(group: GroupId, bucket: BucketId, feed: &Feed) -> impl Iterator<Item = ReaderRef> {
     let cursors = feed.readers.cursors.iter().filter(|(_, cursor)| feed.has_work_for(cursor));
     cursors.map(move |(name, _)| ReaderRef { group, bucket, name: name.clone() })
+}
+
+/// The buckets that are worst by each measure for which there is an alert, so that no kind of fault hides another.
+fn worst_members(mut feeds: Vec<&FeedStatus>) -> BTreeSet<BucketId> {
+    let measures: [fn(&FeedStatus, &ReaderStatus) -> u64; 4] = [
+        |feed, _| u64::from(feed.refusing),
+        |_, reader| if reader.parked > 0 { reader.parked_for_ms + 1 } else { 0 },
+        |_, reader| reader.gap.map_or(0, |gap| gap.time_ms),
+        |_, reader| reader.lag_ms,
+    ];
+    let mut worst = BTreeSet::new();
+    for measure in measures {
+        feeds.sort_by_key(|feed| (Reverse(feed.readers.first().map(|reader| measure(feed, reader))), feed.bucket));
+        let mut by_measure = BTreeSet::new();
+        for feed in &feeds {
+            if by_measure.len() < NAMED_MEMBERS_MAX {
+                by_measure.insert(feed.bucket);
+            }
+        }
+        worst.append(&mut by_measure);
+    }
+    worst
 }

@@ -273,8 +273,7 @@ impl Node {
         let inner = self.inner.clone();
         move || {
             let Ok(host) = inner.host() else { return Vec::new() };
-            let feeds = &host.handler.feeds;
-            feeds.led().iter().filter_map(|group| feeds.notable(group).ok()).collect()
+            host.handler.feeds.measured()
         }
     }
 

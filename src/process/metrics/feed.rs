@@ -1,14 +1,9 @@
 //! The metrics of change feeds. Each node exports those of the shards that it leads, so they do not depend on gateways.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::fmt;
 
 use holdfast_wire::feed::{FeedStatus, ReaderStatus, ShardFeeds};
-use holdfast_wire::id::BucketId;
 use holdfast_wire::metrics::MetricsPage;
-use holdfast_wire::replication::READER;
-use holdfast_wire::site::NAMED_MEMBERS_MAX;
 
 use crate::cluster::status::feeds::{backlog_bytes, totals};
 
@@ -41,11 +36,9 @@ pub fn collect(page: &mut MetricsPage<'_>, nodes: &[(String, Vec<ShardFeeds>)]) 
     let (mut feeds, mut shards) = (Vec::new(), Vec::new());
     for (node, led) in nodes {
         let labels = |name: &'static str, value: String| vec![("node", node.clone()), (name, value)];
-        let named = named(totals(led).into_values().collect());
-        let ids: BTreeSet<BucketId> = named.iter().map(|feed| feed.bucket).collect();
-        feeds.extend(named.into_iter().map(|feed| (labels("bucket", feed.name.clone()), feed)));
+        feeds.extend(totals(led).into_values().map(|feed| (labels("bucket", feed.name.clone()), feed)));
         let with_feeds = led.iter().filter(|shard| !shard.feeds.is_empty());
-        shards.extend(with_feeds.map(|shard| (labels("group", shard.group.to_string()), shard, ids.clone())));
+        shards.extend(with_feeds.map(|shard| (labels("group", shard.group.to_string()), shard)));
     }
     for (name, help, read) in READERS {
         let samples = feeds.iter().flat_map(|(labels, feed)| {
@@ -57,13 +50,12 @@ pub fn collect(page: &mut MetricsPage<'_>, nodes: &[(String, Vec<ShardFeeds>)]) 
         page.gauge(name, help, feeds.iter().map(|(labels, feed)| (labels.clone(), read(feed))))?;
     }
     for (name, help, read) in SHARDS {
-        page.gauge(name, help, shards.iter().map(|(labels, shard, _)| (labels.clone(), read(shard))))?;
+        page.gauge(name, help, shards.iter().map(|(labels, shard)| (labels.clone(), read(shard))))?;
     }
     // Losses are exported by shard, because a node's sum would fall whenever a leadership moves away.
     let (mut lost, mut gaps) = (Vec::new(), Vec::new());
-    for (labels, shard, ids) in &shards {
-        let named = shard.feeds.iter().filter(|feed| ids.contains(&feed.bucket));
-        for (feed, reader) in named.flat_map(|feed| feed.readers.iter().map(move |it| (feed, it))) {
+    for (labels, shard) in &shards {
+        for (feed, reader) in shard.feeds.iter().flat_map(|feed| feed.readers.iter().map(move |it| (feed, it))) {
             let labels = with(&with(labels, "bucket", &feed.name), "reader", &reader.name);
             gaps.extend(reader.gap.map(|gap| (labels.clone(), gap.time_ms / 1000)));
             lost.push((labels, reader.lost));
@@ -71,19 +63,6 @@ pub fn collect(page: &mut MetricsPage<'_>, nodes: &[(String, Vec<ShardFeeds>)]) 
     }
     page.counter("holdfast_feed_lost_total", "Changes dropped without being delivered.", lost)?;
     page.gauge("holdfast_feed_gap_timestamp_seconds", "Time of the latest gap, Unix time; absent without one.", gaps)
-}
-
-/// Of the feeds that only replicate, keeps those that refuse writes, had the latest gaps, or are furthest behind.
-fn named(all: Vec<FeedStatus>) -> Vec<FeedStatus> {
-    let only_replicates = |feed: &FeedStatus| matches!(&feed.readers[..], [only] if only.name == READER);
-    let (mut replicating, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(only_replicates);
-    replicating.sort_by_key(|feed| {
-        let reader = &feed.readers[0];
-        Reverse((feed.refusing, reader.gap.map(|gap| gap.time_ms), reader.lag_ms.max(reader.parked_for_ms)))
-    });
-    replicating.truncate(NAMED_MEMBERS_MAX);
-    others.append(&mut replicating);
-    others
 }
 
 fn with(labels: &[(&'static str, String)], name: &'static str, value: &str) -> Vec<(&'static str, String)> {

@@ -138,6 +138,10 @@ impl AdoptionPlan {
                 (EntityKind::Policy, name) if matches!(RecordName::parse(name), Some(RecordName::RevokedKeys(_))) => {
                     continue;
                 }
+                // The limits of a tenant belong to no user or role.
+                (EntityKind::Policy, name) if matches!(RecordName::parse(name), Some(RecordName::TenantLimits(_))) => {
+                    (EntityKind::Policy, name)
+                }
                 (EntityKind::Policy, name) => match RecordSubject::entity_of(name) {
                     Some(entity) => entity,
                     None => continue,

@@ -13,11 +13,22 @@ use std::sync::Arc;
 use holdfast_wire::id::BucketId;
 use holdfast_wire::planted::PlantedBug;
 use holdfast_wire::replication::READER;
+use holdfast_wire::site::SiteMember;
 
 use super::Index;
 
 pub use needs::FeedNeeds;
 pub use record::{Amount, Cursor, Feed, FeedExtent, ReaderId, Readers, StoredChange};
+
+/// A shard's stored feeds, by whether they need metrics.
+#[derive(Default)]
+pub struct ClassifiedFeeds {
+    /// Those that only replicate a member of a pair of sites, and have work or have had a gap.
+    pub notable_members: Vec<BucketId>,
+    /// The other feeds of that kind.
+    pub quiet_members: Vec<BucketId>,
+    pub others: Vec<BucketId>,
+}
 
 impl Index {
     /// A bucket's feed. A feed that was disabled exists until its rows are removed.
@@ -50,17 +61,20 @@ impl Index {
         feeds.map(|(id, _)| id).filter(|_| !PlantedBug::BacklogOmitted.is_planted()).collect()
     }
 
-    /// All feeds, except that of the idle ones which only replicate and have never had a gap, it selects `idle_max`.
-    pub fn notable_feeds(&self, idle_max: usize) -> Vec<BucketId> {
-        let is_plain = |feed: &Feed| {
-            let cursors = &feed.readers.cursors;
-            feed.is_idle() && cursors.len() == 1 && cursors.get(READER).is_some_and(|cursor| cursor.gap.is_none())
-        };
+    pub fn classified_feeds(&self) -> ClassifiedFeeds {
         let state = self.0.state.read();
         let resident = &state.resident;
-        let notable = resident.feeds.iter().filter(|(_, feed)| !is_plain(feed));
-        let plain = resident.feeds.iter().filter(|(_, feed)| is_plain(feed)).take(idle_max);
-        notable.chain(plain).map(|(id, _)| *id).collect()
+        let mut classified = ClassifiedFeeds::default();
+        for (id, feed) in &resident.feeds {
+            let cursors = &feed.readers.cursors;
+            let is_member = resident.buckets.get(id).is_some_and(|bucket| SiteMember::of(bucket).is_some());
+            match cursors.get(READER).filter(|_| is_member && cursors.len() == 1) {
+                None => classified.others.push(*id),
+                Some(cursor) if feed.is_idle() && cursor.gap.is_none() => classified.quiet_members.push(*id),
+                Some(_) => classified.notable_members.push(*id),
+            }
+        }
+        classified
     }
 
     pub fn has_feeds(&self) -> bool {

@@ -104,10 +104,12 @@ fn may_have_jobs(resident: &Resident, now_ms: u64) -> BTreeSet<BucketId> {
     // The week begins anew with a handover, which the index does not show.
     let may_be_due = sends && resident.term.term.handover.time_ms.saturating_add(PASS_INTERVAL_MS) <= now_ms;
     let overdue = index.by_weekly_pass.range(..(now_ms.saturating_add(1), BucketId(0))).map(|(_, id)| id);
-    // Neither a long pass nor a member without a copy may keep the others from their turn.
+    // Neither a long pass nor a bucket that cannot begin one may keep the others from their turn.
     let can_begin = |id: &&BucketId| {
-        let has_copy =
-            |bucket: &Bucket| bucket.configuration.relations.link.as_ref().is_some_and(|it| it.partner.is_some());
+        let has_copy = |bucket: &Bucket| {
+            let is_paired = bucket.configuration.relations.link.as_ref().is_some_and(|it| it.partner.is_some());
+            is_paired && SiteMember::of(bucket).is_some()
+        };
         !index.notable.contains(id) && resident.buckets.get(id).is_some_and(|bucket| has_copy(bucket))
     };
     let weekly = overdue.take_while(|_| may_be_due).filter(can_begin).take(WEEKLY_MAX);
