@@ -33,8 +33,11 @@ export async function history(bucket, prefix, left) {
 
     const earliest = Date.parse(kept.earliest);
     const changes = timeline(own, earliest, (time) => form.pick(time));
-    const form = rewindForm({ bucket, prefix, earliest, left, onPick: changes.mark, onRewound: changes.showAll });
-    replace(body, changes.card, me().may_change_cluster ? form.card : hint("Rewinding needs the permission admin:Write."), retention(own, kept, load));
+    const facts = el("div", {}, retention(own, kept, load));
+    const onRewound = () => Promise.all([changes.showAll(),
+      call("GET", `${own}/history`).then((now) => replace(facts, retention(own, now.days ? now : null, load)), (error) => replace(facts, trouble(error)))]);
+    const form = rewindForm({ bucket, prefix, earliest, left, onPick: changes.mark, onRewound });
+    replace(body, changes.card, me().may_change_cluster ? form.card : hint("Rewinding needs the permission admin:Write."), facts);
     await changes.showAll();
   };
   await load().catch((error) => left.aborted || replace(body, trouble(error)));
@@ -44,9 +47,9 @@ export async function history(bucket, prefix, left) {
  * @param {string} own @param {number} earliest @param {(time: number) => void} onPick takes the start of a bar */
 function timeline(own, earliest, onPick) {
   const place = el("div", { class: "stack" }, waiting());
-  const zoomIn = el("button", { type: "button", disabled: true, onclick: () => zoom() }, "Zoom in");
+  const zoomIn = el("button", { type: "button", hidden: true, onclick: () => zoom() }, "Zoom in");
   const zoomOut = el("button", { type: "button", onclick: () => showAll() }, "Show all");
-  const card = el("section", { class: "card", "aria-label": "Changes" }, place, el("div", { class: "acts" }, zoomIn, zoomOut));
+  const card = el("section", { class: "card" }, el("header", {}, el("h2", {}, "Changes"), el("div", { class: "joined" }, zoomIn, zoomOut)), place);
 
   /** @type {number | null} */
   let chosen = null;
@@ -59,7 +62,7 @@ function timeline(own, earliest, onPick) {
   const mark = (/** @type {number | null} */ time) => {
     chosen = time;
     drawn?.mark(time ?? Infinity);
-    zoomIn.disabled = time === null || !drawn || drawn.to - drawn.from <= PERIOD_MIN;
+    zoomIn.hidden = time === null || !drawn || drawn.to - drawn.from <= PERIOD_MIN;
   };
 
   const draw = (/** @type {Activity} */ { slot_seconds, slots }) => {

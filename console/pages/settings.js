@@ -143,8 +143,8 @@ async function sure(bucket, prefix, kind, days) {
   return confirm("Add this rule?", [text, !whole && ` Only the first ${count(seen)} keys were checked.`], "Add rule", { danger: number > 0 });
 }
 
-/** @param {HTMLElement} box @param {string} bucket */
-async function policy(box, bucket) {
+/** @param {HTMLElement} box @param {string} bucket @param {string} own */
+async function policy(box, bucket, own) {
   const stored = await s3("GET", { bucket, policy: "" }, { as: "text" }).catch(missing);
   const text = stored ? JSON.stringify(JSON.parse(stored.text), null, 2) : "";
   const area = el("textarea", { rows: 9, value: text, spellcheck: "false", placeholder: "No bucket policy. The owner has access, as do users and roles whose policies allow it." });
@@ -155,8 +155,9 @@ async function policy(box, bucket) {
       if (area.value.trim()) await put("PUT", { bucket, policy: "" }, area.value, { "content-type": "application/json" });
       else await s3("DELETE", { bucket, policy: "" });
       note("Policy saved");
-      // The website's warning depends on the policy.
-      await Promise.all([policy(box, bucket), website(/** @type {HTMLElement} */ (box.previousElementSibling), bucket).catch(() => {})]);
+      // The website's warning and the list of readers depend on the policy.
+      if (me().may_read_cluster) readers(/** @type {HTMLElement} */ (box.nextElementSibling), bucket, own);
+      await Promise.all([policy(box, bucket, own), website(/** @type {HTMLElement} */ (box.previousElementSibling), bucket).catch(() => {})]);
     });
   };
   replace(box, el("h2", {}, "Access"), el("div", { class: "beside" }, grant(bucket, area), el("form", { onsubmit: submit }, el("label", {}, "Bucket policy", area), wrong, el("div", {}, el("button", { class: "primary" }, "Save policy")))));

@@ -24,6 +24,7 @@ export async function readers(box, _, own) {
 /** @param {Reader} reader */
 function row({ who, can, keys, except, conditions, why }) {
   const scope = (keys === "*" ? "all keys" : keys) + (except.length ? `, except ${except.join(", ")}` : "");
-  const conditional = conditions.length > 0 && el("strong", {}, ` Conditional: depends on ${conditions.join(", ")}.`);
-  return el("li", {}, el("div", {}, el("strong", {}, who), ` can ${can.join(", ")}: ${scope}.`, conditional, hint(`Reason: ${why}`)));
+  const isConditional = conditions.length > 0;
+  const badges = [who === "public" && el("span", { class: "badge bad" }, "no sign-in needed"), isConditional && el("span", { class: "badge care" }, "conditional")];
+  return el("li", {}, el("div", {}, el("strong", {}, who), ` can ${can.join(", ")}: ${scope}.`, badges, hint(`Reason: ${why}.`, isConditional && ` It depends on ${conditions.join(", ")}.`)));
 }

@@ -139,7 +139,8 @@ function previewOf(rewind, total, apply) {
 /** @param {Rewind} rewind @param {Report} expected */
 function warning({ to, prefix }, expected) {
   const scope = prefix ? `Keys that start with ${prefix} return` : "The whole bucket returns";
-  return `${scope} to the state before ${exact(Date.parse(to) + 1)}: ${counts(expected)}. Stop its writers first, because changes since the preview are undone too. You can undo the rewind.`;
+  return [`${scope} to the state before ${exact(Date.parse(to) + 1)}. Objects: `, el("strong", {}, counts(expected)),
+    ". Stop the writers first, because changes since the preview are undone too. You can undo the rewind."];
 }
 
 /** @param {Report} total @param {unknown} error */

@@ -7,10 +7,11 @@ import { lineChart } from "./chart.js";
 
 /** @typedef {{at_ms: number, gateways: number, requests: number, client_errors: number, server_errors: number,
  *   p50_us: number | null, p99_us: number | null, tenant_requests: number[]}} Sample */
-/** @typedef {{from_ms: number, to_ms: number, step_ms: number, tenants: string[], samples: Sample[], missing_gateways: string[],
+/** @typedef {{to_ms: number, step_ms: number, tenants: string[], samples: Sample[], missing_gateways: string[],
  *   gateways_complete: boolean}} Traffic */
 /** @typedef {import("./chart.js").Series} Series */
 
+const MINUTE = 60_000;
 const TENANT_TONES = ["teal", "blue", "amber", "violet", "grey"];
 /** The number of missing gateways that are named. */
 const NAMED = 5;
@@ -21,9 +22,13 @@ const latency = (/** @type {number} */ us) => us < 1000 ? `${count(us)} µs` : u
 /** @param {HTMLElement} box */
 export async function traffic(box) {
   const report = /** @type {Traffic} */ (await call("GET", "v1/cluster/traffic"));
-  const { from_ms: from, step_ms: step } = report;
-  const heading = el("h2", {}, `S3 traffic of the last ${several(Math.round((report.to_ms - from) / 60_000), "minute")}`);
-  if (!report.samples.length) return replace(box, heading, hint(`No reports from gateways are available. Each reports every ${step / 1000} seconds.`));
+  const step = report.step_ms;
+  if (!report.samples.length) return replace(box, el("h2", {}, "S3 traffic"), hint(`No reports from gateways are available. Each reports every ${step / 1000} seconds.`));
+
+  // The few samples of a new cluster get the whole width.
+  const minutes = Math.ceil((report.to_ms - report.samples[0].at_ms) / MINUTE);
+  const from = report.to_ms - minutes * MINUTE;
+  const heading = el("h2", {}, `S3 traffic of the last ${minutes === 1 ? "minute" : `${minutes} minutes`}`);
 
   const byTime = new Map(report.samples.map((sample) => [sample.at_ms, sample]));
   const steps = Array.from({ length: (report.to_ms - from) / step }, (_, at) => byTime.get(from + at * step));

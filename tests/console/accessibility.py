@@ -26,7 +26,8 @@ def unreached(page):
       window.left = new Set([...main.querySelectorAll("a, button, input, select, textarea, summary, pre")].filter((one) => one.checkVisibility()));
       main.addEventListener("focusin", ({ target }) => left.delete(target));
       main.focus();
-      return left.size;
+      // Tab stops at each of the eight parts of a date and time.
+      return left.size + 7 * main.querySelectorAll("[type=datetime-local]").length;
     }""")
     for _ in range(count + 4):
         page.keyboard.press("Tab")

@@ -8,6 +8,7 @@ import pathlib
 import re
 
 from botocore.exceptions import ClientError
+from harness.waiting import until
 from playwright.sync_api import expect
 from world import arguments, call, named, opened, pick, policy, settle
 
@@ -40,13 +41,17 @@ def documentation(world, page, request):
         page.mouse.move(0, 0)
         assert len(page.screenshot(path=world.given.into / f"console-{name}.png")) < 150_000
 
+    def read_and_count_samples():
+        world.s3.head_object(Bucket="reports", Key="logo.png")
+        return sum(line.get_attribute("d").count(" ") for line in named(page, "figure", "Requests per second").locator(".line").all())
+
     world.open(page, "buckets")
     take("buckets", 400)
     world.open(page, "why", request)
     take("why-denied", 610)
     world.open(page, "cluster")
-    expect(page.locator("polyline").first).to_have_attribute("points", re.compile(r"(\S+ ){5}"))
-    take("cluster", 610)
+    until("the charts have a minute of traffic", lambda: read_and_count_samples() >= 6, interval=0.2)
+    take("cluster", 600)
     world.open(page, "browse", "reports", "")
     named(page, "checkbox", "Select minutes.md").check()
     named(page, "button", "Delete").click()
@@ -69,15 +74,16 @@ def everything(world, page, request):
             take(f"{state}-{place.split('/')[0]}")
 
     world.s3.put_bucket_versioning(Bucket=world.bucket(LONG), VersioningConfiguration={"Status": "Enabled"})
+    call(page, "PUT", f"v1/buckets/{LONG}/history", {"days": 7})
     for name in (f"{LONG * 2}.txt", f"{LONG * 2}.txt", "short.txt", "sub/x", LONG):
         world.s3.put_object(Bucket=LONG, Key=f"{LONG}/{name}", Body=LONG * 3)
     world.s3.delete_object(Bucket=LONG, Key=f"{LONG}/{LONG}")
     world.s3.create_multipart_upload(Bucket=LONG, Key=f"{LONG}/large.bin")
     call(page, "PUT", f"v1/users/{LONG}", {"policies": ["analysts"]})
     places = ["buckets", f"browse/{LONG}/{LONG}/", f"object/{LONG}/{LONG}/{LONG * 2}.txt", f"deleted/{LONG}/", f"settings/{LONG}", "people", "cluster",
-              "activity", f"why/{request}", "live"]
+              f"history/{LONG}/", "activity", f"why/{request}", "live"]
     tour("data", ["connect", *places[:-1]])
-    tour("empty", [f"browse/{world.bucket('empty')}/", "object/empty/none", "deleted/empty/", "people/roles", "why/0", "live"])
+    tour("empty", [f"browse/{world.bucket('empty')}/", "object/empty/none", "deleted/empty/", "history/empty/", "people/roles", "why/0", "live"])
     world.s3.head_object(Bucket=LONG, Key=f"{LONG}/short.txt")
     page.locator(".live").wait_for()
     take("data-live")

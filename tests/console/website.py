@@ -61,6 +61,8 @@ def the_readers_of_the_bucket_include_the_public(world):
     named(page, "button", "Show readers").click()
     public = named(page, "list", "Readers").get_by_role("listitem").filter(has_text="public can read: all keys.")
     expect(public).to_contain_text("statement 0 of the bucket's policy")
+    named(page, "button", "Save policy").click()
+    expect(named(page, "list", "Readers")).to_have_count(0)
 
 
 def pages_load_their_styles_and_scripts(world):
