@@ -326,6 +326,32 @@ async fn a_refusal_is_found_at_every_gateway_once() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_console_shows_the_traffic_of_all_gateways() {
+    on_cluster(Options { shards: 1, ..Options::default() }, async |cluster| -> Test {
+        for node in 0..3 {
+            let mut s3 = Raw::new(&cluster.gateways()[node], cluster.keys().clone(), Duration::from_secs(10));
+            for _ in 0..=node {
+                assert_eq!(s3.call(Call::bucket(Method::GET, "absent")).await?.status, 404);
+            }
+        }
+
+        for node in 0..3 {
+            let root = Browser::sign_in(at(cluster, node), cluster.keys()).await?;
+            let all_counted = || async {
+                let answer = root.call(Method::GET, "v1/cluster/traffic", Value::Null).await;
+                let traffic = answer.and_then(|answer| body(&answer)).map_err(|failure| failure.to_string())?;
+                let samples = traffic["samples"].as_array().into_iter().flatten();
+                let errors: u64 = samples.filter_map(|sample| sample["client_errors"].as_u64()).sum();
+                if errors == 1 + 2 + 3 { Ok(()) } else { Err(traffic.to_string()) }
+            };
+            wait::until("each request is counted once", Duration::from_secs(60), all_counted).await?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
 /// Runs a script of `tests/console` with a real browser.
 async fn in_a_browser(script: &str, args: &[&str], keys: Option<&Keys>) -> Test {
     let Some(browser) = BROWSERS.into_iter().find(|path| Path::new(path).exists()) else {
