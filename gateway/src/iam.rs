@@ -135,8 +135,7 @@ impl Iam {
             || custom("AccessDenied", StatusCode::FORBIDDEN, "The request must be signed for the service iam");
         let access_key = &credentials.ok_or_else(unsigned)?.access_key;
         let token = access::token(&req.headers, &req.uri);
-        let who = call.identify(self.keyring.identify(access_key, token.as_deref()).await?);
-        call.enter(self.keyring.directory().tenant(who), "").await?;
+        let who = call.identify(self.keyring.admit(call, access_key, token.as_deref()).await?);
         let invalid = |code, message| IamError { status: StatusCode::BAD_REQUEST, code, message };
         let form = QueryForm::read(&call.head, req.input, IAM_FORM_BYTES).await;
         let form = form.map_err(|error| invalid("ValidationError", error.to_string()))?;

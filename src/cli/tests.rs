@@ -175,7 +175,7 @@ fn invalid_command_lines_are_usage_errors() {
 }
 
 /// Pages that contain commands. `tests/operate/run` executes those that operate a cluster.
-const PAGES: [&str; 46] = [
+const PAGES: [&str; 47] = [
     include_str!("../../README.md"),
     include_str!("../../CHANGELOG.md"),
     include_str!("../../docs/access.md"),
@@ -219,6 +219,7 @@ const PAGES: [&str; 46] = [
     include_str!("../../docs/second-site.md"),
     include_str!("../../docs/several-disks.md"),
     include_str!("../../docs/sizing.md"),
+    include_str!("../../docs/tenants.md"),
     include_str!("../../docs/tls.md"),
     include_str!("../../docs/troubleshooting.md"),
     include_str!("../../docs/upgrade.md"),

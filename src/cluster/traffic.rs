@@ -44,9 +44,7 @@ impl TrafficReporter {
     /// The counts since the last call.
     fn take_counts(&mut self) -> TrafficCounts {
         let ByName { mut tenants, buckets } = self.metrics.usage().take_report();
-        for (tenant, requests) in
-            [Resource::Requests, Resource::Waiting].into_iter().flat_map(|it| self.gate.holders(it))
-        {
+        for (tenant, requests) in self.gate.holders(Resource::Requests) {
             tenants.entry(tenant.to_string()).or_default().in_flight += requests;
         }
 

@@ -56,7 +56,7 @@ pub struct RequestCounts {
     pub throttled: u64,
     pub received_bytes: u64,
     pub sent_bytes: u64,
-    /// A tenant's requests in flight or waiting at the end of a slot.
+    /// A tenant's requests in flight at the end of a slot.
     pub in_flight: u64,
 }
 

@@ -86,7 +86,7 @@ impl Limits {
         }
     }
 
-    /// How many requests may pull changes or listen for them at a time. They do not count as requests in flight.
+    /// How many requests of one tenant may pull changes or listen for them at a time. They do not count as requests in flight.
     pub fn max_watchers(&self) -> u64 {
         self.max_connections.div_ceil(16) as u64
     }

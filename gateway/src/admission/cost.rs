@@ -1,13 +1,9 @@
 //! Estimates the CPU time of a request in units of work. A small request is one unit.
 
-use std::time::Duration;
-
 use holdfast_gateway_protocol::operation::Operation;
 
 use super::share::{SMALL_BODY, UNITS_PER_THREAD};
 
-/// A request gives back its work after this time for each unit. By then it is waiting for something other than the CPU.
-pub const LEASE_PER_UNIT: Duration = Duration::from_millis(10);
 /// The estimate for a tenant that has not listed anything lately.
 pub const FIRST_LISTING_UNITS: u64 = 16;
 

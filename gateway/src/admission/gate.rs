@@ -29,7 +29,7 @@ pub struct Permit {
 impl FairGate {
     pub fn new(capacity: Capacity, scheduler: Scheduler) -> Arc<Self> {
         let ledger = Mutex::new(Ledger::new(capacity, scheduler, Instant::now()));
-        Arc::new(Self { limits_work: capacity.limits_work(), ledger })
+        Arc::new(Self { limits_work: capacity.threads.is_some(), ledger })
     }
 
     pub fn limits_work(&self) -> bool {
@@ -46,6 +46,12 @@ impl FairGate {
     pub fn has_rival(&self, tenant: &str) -> bool {
         let now = Instant::now();
         self.ledger.lock().has_rival(tenant, now)
+    }
+
+    /// Records that an anonymous request was allowed. Other tenants are active from the arrival of a request.
+    pub fn note_active(&self, tenant: &Arc<str>) {
+        let now = Instant::now();
+        self.ledger.lock().note_active(tenant, now);
     }
 
     /// Records the size of a listing, from which the work of the next ones is estimated.
@@ -108,10 +114,11 @@ impl Drop for Permit {
 mod tests {
     use super::*;
 
-    const GET: Amounts = Amounts { requests: 1, bytes: 0, small_bytes: 0, work: 0, waiting: 0 };
+    const GET: Amounts =
+        Amounts { requests: 1, bytes: 0, small_requests: 0, small_bytes: 0, work: 0, light_work: 0, waiting: 0 };
 
     fn gate(requests: u64) -> Arc<FairGate> {
-        FairGate::new(Capacity { requests, bytes: 1 << 20, work: u64::MAX, waiting: 8 }, Scheduler::default())
+        FairGate::new(Capacity { requests, bytes: 1 << 20, threads: None, waiting: 8 }, Scheduler::default())
     }
 
     fn fill(gate: &Arc<FairGate>, tenant: &Arc<str>) -> Vec<Permit> {

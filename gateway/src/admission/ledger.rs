@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_wire::identity::ANONYMOUS_TENANT;
 use holdfast_wire::seam::Scheduler;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -44,13 +45,15 @@ enum QueueKind {
     SmallBody,
     LargeBody,
     Work,
+    LightWork,
 }
 
 impl QueueKind {
     fn of(wanted: Amounts) -> Self {
         match wanted {
             Amounts { work: 1.., .. } => Self::Work,
-            Amounts { small_bytes: 1.., .. } => Self::SmallBody,
+            Amounts { light_work: 1.., .. } => Self::LightWork,
+            Amounts { small_requests: 1.., .. } => Self::SmallBody,
             Amounts { bytes: 1.., .. } => Self::LargeBody,
             _ => Self::NoBody,
         }
@@ -61,6 +64,7 @@ impl QueueKind {
             Self::NoBody => Resource::Requests,
             Self::SmallBody | Self::LargeBody => Resource::Memory,
             Self::Work => Resource::Work,
+            Self::LightWork => Resource::LightWork,
         }
     }
 }
@@ -122,8 +126,9 @@ impl Ledger {
             self.accounts.retain(|_, account| !account.is_idle(now));
             self.swept = now;
         }
-        if let Some(other) = self.latest.replace((tenant.name.clone(), now)).filter(|(name, _)| *name != tenant.name) {
-            self.previous = Some(other);
+        // A probe that is denied must not make a lone tenant take turns.
+        if *tenant.name != *ANONYMOUS_TENANT {
+            self.note_active(&tenant.name, now);
         }
 
         let has_rival = self.has_rival(&tenant.name, now);
@@ -142,6 +147,13 @@ impl Ledger {
 
         let bandwidth = tenant.limits.bandwidth.map(|rate| Bandwidth { bucket: account.bandwidth.clone(), rate });
         Ok(Terms { has_rival, listing_units: account.listing_units, bandwidth, turns: account.turns.clone() })
+    }
+
+    /// Makes a tenant the rival of all others for a while.
+    pub fn note_active(&mut self, tenant: &Arc<str>, now: Instant) {
+        if let Some(other) = self.latest.replace((tenant.clone(), now)).filter(|(name, _)| name != tenant) {
+            self.previous = Some(other);
+        }
     }
 
     pub fn has_rival(&self, tenant: &str, now: Instant) -> bool {
@@ -170,7 +182,7 @@ impl Ledger {
             return Err(resource);
         }
         let kind = QueueKind::of(wanted);
-        if wanted.requests + wanted.work > 0 && self.queues.contains_key(&(tenant.clone(), kind)) {
+        if wanted.requests + wanted.work + wanted.light_work > 0 && self.queues.contains_key(&(tenant.clone(), kind)) {
             return Err(kind.resource());
         }
 
@@ -230,7 +242,9 @@ impl Ledger {
         let fitting = self.queues.iter().filter_map(|(key, queue)| {
             let (ticket, waiter) = queue.first_key_value()?;
             let held = self.held(&key.0);
-            self.shortage(&key.0, waiter.wanted, now).is_none().then_some(((held.work, held.requests, *ticket), key))
+            self.shortage(&key.0, waiter.wanted, now)
+                .is_none()
+                .then_some(((held.work + held.light_work, held.requests, *ticket), key))
         });
         fitting.min().map(|((_, _, ticket), key)| (key.clone(), ticket))
     }
@@ -285,6 +299,7 @@ mod tests {
     fn idle_tenants_are_no_rivals_and_are_forgotten() {
         let start = Instant::now();
         let mut ledger = Ledger::new(Capacity::new(&Limits::default(), None), Scheduler::default(), start);
+        ledger.arrive(&Tenant::named(ANONYMOUS_TENANT, &Identities::default()), start).unwrap();
         let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| Tenant::named(name, &Identities::default()));
         ledger.try_take(&eve.name, Amounts::request(0), start).unwrap();
 

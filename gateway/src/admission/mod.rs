@@ -9,6 +9,7 @@
 
 mod cost;
 mod gate;
+mod lease;
 mod ledger;
 mod rate;
 mod share;
@@ -19,8 +20,9 @@ use std::sync::Arc;
 
 use holdfast_wire::identity::{Identities, TenantLimits};
 
-pub use self::cost::{LEASE_PER_UNIT, is_listing, work_units};
+pub use self::cost::{is_listing, work_units};
 pub use self::gate::{FairGate, Permit};
+pub use self::lease::WorkLease;
 pub use self::ledger::OverLimit;
 pub use self::rate::{Bandwidth, Pacer};
 pub use self::share::{Amounts, Capacity, Resource, SMALL_BODY};

@@ -37,6 +37,7 @@ use crate::call::{
     AccessPermit, Call, CallerIdentity, DecisionSubject, DeniedAction, Intent, ListPermission, ObjectName, Params,
     SignedHead,
 };
+use crate::minio::PendingBuckets;
 
 /// The access check. Cheap to clone.
 #[derive(Clone)]
@@ -46,6 +47,7 @@ pub struct AccessChecker {
     authorizer: Arc<Authorizer>,
     region: Arc<str>,
     stored: Arc<StoredBytes>,
+    pending: Option<Arc<dyn PendingBuckets>>,
 }
 
 impl AccessPermit {
@@ -66,7 +68,19 @@ const GUARDED_HEADERS: [(&str, &str); 4] = [
 impl AccessChecker {
     /// Without `buckets` no bucket can be looked up, and only the root key has access.
     pub fn new(keyring: Arc<Keyring>, buckets: Option<Arc<dyn BucketSource>>, region: String) -> Self {
-        Self { keyring, buckets, authorizer: Arc::default(), region: region.into(), stored: Arc::default() }
+        Self {
+            keyring,
+            buckets,
+            authorizer: Arc::default(),
+            region: region.into(),
+            stored: Arc::default(),
+            pending: None,
+        }
+    }
+
+    /// Creates each of these buckets when an admitted request first names it.
+    pub fn with_pending(self, pending: Option<Arc<dyn PendingBuckets>>) -> Self {
+        Self { pending, ..self }
     }
 
     /// Identifies the caller of a request whose signature by `access_key` is valid, and admits it for its tenant.

@@ -1,15 +1,40 @@
-//! Finds the tenant of a caller, once for each version of the identities.
+//! Finds the tenant of a caller, and admits the request for it.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
+use holdfast_gateway_protocol::error::slow_down;
 use holdfast_wire::identity::{ANONYMOUS_TENANT, Identities, ROOT_TENANT};
 use parking_lot::RwLock;
+use s3s::S3Result;
 
+use super::Keyring;
+use super::directory::IdentityDirectory;
 use crate::admission::Tenant;
-use crate::call::CallerIdentity;
+use crate::call::{Call, CallerIdentity};
 
-/// It grows only with the callers that have shown valid credentials.
+impl Keyring {
+    /// Identifies the owner of a verified key, and admits the request for its tenant. That can take many seconds, so
+    /// the result is the caller as of afterwards.
+    pub async fn admit(&self, call: &Call, access_key: &str, token: Option<&str>) -> S3Result<CallerIdentity> {
+        let before = self.directory();
+        let who = self.identify(access_key, token).await?;
+        call.enter(before.tenant(&who), "").await?;
+
+        self.check_secret_since(&before, access_key)?;
+        self.identify(access_key, token).await
+    }
+
+    /// Fails if the key has got another secret since a signature was verified with that of `before`.
+    pub(super) fn check_secret_since(&self, before: &IdentityDirectory, access_key: &str) -> S3Result<()> {
+        match before.key(access_key).zip(self.mark(access_key)) {
+            Some((verified, current)) if verified.mark != current => Err(slow_down()),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The tenants of one version of the identities. It grows only with the callers that have shown valid credentials.
 #[derive(Default)]
 pub struct TenantCache {
     anonymous: OnceLock<Arc<Tenant>>,

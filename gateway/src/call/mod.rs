@@ -76,6 +76,9 @@ pub trait Entrance: Send + Sync {
 
     /// Records that the access check has allowed the request.
     fn authorized(&self);
+
+    /// Whether the request has waited for anything since it began to enter.
+    fn has_waited(&self) -> bool;
 }
 
 /// The state of one request.
@@ -177,6 +180,11 @@ impl Call {
     pub async fn enter(&self, tenant: Arc<Tenant>, bucket: &str) -> S3Result<()> {
         let Some(entrance) = &self.entrance else { return Ok(()) };
         Ok(entrance.enter(tenant, bucket).await?)
+    }
+
+    /// Whether the request has waited for anything since it began to [enter](Self::enter).
+    pub fn has_waited(&self) -> bool {
+        self.entrance.as_ref().is_some_and(|entrance| entrance.has_waited())
     }
 
     /// Whether the signature was verified, so that the input may be parsed. s3s sees some requests twice, the second

@@ -17,20 +17,22 @@ use holdfast_wire::identity::ANONYMOUS_TENANT;
 use holdfast_wire::traffic::RequestCounts;
 use http::StatusCode;
 use parking_lot::Mutex;
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::Client;
 use super::place::{Place, shortage_refusal};
 use crate::admission::usage::NamedBucket;
 use crate::admission::{
-    Amounts, Bandwidth, FairGate, LEASE_PER_UNIT, OverLimit, Pacer, Permit, Resource, SMALL_BODY, Tenant, is_listing,
+    Amounts, Bandwidth, FairGate, OverLimit, Pacer, Permit, Resource, SMALL_BODY, Tenant, WorkLease, is_listing,
     work_units,
 };
 use crate::call::Entrance;
 
 /// How long a request waits for its turn to work. Clients time out after 30 seconds or more.
 const WORK_TIMEOUT: Duration = Duration::from_secs(20);
-/// The longest delay of a refusal.
+/// How long a delayed refusal keeps its work.
+const REFUSAL_WORK_TIME: Duration = Duration::from_millis(10);
+/// The longest wait of a refusal for that work.
 const REFUSAL_DELAY_MAX: Duration = Duration::from_secs(1);
 /// A transfer is counted whenever it has moved this many bytes, so that a long one shows before it ends.
 const COUNT_INTERVAL_BYTES: u64 = 256 << 10;
@@ -43,6 +45,8 @@ pub struct RequestAdmission {
     /// The tenant, and the bucket that the request names.
     subject: OnceLock<(Arc<Tenant>, String)>,
     bandwidth: OnceLock<Bandwidth>,
+    /// Whether the request has waited since its tenant became known.
+    has_waited: AtomicBool,
     is_authorized: AtomicBool,
     /// Why the request was refused here.
     refusal: OnceLock<RefusalCause>,
@@ -55,8 +59,7 @@ struct Held {
     place: Option<Place>,
     /// The length of the body for which `place` was taken before the tenant was known.
     anonymous_length: Option<u64>,
-    /// The request's work, and the end of its lease.
-    work: Option<(Permit, Pin<Box<Sleep>>)>,
+    work: Option<WorkLease>,
     /// Replaces `place` in a request that waits for changes.
     _watching: Option<Permit>,
     uncounted: RequestCounts,
@@ -70,6 +73,7 @@ impl RequestAdmission {
             length,
             subject: OnceLock::new(),
             bandwidth: OnceLock::new(),
+            has_waited: AtomicBool::new(false),
             is_authorized: AtomicBool::new(false),
             refusal: OnceLock::new(),
             received: AtomicU64::new(0),
@@ -108,7 +112,7 @@ impl RequestAdmission {
         self.state.lock().place = None;
         let Ok(_place) = self.gate().try_take(&tenant, Amounts::request(0)) else { return };
         if let Some(_work) = Box::pin(self.take_work(&tenant, 1, REFUSAL_DELAY_MAX)).await {
-            Box::pin(sleep(LEASE_PER_UNIT)).await;
+            Box::pin(sleep(REFUSAL_WORK_TIME)).await;
         }
     }
 
@@ -179,7 +183,7 @@ impl RequestAdmission {
         if needs_turn && self.gate().limits_work() {
             let work = self.take_work(&tenant.name, units, WORK_TIMEOUT).await;
             let work = work.ok_or_else(|| shortage_refusal(Resource::Work))?;
-            self.state.lock().work = Some((work, Box::pin(sleep(LEASE_PER_UNIT * units as u32))));
+            self.state.lock().work = Some(WorkLease::new(work, units));
         }
         Ok(())
     }
@@ -199,12 +203,14 @@ impl RequestAdmission {
     fn allow_waiting(&self, cx: &mut Context<'_>) -> Result<(), Resource> {
         let mut state = self.state.lock();
         if self.subject.get().is_some() {
-            state.work.take_if(|(_, lease)| lease.as_mut().poll(cx).is_ready());
+            self.has_waited.store(true, Ordering::Relaxed);
+            state.work.take_if(|lease| lease.has_ended(cx));
             return Ok(());
         }
 
         // The signature of a form is near its beginning, so only that part counts at first.
-        let is_at_beginning = self.received.load(Ordering::Relaxed) < SMALL_BODY;
+        let is_at_beginning =
+            self.operation == Operation::PostObject && self.received.load(Ordering::Relaxed) < SMALL_BODY;
         let length = if is_at_beginning { self.length.min(SMALL_BODY) } else { self.length };
         if state.anonymous_length != Some(length) {
             state.place = None;
@@ -263,6 +269,13 @@ impl Entrance for RequestAdmission {
 
     fn authorized(&self) {
         self.is_authorized.store(true, Ordering::Relaxed);
+        if let Some((tenant, _)) = self.subject.get().filter(|(tenant, _)| *tenant.name == *ANONYMOUS_TENANT) {
+            self.gate().note_active(&tenant.name);
+        }
+    }
+
+    fn has_waited(&self) -> bool {
+        self.has_waited.load(Ordering::Relaxed)
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Client;
 use super::activity::ConnectionActivity;
 use super::registry::SEARCH_INTERVAL;
-use crate::admission::{Amounts, Permit, Resource};
+use crate::admission::{Amounts, Permit, Resource, SMALL_BODY};
 
 /// How long a request waits for its place.
 const PLACE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ pub fn shortage_refusal(resource: Resource) -> GuardRefusal {
     GuardRefusal::slow_down(match resource {
         Resource::Requests | Resource::Waiting => RefusalCause::InFlight,
         Resource::Memory => RefusalCause::InFlightBytes,
-        Resource::Work => RefusalCause::Work,
+        Resource::Work | Resource::LightWork => RefusalCause::Work,
     })
 }
 
@@ -50,7 +50,7 @@ impl Client {
             Err(resource) => resource,
         };
 
-        let wanted = self.demand(length);
+        let wanted = self.demand(tenant, length);
         let permit = Box::pin(self.wait(tenant, wanted, resource)).await.ok_or_else(|| shortage_refusal(resource))?;
         Ok(self.place(permit, tenant, wanted))
     }
@@ -58,14 +58,16 @@ impl Client {
     /// Like [`admit`](Self::admit), without waiting. Fails with the resource that is short.
     pub(super) fn try_admit(&self, tenant: &Arc<str>, length: u64) -> Result<Place, Resource> {
         self.pulse.serve_tenant(tenant);
-        let wanted = self.demand(length);
+        let wanted = self.demand(tenant, length);
         let taken = self.shared.gate.try_take(tenant, wanted);
         let permit = taken.or_else(|resource| self.replace_anonymous_body(tenant, wanted, resource).ok_or(resource))?;
         Ok(self.place(permit, tenant, wanted))
     }
 
-    fn demand(&self, length: u64) -> Amounts {
-        Amounts::request(length.min(self.shared.config.limits.body_window))
+    fn demand(&self, tenant: &str, length: u64) -> Amounts {
+        let window = self.shared.config.limits.body_window;
+        let is_small = (1..window).contains(&length) && (tenant != ANONYMOUS_TENANT || length <= SMALL_BODY);
+        if is_small { Amounts::small_request(length) } else { Amounts::request(length.min(window)) }
     }
 
     fn place(&self, permit: Permit, tenant: &str, amounts: Amounts) -> Place {
@@ -77,6 +79,7 @@ impl Client {
     fn replace_anonymous_body(&self, tenant: &Arc<str>, wanted: Amounts, resource: Resource) -> Option<Permit> {
         let gate = &self.shared.gate;
         let is_replaced = **tenant == *ANONYMOUS_TENANT
+            && wanted.bytes > 0
             && gate.held(tenant).bytes > 0
             && self.shared.crowd.shed_anonymous_body(&self.pulse, wanted.bytes, resource);
         if is_replaced { gate.try_replace(tenant, wanted) } else { None }
@@ -91,6 +94,12 @@ impl Client {
         while granted.try_recv().is_err() {
             if Instant::now() >= deadline {
                 return None;
+            }
+            // The bodies ahead of a sign-in may not have been replaceable when it arrived.
+            if wanted.small_requests > 0
+                && let Some(replacing) = self.replace_anonymous_body(tenant, wanted, resource)
+            {
+                return Some(replacing);
             }
             let has_shed = sheds < SHEDS_MAX && self.shared.crowd.shed_for_request(gate, tenant, resource);
             sheds += usize::from(has_shed);

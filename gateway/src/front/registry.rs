@@ -108,7 +108,7 @@ impl ConnectionRegistry {
         })
     }
 
-    /// Closes the slowest anonymous body whose place an anonymous request on `own` can take. A small body or none
+    /// Closes the slowest anonymous body whose place an anonymous body on `own` can take. A small body
     /// replaces a small one at once, so that a flood cannot keep users from getting credentials.
     pub fn shed_anonymous_body(&self, own: &Arc<ConnectionActivity>, bytes: u64, resource: Resource) -> bool {
         let needed = if resource == Resource::Memory { bytes } else { 0 };

@@ -111,7 +111,7 @@ pub async fn answer(
 
                 let handled = {
                     let handler = pin!(async {
-                        minio::defaults::ensure_buckets(&shared, &parts, operation).await;
+                        minio::defaults::wait_for_start(&shared).await;
                         dispatch(&shared, &client, &call, parts, upload, &mut completion, report.as_ref()).await
                     });
                     admission.run(handler).await

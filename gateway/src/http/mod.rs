@@ -241,7 +241,8 @@ impl Gateway {
             key_files: None,
         });
         let providers = config.oidc.iter().map(|oidc| oidc::OidcProvider::new(oidc.clone(), nets.clone())).collect();
-        let access = AccessChecker::new(keyring.clone(), buckets.clone(), config.region.clone());
+        let access = AccessChecker::new(keyring.clone(), buckets.clone(), config.region.clone())
+            .with_pending(config.minio.as_ref().map(|minio| minio.pending.clone()));
         let iam = Arc::new(Iam::new(keyring.clone(), config.region.clone()));
         let parts = protocol::ProtocolConfig {
             iam: iam.clone(),
@@ -270,7 +271,9 @@ impl Gateway {
                 stop.clone(),
             ))
         });
-        let watchers = Limits { max_in_flight: config.limits.max_watchers(), ..config.limits.clone() };
+        // One tenant gets three quarters of this capacity.
+        let watchers =
+            Limits { max_in_flight: (config.limits.max_watchers() * 4).div_ceil(3), ..config.limits.clone() };
         let shared = Arc::new(GatewayShared {
             protocol,
             access,

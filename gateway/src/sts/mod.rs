@@ -160,12 +160,13 @@ impl Sts {
         }
     }
 
-    async fn who(&self, req: &S3Request<Body>) -> S3Result<CallerIdentity> {
+    /// An unsigned request keeps its anonymous place, because limits on anonymous callers must not prevent sign-ins.
+    async fn who(&self, call: &Call, req: &S3Request<Body>) -> S3Result<CallerIdentity> {
         let Some(credentials) = &req.credentials else { return Ok(CallerIdentity::Anonymous) };
         if req.service.as_deref() != Some("sts") {
             return Err(s3_error!(AccessDenied, "Credential should be scoped to correct service: 'sts'."));
         }
-        self.keyring.identify(&credentials.access_key, access::token(&req.headers, &req.uri).as_deref()).await
+        self.keyring.admit(call, &credentials.access_key, access::token(&req.headers, &req.uri).as_deref()).await
     }
 
     /// The subject of a token, verified with the keys of the provider that it names.
@@ -293,11 +294,7 @@ impl S3Route for Sts {
     async fn call(&self, mut req: S3Request<Body>) -> S3Result<S3Response<Body>> {
         let body = std::mem::take(&mut req.input);
         let call = Call::of(&req.extensions).ok_or_else(|| s3_error!(AccessDenied))?;
-        let (id, who) = (call.id.to_string(), call.identify(self.who(&req).await?));
-        // Limits for anonymous callers must not keep anybody from getting credentials.
-        if !matches!(who, CallerIdentity::Anonymous) {
-            call.enter(self.keyring.directory().tenant(who), "").await?;
-        }
+        let (id, who) = (call.id.to_string(), call.identify(self.who(call, &req).await?));
         let (status, text) = match self.answer(call, who, body).await {
             Ok(answer) => (StatusCode::OK, answer.xml(&id)),
             Err(refused) => {

@@ -52,7 +52,7 @@ pub struct UsageRow {
     pub objects: u64,
     /// The stored bytes, as a quota counts them.
     pub bytes: u64,
-    /// A tenant's requests in flight or waiting, at the last report. Null for a bucket, and if `traffic` is null.
+    /// A tenant's requests in flight at the last report. Null for a bucket, and if `traffic` is null.
     pub in_flight: Option<u64>,
     /// Null unless it has been among the 50 busiest. A tenant has the traffic of its callers, in any bucket.
     pub traffic: Option<TrafficRates>,

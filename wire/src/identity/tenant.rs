@@ -1,13 +1,12 @@
 //! Tenants, by which gateways share their resources and count their traffic.
 //!
 //! A tenant is only a name. Every user and every `role/NAME` is a tenant of its own, unless a [record](RecordName)
-//! assigns it to another. A second kind of record has a tenant's limits. Both need [`TENANT_FORMAT`].
+//! assigns it to another. A second kind of record has a tenant's limits. Both need [`TENANT_FORMAT`](crate::format::TENANT_FORMAT).
 
 use std::borrow::Cow;
 use std::fmt;
 
 use super::{EntityKind, Identities, IdentityChange, IdentityEdit, RecordName};
-use crate::format::TENANT_FORMAT;
 
 /// The root key. It also has the buckets whose owner does not exist.
 pub const ROOT_TENANT: &str = "system/root";
@@ -127,12 +126,6 @@ impl Identities {
         let text = (!limits.is_none()).then(|| limits.to_string());
         (self.tenant_limits(tenant) != limits).then(|| RecordName::TenantLimits(tenant).set(text))
     }
-
-    /// The oldest format in which a cluster enforces all of these identities.
-    pub fn format(&self) -> u8 {
-        let has_tenants = self.limited_tenants().next().is_some() || self.tenant_members().next().is_some();
-        if has_tenants { TENANT_FORMAT } else { 1 }
-    }
 }
 
 impl IdentityChange {
@@ -177,7 +170,6 @@ mod tests {
         assert_eq!(RecordName::TenantOf("role/app").subject(), RecordSubject::Entity(EntityKind::Role, "app"));
 
         let after = before.change(changes).unwrap();
-        assert_eq!((before.format(), after.format()), (1, 5));
         assert_eq!(Vec::from_iter(after.limited_tenants()), [("shop", limits)]);
         assert_eq!(Vec::from_iter(after.tenant_members()), [("role/app", "shop")]);
         assert_eq!(after.limit_tenant("shop", limits), None);

@@ -10,8 +10,8 @@ use s3s::S3Result;
 use super::AccessChecker;
 use crate::admission::StoredBytes;
 use crate::auth::authorize::BucketLookup;
-use crate::auth::directory::IdentityDirectory;
 use crate::call::{Call, CallerIdentity};
+use crate::minio::PendingBuckets;
 
 impl AccessChecker {
     /// The measurement by which the limits on stored bytes are enforced. The process has to keep it current.
@@ -31,18 +31,28 @@ impl AccessChecker {
         if let Ok(who) = &who {
             call.enter(before.tenant(who), bucket).await?;
         }
+        if let Some(pending) = &self.pending {
+            Box::pin(self.create_pending(pending.as_ref(), call.operation, bucket)).await;
+        }
         self.prepare_rules(call, access_key, bucket).await?;
 
-        // Both steps can wait, and the caller may have lost its key or its rights meanwhile.
-        let now = self.keyring.directory();
-        if !Arc::ptr_eq(&before, &now) || self.keyring.site().is_some() {
-            let secret = |directory: &IdentityDirectory| Some(directory.key(access_key?)?.mark);
-            if secret(&before).zip(secret(&now)).is_some_and(|(verified, current)| verified != current) {
-                return Err(slow_down());
-            }
+        // Each of these steps can wait, and the caller may have lost its key or its rights meanwhile.
+        if call.has_waited() || self.keyring.site().is_some() {
+            access_key.map_or(Ok(()), |key| self.keyring.check_secret_since(&before, key))?;
             who = Box::pin(self.caller(call, access_key)).await;
         }
         Ok(call.identify(who?))
+    }
+
+    /// Creates the buckets that a client of MinIO would find.
+    async fn create_pending(&self, pending: &dyn PendingBuckets, operation: Operation, bucket: &str) {
+        if operation == Operation::ListBuckets {
+            pending.create(None).await;
+        } else if let Some(buckets) = self.buckets.as_ref().filter(|_| !bucket.is_empty())
+            && matches!(buckets.find(bucket).await, BucketLookup::Missing)
+        {
+            pending.create(Some(bucket)).await;
+        }
     }
 
     /// Whether [`check_stored_bytes`](Self::check_stored_bytes) applies.

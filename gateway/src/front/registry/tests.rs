@@ -93,6 +93,6 @@ async fn a_small_anonymous_body_is_replaced_at_once_and_a_large_one_after_a_seco
 
     advance(LARGE_BODY_GRACE).await;
     assert!(registry.shed_anonymous_body(&own.pulse, 1 << 20, Resource::Memory) && large.is_shed());
-    assert!(!registry.shed_anonymous_body(&own.pulse, 0, Resource::Requests));
+    assert!(!registry.shed_anonymous_body(&own.pulse, 1, Resource::Requests));
     assert!(!signed.is_shed() && !own.is_shed());
 }

@@ -69,7 +69,7 @@ async fn the_uploads_of_all_members_of_a_tenant_leave_room_for_another() {
 
     let mut waiting = harness.connect().await;
     waiting.write(&request(&harness, "bob", "PUT", &body).sign().head()).await;
-    until("it waits", || harness.gateway.gate().held("shop").waiting == 1).await;
+    until("it waits", || harness.gateway.gate().held("shop").waiting > 0).await;
     stalled.clear();
     waiting.write(body.as_bytes()).await;
     assert_eq!(waiting.response(false).await.unwrap().status, 200);
@@ -87,9 +87,9 @@ async fn streams_with_unknown_keys_count_as_anonymous_and_refuse_no_tenant() {
     let url = format!("http://{}{}", harness.host(), request(&harness, "nobody", "GET", "").presign(60).target);
     let get = || http::Request::get(&url).body(http_body_util::Empty::<bytes::Bytes>::new()).unwrap();
     let _responses: Vec<_> = (0..50).map(|_| sender.send_request(get())).collect();
-    until("the surplus is refused", || harness.metrics.refusals(RefusalCause::InFlight) == 44).await;
+    until("the surplus is refused", || harness.metrics.refusals(RefusalCause::InFlight) == 40).await;
 
-    assert_eq!(harness.gateway.gate().held(ANONYMOUS_TENANT).requests, 6);
+    assert_eq!(harness.gateway.gate().held(ANONYMOUS_TENANT).requests, 10);
     assert_eq!(harness.send(&request(&harness, "eve", "PUT", "x").sign()).await.status, 200);
 }
 

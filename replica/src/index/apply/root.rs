@@ -192,6 +192,11 @@ fn create(
 
 /// Only a tenant with a limit has its buckets counted.
 fn check_bucket_limit(draft: &Draft<'_>, owner: &str) -> Result<(), RootRefusal> {
+    // A rejoin keeps diverged versions in new buckets of their owners, and a fenced site cannot raise a limit.
+    if draft.site().is_some_and(|site| site.role == SiteRole::Fenced) {
+        return Ok(());
+    }
+
     let identities = draft.identities();
     let tenant = identities.tenant_of_owner(owner);
     let Some(limit) = identities.tenant_limits(&tenant).buckets else { return Ok(()) };

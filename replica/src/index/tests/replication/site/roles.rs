@@ -1,6 +1,7 @@
 //! A site and its buckets change their role together, and two sites never both write unless an operator forces it.
 
 use holdfast_wire::configuration::Versioning;
+use holdfast_wire::identity::TenantLimits;
 use holdfast_wire::lock::{BucketLock, DefaultRetention, LockMode, Period};
 use holdfast_wire::replication::Era;
 
@@ -150,6 +151,19 @@ fn a_fenced_bucket_fences_its_site() {
     let (_, mut west) = Site::pair();
     west.replicate("photos", ReplicationChange::Fence).unwrap();
     assert_eq!(west.role(), SiteRole::Fenced);
+}
+
+#[test]
+fn the_limits_of_tenants_are_replicated_and_do_not_prevent_a_rejoin() {
+    let (mut east, mut west) = Site::pair();
+    let limits = TenantLimits { buckets: Some(0), ..TenantLimits::default() };
+    let limit = east.index.identities().limit_tenant("ann", limits).unwrap();
+    east.identities(vec![user("ann"), limit]).unwrap();
+    east.send(&mut west).unwrap();
+    assert_eq!(west.create("own-kept"), Err(RootRefusal::TooManyBuckets { tenant: "ann".to_owned(), limit: 0 }));
+
+    west.replicate("photos", ReplicationChange::Fence).unwrap();
+    west.create("own-kept").unwrap();
 }
 
 #[test]
