@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_wire::bucket::Bucket;
-use holdfast_wire::bucket_query::{BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary, PAGE_BUCKETS};
+use holdfast_wire::bucket_query::{
+    BucketDetail, BucketFilter, BucketPage, BucketQuery, BucketSummary, NAMES_MAX, PAGE_BUCKETS,
+};
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BucketId, GroupId};
 use holdfast_wire::request::{Read, Request, Response, RootRequest};
@@ -52,6 +54,11 @@ impl Router {
                 return Ok(buckets);
             }
         }
+    }
+
+    /// How many buckets one query should name. Without pages, every query costs the whole list.
+    pub fn names_per_query(&self) -> usize {
+        if reads_pages(&self.core.view()) { NAMES_MAX } else { usize::MAX }
     }
 
     pub async fn bucket_page(

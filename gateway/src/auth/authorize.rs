@@ -21,7 +21,7 @@ use holdfast_gateway_sync::site::SiteReplicator;
 use holdfast_wire::acl::Acl;
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::id::{BucketName, ObjectKey};
+use holdfast_wire::id::{BucketId, BucketName, ObjectKey};
 use holdfast_wire::object::{Object, Upload};
 use holdfast_wire::remote::RemoteBucket;
 use holdfast_wire::request::{GetObject, NotRead, RangeSpec};
@@ -172,6 +172,8 @@ struct CompiledBucketPolicy {
     restricted: bool,
     /// The bucket's ACL if ACLs are enabled, and whether grants to groups apply.
     list: Option<(Acl, bool)>,
+    /// The length of the policy's text, in bytes.
+    policy_len: usize,
 }
 
 /// Makes authorization decisions, and caches compiled bucket policies.
@@ -186,10 +188,12 @@ const BYTES_PER_TEXT_BYTE: usize = 8;
 const ENTRY_BYTES: usize = 512;
 
 impl Authorizer {
+    fn cached(&self, bucket: BucketId, revision: u64) -> Option<Arc<CompiledBucketPolicy>> {
+        self.compiled.lock().get(bucket).filter(|known| known.revision == revision)
+    }
+
     fn compiled(&self, bucket: &Bucket) -> Arc<CompiledBucketPolicy> {
-        if let Some(known) = self.compiled.lock().get(bucket.id)
-            && known.revision == bucket.revision
-        {
+        if let Some(known) = self.cached(bucket.id, bucket.revision) {
             return known;
         }
         let policy = match bucket.document(Document::Policy).map(|text| Policy::bucket(text, bucket.name.as_str())) {
@@ -204,10 +208,12 @@ impl Authorizer {
         let restricted = public && PublicAccess::of(bucket).restrict_public_buckets;
         let list = Ownership::of(bucket).lists_count().then(|| ownership::list_of(bucket));
         let list = list.map(|list| (list, !PublicAccess::of(bucket).ignore_public_acls));
-        let compiled = Arc::new(CompiledBucketPolicy { revision: bucket.revision, policy, restricted, list });
-
         let text_len = |kind| bucket.document(kind).map_or(0, str::len);
-        let bytes = ENTRY_BYTES + BYTES_PER_TEXT_BYTE * (text_len(Document::Policy) + text_len(Document::Acl));
+        let policy_len = text_len(Document::Policy);
+        let compiled =
+            Arc::new(CompiledBucketPolicy { revision: bucket.revision, policy, restricted, list, policy_len });
+
+        let bytes = ENTRY_BYTES + BYTES_PER_TEXT_BYTE * (policy_len + text_len(Document::Acl));
         self.compiled.lock().insert(bucket.id, compiled.clone(), bytes);
         compiled
     }
@@ -222,9 +228,21 @@ impl Authorizer {
         params: &Params,
         bucket: Option<&Bucket>,
     ) -> Result<(Decision, Option<DecisionSubject>), RecordUnavailable> {
-        let who = context.who;
         let compiled = bucket.map(|bucket| self.compiled(bucket));
-        let own = match compiled.as_deref().map(|compiled| &compiled.policy) {
+        Self::decide_by(compiled.as_deref(), buckets, context, required, params, bucket).await
+    }
+
+    /// Takes the bucket's policy and ACL from `compiled`, so its record need not have them.
+    async fn decide_by(
+        compiled: Option<&CompiledBucketPolicy>,
+        buckets: Option<&dyn BucketSource>,
+        context: &CallerContext<'_>,
+        required: &RequiredAction<'_>,
+        params: &Params,
+        bucket: Option<&Bucket>,
+    ) -> Result<(Decision, Option<DecisionSubject>), RecordUnavailable> {
+        let who = context.who;
+        let own = match compiled.map(|compiled| &compiled.policy) {
             None | Some(Ok(None)) => None,
             Some(Ok(Some(policy))) => Some(&**policy),
             Some(Err(())) => return Ok((Decision::NotAllowed, None)),
@@ -251,7 +269,7 @@ impl Authorizer {
         let old_tags = seen.as_ref().and_then(|record| record.as_ref()).map(|record| &record.tags);
         let facts = RequestFacts { context, required, params, old_tags, bucket };
         let resource = required.place.arn();
-        let restricted = compiled.as_deref().is_some_and(|compiled| compiled.restricted);
+        let restricted = compiled.is_some_and(|compiled| compiled.restricted);
         let weigh = |AclVerdict { owner, granted }| {
             let (identity, session) = (named(identity), named(session));
             let question =
@@ -259,7 +277,7 @@ impl Authorizer {
             let all = PolicySet { identity: &identity, session: &session, bucket: own, owner, granted, restricted };
             if seen.is_some() { evaluate_concealing_tags(&question, &all) } else { evaluate(&question, &all) }
         };
-        let list = compiled.as_deref().and_then(|compiled| compiled.list.as_ref());
+        let list = compiled.and_then(|compiled| compiled.list.as_ref());
         let (Some(bucket), Some(buckets), Some((list, public))) = (bucket, buckets, list) else {
             let owner = bucket.is_some_and(|bucket| who.owns(&bucket.owner));
             let decision = weigh(AclVerdict { owner, granted: false });

@@ -33,6 +33,8 @@ const REINDEX_BATCH_SIZE: u32 = 500;
 /// The maximum number of buckets that share those rows.
 const REINDEX_BUCKETS_MAX: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// A shard whose turn has failed rests this many times as long as the turn took, so that it hardly delays the others.
+const REST_FACTOR: u32 = 6;
 
 /// What lifecycle rules have removed since the node started, and when they last did.
 #[derive(Debug, Default)]
@@ -72,6 +74,8 @@ pub struct LifecycleWorker {
     idle: IdleGroups,
     /// The shards that had work in the last round.
     turns: BTreeMap<GroupId, BucketTurns>,
+    /// The shards whose last turn failed, and when they get the next one.
+    retry_at: BTreeMap<GroupId, Instant>,
 }
 
 /// Whose turn it is in one shard.
@@ -84,7 +88,7 @@ struct BucketTurns {
 
 impl LifecycleWorker {
     pub fn new(member: Arc<Member>, stats: Arc<LifecycleStats>) -> Self {
-        Self { member, stats, idle: IdleGroups::default(), turns: BTreeMap::new() }
+        Self { member, stats, idle: IdleGroups::default(), turns: BTreeMap::new(), retry_at: BTreeMap::new() }
     }
 
     /// Does one batch of each kind of work. Returns whether there was any.
@@ -181,13 +185,19 @@ impl Worker for LifecycleWorker {
 
         let now_ms = self.member.now_ms();
         let mut earlier = std::mem::take(&mut self.turns);
+        // A failed shard rests only while others have work.
+        self.retry_at.retain(|_, at| !earlier.is_empty() && *at > Instant::now());
         for group in self.member.groups() {
             let (id, applied) = (group.id(), group.applied());
             if id == GroupId::ROOT || !group.leads() || self.idle.contains(id, applied, now_ms) {
                 continue;
             }
+            if self.retry_at.contains_key(&id) {
+                continue;
+            }
 
             let mut turns = earlier.remove(&id).unwrap_or_default();
+            let started = Instant::now();
             match self.take_turn(&group, &mut turns, activity).await {
                 Ok(true) => drop(self.turns.insert(id, turns)),
                 Ok(false) => {
@@ -200,6 +210,7 @@ impl Worker for LifecycleWorker {
                 Err(error) => {
                     tracing::debug!(group = %id, %error, "failed to apply lifecycle rules; will retry");
                     activity.failed_in(id, error);
+                    self.retry_at.insert(id, Instant::now() + started.elapsed() * REST_FACTOR);
                 }
             }
         }

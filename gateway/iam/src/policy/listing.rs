@@ -2,6 +2,7 @@
 //! an ACL or an `Allow` can show one, so conditions and denials need not be looked at.
 
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
 
 use holdfast_wire::acl::{Grantee, Permission};
 use holdfast_wire::bucket::Bucket;
@@ -25,8 +26,8 @@ const ACTIONS: [&str; 3] = ["s3:ListBucket", "s3:GetBucketLocation", SHOW_BUCKET
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Audience {
     has_everybody: bool,
-    /// Names of users, `role/NAME`, and canonical IDs.
-    names: BTreeSet<String>,
+    /// The sorted hashes of names of users, `role/NAME`, and canonical IDs. A collision only costs an evaluation.
+    names: Vec<u32>,
 }
 
 impl Audience {
@@ -46,18 +47,24 @@ impl Audience {
             for grant in grants.filter(|grant| matches!(grant.permission, Permission::Read | Permission::FullControl)) {
                 match grant.grantee {
                     Grantee::Everybody | Grantee::Authenticated => audience.has_everybody = true,
-                    Grantee::Owner(id) => audience.names.extend([id]),
+                    Grantee::Owner(id) => audience.names.push(hash_name(&id)),
                 }
             }
         }
+
+        audience.names.sort_unstable();
+        audience.names.dedup();
+        audience.names.shrink_to_fit();
         audience
     }
 
     fn add(&mut self, principal: &Principals) {
         match principal {
             Principals::Everybody => self.has_everybody = true,
-            Principals::User(name) | Principals::Canonical(name) => self.names.extend([name.clone()]),
-            Principals::Role(role) | Principals::Session(role, _) => self.names.extend([format!("role/{role}")]),
+            Principals::User(name) | Principals::Canonical(name) => self.names.push(hash_name(name)),
+            Principals::Role(role) | Principals::Session(role, _) => {
+                self.names.push(hash_name(&format!("role/{role}")))
+            }
             Principals::WithPath(named, _) => self.add(named),
             // A grant to the account only delegates to the caller's own policies.
             Principals::Account | Principals::Federated(_) | Principals::Nobody => {}
@@ -68,7 +75,7 @@ impl Audience {
 /// What can show a bucket to one caller.
 pub struct Viewer<'a> {
     /// The caller's names in an [`Audience`].
-    names: Vec<String>,
+    names: Vec<u32>,
     /// The statements of its own policies that allow one of the actions.
     grants: Vec<&'a Statement>,
 }
@@ -82,12 +89,12 @@ impl<'a> Viewer<'a> {
             Caller::Anonymous | Caller::Federated(_) => None,
         };
         let grants = policies.into_iter().flat_map(showing_statements).collect();
-        Self { names: name.into_iter().chain(id).collect(), grants }
+        Self { names: name.into_iter().chain(id).map(|name| hash_name(&name)).collect(), grants }
     }
 
     /// `false` means that a bucket which the caller does not own is certainly not shown. `facts` describe the caller.
     pub fn may_see(&self, bucket: &str, audience: &Audience, facts: &dyn ConditionFacts) -> bool {
-        if audience.has_everybody || self.names.iter().any(|name| audience.names.contains(name)) {
+        if audience.has_everybody || self.names.iter().any(|name| audience.names.binary_search(name).is_ok()) {
             return true;
         }
         if self.grants.is_empty() {
@@ -109,24 +116,33 @@ impl<'a> Viewer<'a> {
     }
 }
 
+fn hash_name(name: &str) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    name.hash(&mut hasher);
+    hasher.finish() as u32
+}
+
 fn showing_statements(policy: &Policy) -> impl Iterator<Item = &Statement> {
     let allows = policy.statements.iter().filter(|statement| statement.effect == Effect::Allow);
     allows.filter(|statement| ACTIONS.iter().any(|action| statement.covers_action(action)))
 }
 
-/// At most `limit` of the prefixes that the policy's conditions mention, for trying whether the caller may list one. The
-/// statements that concern the caller come first, and take turns.
+/// At most `limit` of the prefixes that the statements about the caller mention, for trying whether it may list one.
+/// The statements take turns, and in each round those that allow come first.
 pub fn example_prefixes(policy: &Policy, query: &AccessQuery<'_>, limit: usize) -> Vec<String> {
-    let mut ranked = Vec::new();
-    for statement in &policy.statements {
-        let mut about_caller = statement.conditions.iter().filter(|condition| !condition.key.starts_with("s3:"));
-        let concerns_caller = statement.names(query)
+    let concerns_caller = |statement: &&Statement| {
+        let mut about_caller = statement.conditions.iter().filter(|condition| !condition.asks_for("s3:"));
+        statement.names(query)
             && statement.covers_action(query.action)
-            && about_caller.all(|condition| condition.holds(query.facts));
+            && about_caller.all(|condition| condition.holds(query.facts))
+    };
 
+    let mut ranked = Vec::new();
+    for statement in policy.statements.iter().filter(concerns_caller) {
+        let is_denial = statement.effect != Effect::Allow;
         let conditions = statement.conditions.iter().filter(|condition| condition.key == "s3:prefix");
         let patterns = conditions.flat_map(|condition| condition.patterns());
-        ranked.extend(patterns.enumerate().map(|(position, pattern)| ((!concerns_caller, position), pattern)));
+        ranked.extend(patterns.enumerate().map(|(position, pattern)| ((position, is_denial), pattern)));
     }
     ranked.sort_by_key(|(rank, _)| *rank);
 
@@ -205,17 +221,21 @@ mod tests {
     }
 
     #[test]
-    fn the_prefixes_of_statements_about_the_caller_are_tried_first() {
-        let limited = |principal: &str, prefixes: &[&str]| {
-            let mut statement = statement("Allow", json!({"AWS": principal}), "s3:ListBucket");
+    fn only_the_prefixes_of_statements_about_the_caller_are_tried() {
+        let limited = |effect: &str, principal: &str, prefixes: &[&str]| {
+            let mut statement = statement(effect, json!({"AWS": principal}), "s3:ListBucket");
             statement["Condition"] = json!({"StringLike": {"s3:prefix": prefixes}});
             statement
         };
-        let bob = "arn:aws:iam::000000000000:user/bob";
-        let statements = [limited(bob, &["x/*"]), limited(ANN, &["a/*", "b/*", "c/*"]), limited(ANN, &["d/*", "a/*"])];
+        let statements = [
+            limited("Allow", "arn:aws:iam::000000000000:user/bob", &["x/*"]),
+            limited("Deny", ANN, &["secret/*"]),
+            limited("Allow", ANN, &["a/*", "b/*", "c/*"]),
+            limited("Allow", ANN, &["d/*", "a/*"]),
+        ];
         let policy = Policy::bucket(&text(&statements), "photos").unwrap();
         let query = AccessQuery { action: "s3:ListBucket", resource: "", caller: Caller::User("ann"), facts: &NoFacts };
-        assert_eq!(example_prefixes(&policy, &query, 3), ["a/", "d/", "b/"]);
-        assert_eq!(example_prefixes(&policy, &query, 9), ["a/", "d/", "b/", "c/", "x/"]);
+        assert_eq!(example_prefixes(&policy, &query, 2), ["a/", "d/"]);
+        assert_eq!(example_prefixes(&policy, &query, 9), ["a/", "d/", "secret/", "b/", "c/"]);
     }
 }

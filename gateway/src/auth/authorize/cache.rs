@@ -5,7 +5,7 @@ use std::collections::{HashMap, VecDeque};
 
 use holdfast_wire::id::BucketId;
 
-const CAPACITY_BYTES: usize = 128 << 20;
+const CAPACITY_BYTES: usize = 64 << 20;
 
 pub(super) struct SizedCache<V> {
     entries: HashMap<BucketId, CacheEntry<V>>,
