@@ -65,6 +65,8 @@ pub enum Right {
     Prefix(&'static [&'static str]),
     /// All these actions on every key that the body names, in the bucket that the path names.
     Keys(&'static [&'static str]),
+    /// `admin:Write`, and the permissions to list, write and delete throughout the bucket that the path names.
+    Rewrite,
     /// Only the admin token gives access.
     Nobody,
 }

@@ -25,7 +25,12 @@ pub async fn admit(
         Right::Read if rights.may_administer(asker, ADMIN_READ) => Ok(()),
         Right::Read => Err(missing(ADMIN_READ)),
         Right::Write if rights.may_administer(asker, ADMIN_WRITE) => Ok(()),
-        Right::Write => Err(missing(ADMIN_WRITE)),
+        Right::Rewrite if rights.may_administer(asker, ADMIN_WRITE) => {
+            all(rights, asker, &["s3:ListBucket"], bucket, None).await?;
+            let every_key = ResourceRef { bucket: ask.parameter(0), key: "*", version: None };
+            all(rights, asker, &["s3:PutObject", "s3:DeleteObject"], every_key, None).await
+        }
+        Right::Write | Right::Rewrite => Err(missing(ADMIN_WRITE)),
         Right::Nobody => Err(ConsoleError::forbidden("this operation is not available in the console")),
         Right::Bucket(actions) => all(rights, asker, actions, bucket, None).await,
         Right::Prefix(actions) => all(rights, asker, actions, bucket, ask.query("prefix").as_deref()).await,

@@ -146,7 +146,7 @@ def the_chart_is_enlarged_around_the_chosen_bar(world: World) -> None:
 
 
 @shows_trouble("quota")
-def rewinding_needs_admin_write(world: World) -> None:
+def rewinding_needs_admin_write_and_access_to_the_bucket(world: World) -> None:
     root = world.root()
     allowed = {"Effect": "Allow", "Action": ["s3:*", "admin:Read"], "Resource": "*"}
     call(root, "PUT", "v1/policies/watchers", {"document": policy(allowed)})
@@ -161,6 +161,20 @@ def rewinding_needs_admin_write(world: World) -> None:
     call(page, "GET", f"v1/buckets/{BUCKET}/rewind?to=1s", status=403)
     call(page, "POST", f"v1/buckets/{BUCKET}/rewind", {"to": "1s"}, status=403)
     call(page, "PUT", f"v1/buckets/{BUCKET}/history", {"days": 9}, status=403)
+
+    administers = allowed | {"Action": ["s3:*", "admin:Read", "admin:Write"]}
+    denied = {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": f"arn:aws:s3:::{BUCKET}/*"}
+    call(root, "PUT", "v1/policies/watchers", {"document": policy(administers, denied)})
+    until("the gateway has the new policy", lambda: call(page, "GET", "session")["may_change_cluster"])
+    refusal = call(page, "POST", f"v1/buckets/{BUCKET}/rewind", {"to": "1s"}, status=403)
+    assert "s3:DeleteObject" in refusal["error"], refusal
+
+    call(root, "PUT", "v1/policies/watchers", {"document": policy(administers)})
+    until(
+        "a preview is allowed",
+        lambda: "keys" in call(page, "GET", f"v1/buckets/{BUCKET}/rewind?to=1s", status=(200, 403)),
+    )
+
     # Not even the root key can shorten a history.
     call(root, "POST", f"v1/buckets/{BUCKET}/history/shorten", {"days": 0}, status=403)
 
@@ -174,6 +188,6 @@ with opened(arguments(__doc__).parse_args()) as fresh:
         a_preview_is_discarded_when_the_form_changes,
         an_interrupted_rewind_continues_and_names_its_failures,
         the_chart_is_enlarged_around_the_chosen_bar,
-        rewinding_needs_admin_write,
+        rewinding_needs_admin_write_and_access_to_the_bucket,
     ]
     run(fresh, checks)

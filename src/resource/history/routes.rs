@@ -56,7 +56,7 @@ pub fn routes() -> Vec<Route> {
             "rewind",
             "List one page of the keys that a rewind would change",
         )
-        .right(Right::Write)
+        .right(Right::Rewrite)
         .query(&[
             ("to", "The time, in RFC 3339 or as an age such as `2h`; required"),
             ("prefix", "Only keys with this prefix"),
@@ -70,6 +70,7 @@ pub fn routes() -> Vec<Route> {
             "rewind",
             "Rewind keys for a few seconds; repeat the request with `next` as its cursor until that is null",
         )
+        .right(Right::Rewrite)
         .body::<RewindRequest>()
         .json(apply),
     ]
