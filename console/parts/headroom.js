@@ -4,7 +4,7 @@ import { el, hint } from "../lib/dom.js";
 import { several, size } from "../lib/format.js";
 
 /** @typedef {{nodes: number, machines: number | null, zones: number | null}} Tolerance */
-/** @typedef {{free_bytes: number, total_bytes: number, coded: boolean}} Space */
+/** @typedef {{free_bytes: number, total_bytes: number, coded: boolean, may_shrink: boolean}} Space */
 
 /** @param {Tolerance | undefined} tolerance @param {Space | undefined} space @param {number} voters of the group with the fewest */
 export function headroom(tolerance, space, voters) {
@@ -31,7 +31,7 @@ function toleranceTile(tolerance, voters) {
   const survived = domains.flatMap(([kind, number]) => number ? `any ${several(number, kind)}` : []);
   const fatal = domains.flatMap(([kind, number]) => number === 0 ? kind : []);
   return tile(title, `Any ${several(tolerance.nodes, "node")} may fail`, false,
-    hint("No object would become unavailable.", survived.length > 0 && ` That also holds for ${survived.join(" or ")}.`),
+    hint("Every shard would keep its quorum and its replicated data.", survived.length > 0 && ` That also holds for ${survived.join(" or ")}.`),
     fatal.length > 0 && hint(el("strong", {}, `A whole ${fatal.join(" or ")} must not fail.`)));
 }
 
@@ -44,5 +44,6 @@ function spaceTile(space) {
   const high = 0.85 * total;
   return tile(title, `${size(free)} left`, total - free > high,
     el("meter", { min: 0, max: total, high, optimum: 0, value: total - free, "aria-label": `${size(total - free)} of ${size(total)} used` }),
-    hint(`Of ${size(total)} for ${space.coded ? "erasure-coded objects" : "objects with all their copies"}, until the first disk is 95% full.`));
+    hint(`Of ${size(total)} for ${space.coded ? "erasure-coded objects" : "objects"} that spread evenly, until a disk is 95% full.`),
+    space.may_shrink && hint(el("strong", {}, "A drain or rebuild can reduce it.")));
 }

@@ -145,6 +145,10 @@ pub struct FileFindings {
     pub kept: Vec<GroupId>,
     /// The damage to its log or index that a verification has found.
     pub damage: Option<String>,
+    /// Whether its running or its last scrub has found damage to its log or index.
+    pub scrub_found_damage: bool,
+    /// The same for all nodes whose blobs are on one file system. `None` if it is not known.
+    pub file_system: Option<u64>,
 }
 
 /// What identifies a node's program and data beyond its version.

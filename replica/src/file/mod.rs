@@ -139,6 +139,11 @@ pub trait Files: Send + Sync + 'static {
     fn share_file_system(&self, one: &Path, other: &Path) -> io::Result<bool> {
         Ok(self.mount_point(one)? == self.mount_point(other)?)
     }
+    /// A number for the file system that holds `path`, or would hold it. All processes and containers of a machine get
+    /// the same until it restarts, and other machines get different ones.
+    fn file_system_id(&self, _path: &Path) -> io::Result<u64> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
     /// The path without symbolic links.
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         Ok(path.to_owned())

@@ -161,6 +161,15 @@ impl Files for RealFiles {
         Ok(device(one)? == device(other)?)
     }
 
+    fn file_system_id(&self, path: &Path) -> io::Result<u64> {
+        let device = super::on_existing_ancestor(path, |path| path.metadata())?.dev();
+
+        // Unlike a file system's own UUID, the kernel's random boot ID differs between clones of a virtual machine.
+        let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id")?;
+        let digits: String = boot_id.chars().filter(char::is_ascii_hexdigit).take(16).collect();
+        Ok(u64::from_str_radix(&digits, 16).map_err(io::Error::other)? ^ device)
+    }
+
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         path.canonicalize()
     }
@@ -308,6 +317,15 @@ impl File for fs::File {
 mod tests {
     use super::*;
     use crate::file::ALIGNED;
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn directories_of_one_file_system_have_one_id() {
+        let dir = tempfile::tempdir().unwrap();
+        let id = |path: &Path| RealFiles.file_system_id(path).unwrap();
+        assert_eq!(id(dir.path()), id(&dir.path().join("not/yet/created")));
+        assert_ne!(id(dir.path()), id(Path::new("/proc")));
+    }
 
     /// Writes from unaligned memory fall back to the page cache.
     #[test]

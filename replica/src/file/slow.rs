@@ -111,6 +111,10 @@ impl Files for SlowFiles {
         self.inner.share_file_system(one, other)
     }
 
+    fn file_system_id(&self, path: &Path) -> io::Result<u64> {
+        self.inner.file_system_id(path)
+    }
+
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         self.inner.real_path(path)
     }

@@ -50,6 +50,7 @@ pub struct Reporter {
     pub divergence: Arc<Divergence>,
     pub repair: Arc<Repair>,
     pub verifications: Arc<Verifications>,
+    pub scrub_found_damage: Box<dyn Fn() -> bool + Send + Sync>,
     pub unreduced: Arc<UnreducedCopies>,
     pub coding: Arc<CodingState>,
     pub format: Arc<Format>,
@@ -57,6 +58,8 @@ pub struct Reporter {
     pub blobs: BlobStore,
     pub engine: Arc<dyn Engine>,
     pub files: Arc<dyn Files>,
+    /// The [ID](Files::file_system_id) of the file system with the blobs.
+    pub file_system: Option<u64>,
     /// The node's own wall clock.
     pub clock: Arc<dyn Clock>,
     pub load: LoadMeter,
@@ -152,7 +155,13 @@ impl Reporter {
             takes_fragments: true,
             takes_unhashed: true,
             cluster_format: self.format.cluster().max(self.member.root_format()),
-            files: FileFindings { doubted: self.repair.doubted(), kept, damage: self.verifications.failure() },
+            files: FileFindings {
+                doubted: self.repair.doubted(),
+                kept,
+                damage: self.verifications.failure(),
+                scrub_found_damage: (self.scrub_found_damage)(),
+                file_system: self.file_system,
+            },
             unreadable: unreadable.into_iter().flatten().collect(),
             build: Some(NodeBuild { commit: self.settings.commit.clone(), format: self.format.version() }),
             layout,

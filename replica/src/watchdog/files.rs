@@ -116,6 +116,10 @@ impl Files for WatchedFiles {
         blocking(|| self.inner.share_file_system(one, other))
     }
 
+    fn file_system_id(&self, path: &Path) -> io::Result<u64> {
+        self.call(path, || self.inner.file_system_id(path))
+    }
+
     fn real_path(&self, path: &Path) -> io::Result<PathBuf> {
         self.call(path, || self.inner.real_path(path))
     }

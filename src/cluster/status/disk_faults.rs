@@ -32,6 +32,13 @@ impl ClusterStatus {
     }
 
     pub(super) fn diagnose_damage(&mut self, node: &NodeView) {
+        if node.scrub_found_damage {
+            self.todo(format!(
+                "check `holdfast scrub status`: a scrub has found damage to the log or index of {}",
+                node.name
+            ));
+        }
+
         let Some(damage) = &node.damage else { return };
         self.problem(Health::Degraded, format!("node {} cannot verify its data, because {damage}", self.name(node.id)));
         self.todo(format!(

@@ -58,6 +58,8 @@ pub fn nodes(view: &ClusterView) -> Vec<NodeView> {
                 custody: said.is_some_and(|said| said.custody),
                 kept_shards: said.iter().flat_map(|said| &said.files.kept).map(|shard| shard.0).collect(),
                 damage: said.and_then(|said| said.files.damage.clone()),
+                scrub_found_damage: said.is_some_and(|said| said.files.scrub_found_damage),
+                file_system: said.and_then(|said| said.files.file_system).map(|id| format!("{id:016x}")),
                 clock_ahead_ms: clocks.iter().find(|(node, _)| *node == info.id.0).map(|(_, ahead)| *ahead),
                 load: said.map(|said| said.load.into()),
             }

@@ -177,6 +177,12 @@ pub struct NodeView {
     /// The damage to its log or index that it has found while verifying its data for a handover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub damage: Option<String>,
+    /// Whether its running or its last scrub has found damage to its log or index.
+    #[serde(default)]
+    pub scrub_found_damage: bool,
+    /// The same for nodes whose blobs are on one file system. Absent if the node has not reported it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_system: Option<String>,
     /// How far its clock is ahead of the median of all nodes, or absent if it is down.
     pub clock_ahead_ms: Option<i64>,
     /// The load in its last heartbeat.

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
 
 use holdfast_wire::erasure::CodeWidth;
 use indicatif::HumanBytes;
@@ -23,16 +22,16 @@ pub struct UsableSpace {
     pub total_bytes: u64,
     /// Whether the figures assume erasure coding, from which only large objects gain.
     pub coded: bool,
+    /// Whether a drain, or the rebuild of a node that is down, can put more data on the other disks.
+    pub may_shrink: bool,
 }
 
 /// Identifies the file system with a node's blobs.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum FileSystem {
+enum FileSystem<'a> {
+    Reported(&'a str),
+    /// A node of release 0.2.0 is taken to have its own.
     OfNode(u64),
-    /// Nodes on loopback addresses run on one host. They are taken to share a file system if its size is the same.
-    Local {
-        total_bytes: u64,
-    },
 }
 
 /// The room on a file system, and how many bytes it stores for each new byte of objects.
@@ -48,8 +47,9 @@ impl UsableSpace {
     pub(super) fn of(status: &ClusterStatus) -> Option<Self> {
         let nodes: BTreeMap<u64, &NodeView> = status.nodes.iter().map(|node| (node.id, node)).collect();
         let is_erasure_on = status.storage.as_ref().is_some_and(|storage| storage.erasure);
-        let mut disks: BTreeMap<FileSystem, DiskShare> = BTreeMap::new();
+        let mut disks: BTreeMap<FileSystem<'_>, DiskShare> = BTreeMap::new();
         let mut coded = false;
+        let mut may_shrink = false;
 
         for shard in status.groups.iter().filter(|group| group.range.is_some()) {
             let voters = || shard.voters.iter().filter_map(|id| nodes.get(id).copied());
@@ -63,11 +63,15 @@ impl UsableSpace {
             let code = CodeWidth::for_voters(shard.voters.len()).filter(|_| is_coding);
             coded |= code.is_some();
 
+            let is_staying = |node: &&NodeView| node.alive && !node.draining;
+            let has_successor = || status.nodes.iter().filter(is_staying).any(|node| !shard.voters.contains(&node.id));
+            may_shrink = may_shrink || (voters().filter(is_staying).count() < shard.voters.len() && has_successor());
+
             let share = part_of_keys(shard)? / code.map_or(1.0, |code| f64::from(code.0));
             for node in voters() {
                 let Some(load) = measured(node) else { continue };
-                let disk = disks.entry(FileSystem::of(node, load)).or_insert_with(|| DiskShare::new(node, load));
-                disk.share += share;
+                let file_system = node.file_system.as_deref().map_or(FileSystem::OfNode(node.id), FileSystem::Reported);
+                disks.entry(file_system).or_insert(DiskShare::UNLIMITED).add(node, load, share);
             }
         }
 
@@ -77,27 +81,23 @@ impl UsableSpace {
             free_bytes: fitting(|disk| disk.free_bytes)?,
             total_bytes: fitting(|disk| disk.total_bytes)?,
             coded,
+            may_shrink,
         })
     }
 }
 
-impl FileSystem {
-    fn of(node: &NodeView, load: &NodeLoad) -> Self {
-        // The address of one of a machine's `disks` has a suffix, and so is not a socket address.
-        if node.address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback()) {
-            Self::Local { total_bytes: load.disk_total_bytes }
-        } else {
-            Self::OfNode(node.id)
-        }
-    }
-}
-
 impl DiskShare {
-    fn new(node: &NodeView, load: &NodeLoad) -> Self {
+    const UNLIMITED: Self = Self { free_bytes: u64::MAX, total_bytes: u64::MAX, share: 0.0 };
+
+    /// Adds the `share` of one voter. If the nodes of a file system disagree about its room, the least counts.
+    fn add(&mut self, node: &NodeView, load: &NodeLoad, share: f64) {
         let reserve = load.disk_total_bytes / DISK_PART;
         // A node also stops taking objects when its index disk is full.
         let free_bytes = if node.full { 0 } else { load.disk_free_bytes.saturating_sub(reserve) };
-        Self { free_bytes, total_bytes: load.disk_total_bytes - reserve, share: 0.0 }
+
+        self.free_bytes = self.free_bytes.min(free_bytes);
+        self.total_bytes = self.total_bytes.min(load.disk_total_bytes - reserve);
+        self.share += share;
     }
 }
 
@@ -118,35 +118,36 @@ impl fmt::Display for UsableSpace {
         if self.coded {
             f.write_str(" for erasure-coded objects")?;
         }
+        f.write_str(", if objects spread evenly")?;
+        if self.may_shrink {
+            f.write_str("; a drain or rebuild can reduce it")?;
+        }
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::id::NodeId;
+
     use super::*;
     use crate::cluster::status::storage::tests::CodedCluster;
     use crate::cluster::status::tests::healthy;
 
     const GIB: u64 = 1 << 30;
 
-    /// Disks of 100 GiB, of which 90 are free, each on its own host.
-    fn on_hosts(voters: u64, nodes: u64) -> CodedCluster {
-        let mut cluster = CodedCluster::new(voters, nodes);
-        for (heartbeat, _) in &mut cluster.view.heartbeats {
-            heartbeat.node.address = format!("{}:9003", heartbeat.node.name);
-        }
-        cluster
-    }
-
+    /// The fixtures have disks of 100 GiB, of which 90 are free.
     fn free_gib(status: &ClusterStatus) -> Option<u64> {
         UsableSpace::of(status).map(|space| space.free_bytes / GIB)
     }
 
     #[test]
     fn the_fullest_voter_decides_and_a_node_without_copies_adds_nothing() {
-        let mut status = ClusterStatus::of(&on_hosts(3, 4).view);
-        assert_eq!(status.space.unwrap().to_string(), "usable space: 85.00 GiB of 95.00 GiB left");
+        let mut status = ClusterStatus::of(&CodedCluster::new(3, 4).view);
+        assert_eq!(
+            status.space.unwrap().to_string(),
+            "usable space: 85.00 GiB of 95.00 GiB left, if objects spread evenly"
+        );
 
         status.nodes[1].load.as_mut().unwrap().disk_free_bytes = 25 * GIB;
         assert_eq!(free_gib(&status), Some(20));
@@ -158,7 +159,7 @@ mod tests {
 
     #[test]
     fn shards_on_different_nodes_add_up() {
-        let mut status = ClusterStatus::of(&on_hosts(3, 6).view);
+        let mut status = ClusterStatus::of(&CodedCluster::new(3, 6).view);
         let mut upper = status.groups[1].clone();
         upper.voters = vec![4, 5, 6];
         upper.range = Some(("8000000000000000".into(), "ffffffffffffffff".into()));
@@ -169,19 +170,44 @@ mod tests {
 
     #[test]
     fn erasure_coding_counts_while_it_is_on_and_all_voters_are_up() {
-        let space = on_hosts(6, 6).status().space.unwrap();
-        assert_eq!(space.to_string(), "usable space: 340.00 GiB of 380.00 GiB left for erasure-coded objects");
-        assert_eq!(free_gib(&on_hosts(3, 3).status()), Some(170));
-        assert_eq!(free_gib(&on_hosts(3, 3).turn_off().status()), Some(85));
+        let space = CodedCluster::new(6, 6).status().space.unwrap();
+        assert_eq!(
+            space.to_string(),
+            "usable space: 340.00 GiB of 380.00 GiB left for erasure-coded objects, if objects spread evenly"
+        );
+        assert_eq!(free_gib(&CodedCluster::new(3, 3).status()), Some(170));
+        assert_eq!(free_gib(&CodedCluster::new(3, 3).turn_off().status()), Some(85));
 
-        let mut cluster = on_hosts(3, 3);
+        let mut cluster = CodedCluster::new(3, 3);
         cluster.stop(3);
         assert_eq!(free_gib(&cluster.status()), Some(85));
     }
 
     #[test]
-    fn nodes_on_loopback_share_their_file_system() {
-        assert_eq!(free_gib(&ClusterStatus::of(&healthy())), Some(85 / 3));
+    fn a_shared_file_system_counts_once_with_its_lowest_report() {
+        let mut view = healthy();
+        view.heartbeats.iter_mut().for_each(|(heartbeat, _)| heartbeat.files.file_system = Some(7));
+        assert_eq!(free_gib(&ClusterStatus::of(&view)), Some(85 / 3));
+
+        view.heartbeats[2].0.load.disk_free = 35 * GIB;
+        assert_eq!(free_gib(&ClusterStatus::of(&view)), Some(10));
+        view.heartbeats[0].0.files.file_system = Some(8);
+        assert_eq!(free_gib(&ClusterStatus::of(&view)), Some(15));
+    }
+
+    #[test]
+    fn copies_that_will_move_to_other_disks_are_announced() {
+        let may_shrink = |cluster: &CodedCluster| cluster.status().space.unwrap().may_shrink;
+        let mut draining = CodedCluster::new(3, 4);
+        assert!(!may_shrink(&draining));
+        draining.view.layout.draining.push(NodeId(3));
+        assert!(may_shrink(&draining));
+
+        for (nodes, expected) in [(3, false), (4, true)] {
+            let mut cluster = CodedCluster::new(3, nodes);
+            cluster.stop(3);
+            assert_eq!(may_shrink(&cluster), expected, "{nodes} nodes");
+        }
     }
 
     #[test]

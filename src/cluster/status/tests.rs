@@ -273,7 +273,7 @@ fn json_is_stable_and_text_has_every_node_and_group() {
     assert_eq!(json["groups"][1]["members"][2]["applied"], 10);
     assert_eq!(serde_json::from_value::<ClusterStatus>(json).unwrap(), status);
     let text = table(&status);
-    assert!(text.contains("\nfault tolerance: any 1 node may fail\nusable space: 28.33 GiB of "), "{text}");
+    assert!(text.contains("\nfault tolerance: any 1 node may fail\nusable space: 85.00 GiB of "), "{text}");
     for told in ["00000000000000000000000000000007  ok", "n3", "127.0.0.1:7002", "0000…–ffff…", "n1:10/10/10"] {
         assert!(text.contains(told), "{told}:\n{text}");
     }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use holdfast_replica::plan::domains::may_fail;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -63,8 +64,9 @@ impl<'a> IntactVoters<'a> {
         let members = group.members.iter().filter(is_intact);
         let nodes: Vec<&NodeView> = members.filter_map(|member| sound.get(&member.node).copied()).collect();
 
-        let majority = group.voters.len() / 2 + 1;
-        Self { spare: nodes.len().saturating_sub(majority), nodes }
+        // While a group exchanges voters, it lists the old and the new ones, and needs a majority of each set.
+        let tolerated = may_fail(group.voters.len().min(group.copies_wanted));
+        Self { spare: tolerated.saturating_sub(group.voters.len() - nodes.len()), nodes }
     }
 
     /// How many failure domains the group can do without, if those with the most voters fail first.
@@ -86,7 +88,7 @@ impl<'a> IntactVoters<'a> {
 
 /// Whether a node can be relied on to store and serve data.
 fn is_sound(node: &NodeView) -> bool {
-    node.alive && !node.full && node.not_ready.is_none() && node.damage.is_none()
+    node.alive && !node.full && node.not_ready.is_none() && node.damage.is_none() && !node.scrub_found_damage
 }
 
 fn is_named(domain: Option<&str>) -> bool {
@@ -169,14 +171,23 @@ mod tests {
     }
 
     #[test]
+    fn a_group_that_exchanges_its_voters_gains_no_tolerance() {
+        let mut view = CodedCluster::new(6, 6).view;
+        view.layout.copies = 3;
+        view.layout.map.groups.iter_mut().for_each(|place| place.voters.truncate(3));
+        assert_eq!(spare_nodes(&view), 1);
+    }
+
+    #[test]
     fn only_voters_that_are_up_and_have_caught_up_count() {
-        let faults: [fn(&mut Heartbeat); 7] = [
+        let faults: [fn(&mut Heartbeat); 8] = [
             |heartbeat| heartbeat.groups.clear(),
             |heartbeat| heartbeat.groups[0].applied = 0,
             |heartbeat| heartbeat.groups[1].missing_blobs = 1,
             |heartbeat| heartbeat.not_ready = Some("starting".to_owned()),
             |heartbeat| heartbeat.files.damage = Some("its index is damaged".to_owned()),
             |heartbeat| heartbeat.files.doubted.push((heartbeat.groups[1].group, 4)),
+            |heartbeat| heartbeat.files.scrub_found_damage = true,
             |heartbeat| heartbeat.full = true,
         ];
         let mut busy = healthy();

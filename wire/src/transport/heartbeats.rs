@@ -269,27 +269,29 @@ mod tests {
         };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         let before_fragments = Heartbeat { takes_fragments: false, ..new.clone() };
-        assert_eq!(read_heartbeat(&record[4..record.len() - 9], None), Some(before_fragments));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 8], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 11], None), Some(before_fragments));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 10], None).as_ref(), Some(&new));
         let blobs = UnreadableBlobs { group: GroupId(1), lost: 1, unreachable: 2, obtainable_to: 0, reachable_to: 7 };
         let new = Heartbeat { unreadable: vec![blobs], ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 7], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 9], None).as_ref(), Some(&new));
         let new = Heartbeat { build: Some(NodeBuild { commit: Some("7538f97c".into()), format: 3 }), ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None).as_ref(), Some(&new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 8], None).as_ref(), Some(&new));
         let new = Heartbeat { load: Load { index_disk: Some(IndexDisk { free: 1, total: 2 }), ..new.load }, ..new };
         let record = records(&[], std::slice::from_ref(&new)).await.remove(0);
         assert_eq!(read_heartbeat(&record[4..], None).as_ref(), Some(&new));
         let newest = Heartbeat { takes_unhashed: true, ..new.clone() };
         let record = records(&[], std::slice::from_ref(&newest)).await.remove(0);
-        assert_eq!(read_heartbeat(&record[4..record.len() - 5], None), Some(new));
-        assert_eq!(read_heartbeat(&record[4..record.len() - 4], None).as_ref(), Some(&newest));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 7], None), Some(new));
+        assert_eq!(read_heartbeat(&record[4..record.len() - 6], None).as_ref(), Some(&newest));
         let newest = Heartbeat {
             files: FileFindings {
                 doubted: vec![(GroupId(1), 5)],
                 kept: vec![GroupId(2)],
                 damage: Some("its log is damaged".into()),
+                scrub_found_damage: true,
+                file_system: Some(7),
             },
             ..newest
         };

@@ -102,6 +102,8 @@ impl Host {
         let custody = Arc::new(Custody::new(member.clone(), blobs, lane.clone(), config.repair));
         let erasure = Arc::new(Erasure::new(custody.clone()));
         let coordinator = Arc::new(Coordinator::new(member.clone(), format.clone()));
+        let scrub = Arc::new(Scrub::new(seams.clock.clone()));
+        let reported_scrub = scrub.clone();
         let reporter = Arc::new(Reporter {
             member: member.clone(),
             health: health.clone(),
@@ -110,6 +112,7 @@ impl Host {
             latest: Default::default(),
             repair: custody.repair.clone(),
             verifications: custody.verifications.clone(),
+            scrub_found_damage: Box::new(move || reported_scrub.has_found_damage()),
             unreduced: custody.unreduced.clone(),
             coding: erasure.coding.clone(),
             format: format.clone(),
@@ -117,6 +120,7 @@ impl Host {
             blobs: custody.blobs.clone(),
             engine: engine.clone(),
             files: files.clone(),
+            file_system: files.file_system_id(&config.blob_dir()).ok(),
             clock: seams.clock.clone(),
             load: LoadMeter::default(),
             settings: ReportedSettings {
@@ -141,7 +145,7 @@ impl Host {
             uploads: Default::default(),
             feeds: Arc::new(Feeds::new(member.clone(), config.changes_max, custody.blobs.clone())),
             lifecycle: Arc::default(),
-            scrub: Arc::new(Scrub::new(seams.clock.clone())),
+            scrub,
             balancing: Arc::new(Balancing::load(reporter.clone(), splitting.clone(), files.clone(), &config.data)),
             audit: Mutex::default(),
             key_reports: Mutex::new(KeyReports::new(Instant::now())),

@@ -93,6 +93,7 @@ async fn it_tells_of_a_log_that_has_rotted_since_it_was_written() {
     let within = Duration::from_secs(20);
     wait(&cluster, "a scrub of a sound log has ended", within, || last(&cluster).log_entries > 0).await;
     assert_eq!(last(&cluster).log_damaged, 0);
+    assert!(!cluster.host(0).reporter().heartbeat().files.scrub_found_damage);
     let before = last(&cluster).finished_ms;
     let root = Path::new("/data/log");
     for file in cluster.disks[0].read_dir(root).unwrap() {
@@ -105,6 +106,7 @@ async fn it_tells_of_a_log_that_has_rotted_since_it_was_written() {
     order(&cluster, ScrubCommand::Start);
     wait(&cluster, "the next one has ended", within, || last(&cluster).finished_ms > before).await;
     assert!(last(&cluster).log_damaged > 0, "{:?}", last(&cluster));
+    assert!(cluster.host(0).reporter().heartbeat().files.scrub_found_damage);
 }
 
 #[tokio::test(start_paused = true)]

@@ -65,6 +65,12 @@ impl Scrub {
         ScrubState::new(checkpoint.running, checkpoint.last)
     }
 
+    /// Whether the running or the last scrub has found damage to the log or the index.
+    pub fn has_found_damage(&self) -> bool {
+        let checkpoint = self.checkpoint.lock();
+        checkpoint.running.iter().chain(&checkpoint.last).any(|report| report.log_damaged + report.index_damaged > 0)
+    }
+
     fn is_due(&self, every: Duration) -> bool {
         let (now_ms, checkpoint) = (self.clock.unix_millis(), self.checkpoint.lock());
         checkpoint.running.is_none()
