@@ -6,9 +6,13 @@ import unittest
 from pathlib import Path
 
 import stores
-from directory import DENIED, DirectoryTest, SignIn, access
+from directory import DENIED, DirectoryTest, SignIn, access, policy
 from samba import DOMAIN, PASSWORD, USERS, Samba
 
+# The GUIDs of attributes in the schema.
+MEMBER = "bf9679c0-0de6-11d0-a285-00aa003049e2"
+MEMBER_OF = "bf967991-0de6-11d0-a285-00aa003049e2"
+TOKEN_GROUPS = "b7c69e6d-2cc7-11d2-854e-00a0c983f608"
 PAGE = Path(__file__).parent.parent.parent / "docs/ldap.md"
 
 
@@ -18,6 +22,49 @@ def documented_variables():
 
 
 class ActiveDirectory(DirectoryTest):
+    def connect(self, samba):
+        own = {"URL": samba.ldaps_url, "CA": samba.ca, "BIND_PASSWORD_FILE": samba.password_file}
+        variables = documented_variables() | {f"HOLDFAST_LDAP_{name}": str(value) for name, value in own.items()}
+        return self.holdfast(variables, f"CN=readers,{USERS}", f"CN=writers,{USERS}")
+
+    def test_hidden_members_keep_their_denials(self):
+        samba = self.enterContext(Samba(stores.HOME / "samba-hidden"))
+        for name in "holdfast", "ann", "bob", "cyd":
+            samba.tool("user", "create", name, PASSWORD)
+        for group, members in ("readers", "ann,bob,cyd"), ("writers", "readers"), ("team", "ann,bob"), ("temps", "team"):
+            samba.tool("group", "add", group)
+            samba.tool("group", "addmembers", group, members)
+        holdfast = self.connect(samba)
+        holdfast.cli("policy", "set", "no-writes", policy("s3:PutObject", effect="Deny"))
+        holdfast.cli("group", "set", "temps", "--ldap", f"CN=temps,{USERS}", "--policies", "no-writes")
+        ann = SignIn(holdfast, "ann", PASSWORD).credentials
+        self.expect(holdfast, "read", ann)
+
+        def hide(verb, hidden):
+            """Sets or deletes entries that deny every signed-in account an attribute, or all of them."""
+            for name, attribute in hidden:
+                entry = f"(OD;;RP;{attribute};;AU)" if attribute else "(D;;RPLCLORC;;;AU)"
+                samba.tool("dsacl", verb, f"--objectdn=CN={name},{USERS}", f"--sddl={entry}")
+
+        for hidden in (
+            [("temps", MEMBER)],
+            [("team", MEMBER)],
+            [("team", None)],
+            [("temps", MEMBER), ("ann", MEMBER_OF)],
+            [("temps", MEMBER), ("ann", TOKEN_GROUPS)],
+            [("temps", MEMBER), ("ann", MEMBER_OF), ("ann", TOKEN_GROUPS)],
+        ):
+            hide("set", hidden)
+            self.assertEqual(access(holdfast, SignIn(holdfast, "ann", PASSWORD).credentials), "read", hidden)
+            self.assertIn("is not confirmed", holdfast.cli("ldap", "sync", status=1), hidden)
+            self.assertEqual(SignIn(holdfast, "bob", PASSWORD).outcome, DENIED, hidden)
+            hide("delete", hidden)
+
+        # The group is now really empty. That releases its last member, and keeps nobody out.
+        samba.tool("group", "removemembers", "temps", "team")
+        holdfast.cli("ldap", "sync")
+        self.expect(holdfast, "read write", ann, SignIn(holdfast, "cyd", PASSWORD).credentials)
+
     def test_samba(self):
         samba = self.enterContext(Samba(stores.HOME / "samba"))
         for name, surname in ("holdfast", "Service"), ("ann", "Lee"), ("bob", "Müller (IT)"):
@@ -25,9 +72,7 @@ class ActiveDirectory(DirectoryTest):
         for group, members in ("team", "ann"), ("readers", "team,bob"), ("writers", "ann"):
             samba.tool("group", "add", group)
             samba.tool("group", "addmembers", group, members)
-        own = {"URL": samba.ldaps_url, "CA": samba.ca, "BIND_PASSWORD_FILE": samba.password_file}
-        variables = documented_variables() | {f"HOLDFAST_LDAP_{name}": str(value) for name, value in own.items()}
-        holdfast = self.holdfast(variables, f"CN=readers,{USERS}", f"CN=writers,{USERS}")
+        holdfast = self.connect(samba)
 
         def after(expected, *command):
             samba.tool(*command)

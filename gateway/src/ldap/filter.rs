@@ -2,6 +2,9 @@
 
 use ldap3::ldap_escape;
 
+/// The matching rule with which Active Directory follows nested groups.
+pub const IN_CHAIN: &str = "1.2.840.113556.1.4.1941";
+
 /// Stands for a name while a template is checked. Its escape is valid only within a value, and completes no other escape.
 const PROBE: &str = "*";
 
@@ -53,6 +56,11 @@ impl GroupFilter {
     /// Whether groups list their members by name.
     pub fn uses_name(&self) -> bool {
         self.0.contains("%s")
+    }
+
+    /// Whether the members of a group's groups count as its own.
+    pub fn is_nested(&self) -> bool {
+        self.0.contains(IN_CHAIN)
     }
 
     pub fn of(&self, name: &str, dn: &str) -> String {

@@ -2,7 +2,8 @@
 //!
 //! A search omits a group that the person has left exactly like one that is hidden or was moved out of reach. Leaving can
 //! end a denial, so it counts only if the group's own entry says so. The same holds for a *newcomer*, whose
-//! groups the rounds have not followed, and every group with denials.
+//! groups the rounds have not followed, and every group with denials. Active Directory can hide the members of a group
+//! without a sign, so there the person's own entry must agree before a denial ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -73,7 +74,7 @@ impl Lookup<'_> {
             if mapped.contains_key(&name) {
                 continue;
             }
-            match self.has_left(person, &mapping).await {
+            match self.has_left(person, &mapping, ldap::has_denials(&view.now, &name)).await {
                 Ok(true) => memberships.left.insert(name),
                 Err(error) if error.is_outage() => return Err(error),
                 Ok(false) | Err(_) => memberships.unconfirmed.insert(name),
@@ -95,7 +96,7 @@ impl Lookup<'_> {
             if mapped.contains_key(&name) || memberships.successors.contains_key(&name) {
                 continue;
             }
-            match self.has_left(person, &mapping).await {
+            match self.has_left(person, &mapping, true).await {
                 Ok(true) => {}
                 Err(error) if error.is_outage() => return Err(error),
                 Ok(false) | Err(_) => return Err(LdapError::DenialsInDoubt(name)),
@@ -135,11 +136,24 @@ impl Lookup<'_> {
     }
 
     /// The negated filter matches only if the server can evaluate the filter (RFC 4511, 4.5.1.7).
-    async fn has_left(&self, person: &Person, mapping: &LdapMapping) -> Result<bool, LdapError> {
+    async fn has_left(&self, person: &Person, mapping: &LdapMapping, has_denials: bool) -> Result<bool, LdapError> {
         let Ok(group) = self.locate(mapping).await? else { return Ok(false) };
 
         let filter = format!("(!{})", self.config.group_filter.of(&person.name, &person.spelled_dn));
-        Ok(self.entry_matches(&group.dn, &filter).await? && self.reach(&group.dn).await? != FilterReach::Excluded)
+        if !self.entry_matches(&group.dn, &filter).await? {
+            return Ok(false);
+        }
+
+        let needs_own_entry = has_denials && person.is_in_active_directory();
+        Ok(match self.reach(&group.dn).await? {
+            FilterReach::Excluded => false,
+            FilterReach::NoMembers if needs_own_entry => self.lists_group(person, &group.dn).await? == Some(false),
+            // The group shows its members, but one of them may be a group that does not.
+            FilterReach::Matches if needs_own_entry && self.config.group_filter.is_nested() => {
+                self.lists_group(person, &group.dn).await? != Some(true)
+            }
+            FilterReach::NoMembers | FilterReach::Matches => true,
+        })
     }
 
     /// The entry of a mapping: the one with its ID if that is known, and otherwise the one at its DN.
@@ -191,7 +205,7 @@ impl Lookup<'_> {
         Ok(if self.entry_matches(dn, HAS_MEMBERS).await? { FilterReach::Excluded } else { FilterReach::NoMembers })
     }
 
-    async fn entry_matches(&self, dn: &Dn, filter: &str) -> Result<bool, LdapError> {
+    pub async fn entry_matches(&self, dn: &Dn, filter: &str) -> Result<bool, LdapError> {
         Ok(self.read(dn, filter, vec![NO_ATTRIBUTE.to_owned()]).await?.is_some())
     }
 

@@ -7,6 +7,7 @@
 //!  round ───┴─▶ admission ─▶ the identities       what follows from it
 //! ```
 
+mod active_directory;
 mod admission;
 mod attempts;
 mod check;

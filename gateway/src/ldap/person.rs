@@ -77,6 +77,10 @@ impl Person {
             is_disabled: is_disabled(entry, now_ms),
         })
     }
+
+    pub fn is_in_active_directory(&self) -> bool {
+        self.id.starts_with(GUID)
+    }
 }
 
 /// Whether an administrator has disabled the account, or it is outside its period of validity. A time that cannot be

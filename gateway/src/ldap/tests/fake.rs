@@ -71,7 +71,8 @@ impl DirectoryState {
             let (test, rest) = inner.split_once(')').unwrap();
             *text = rest;
             let (attribute, wanted) = test.split_once('=').unwrap();
-            let attribute = attribute.to_ascii_lowercase();
+            // A matching rule is ignored.
+            let attribute = attribute.split(':').next().unwrap().to_ascii_lowercase();
             let is_wanted = |value: &str| wanted == "*" || ldap3::ldap_escape(value).eq_ignore_ascii_case(wanted);
             return (self.unsearchable != Some(attribute.as_str())).then(|| entry.texts(&attribute).any(is_wanted));
         }

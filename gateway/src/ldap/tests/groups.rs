@@ -23,7 +23,23 @@ enum Applied {
 impl World {
     /// Ann and Bob are in `readers`, and Ann also in `temps`. Both have a key, and no round has run.
     async fn with_temps() -> Self {
+        Self::add_temps(Self::new(&["ann", "bob"])).await
+    }
+
+    /// The same in Active Directory, where `temps` is a security group with the SID `temps`. Nobody's entry lists groups.
+    async fn with_temps_in_active_directory() -> Self {
         let world = Self::new(&["ann", "bob"]);
+        // The fake compares escaped values, and only these bytes are escaped as those of a GUID are.
+        world.directory.set(&person_dn("ann"), "objectguid", &["("]);
+        world.directory.set(&person_dn("bob"), "objectguid", &[")"]);
+
+        let world = Self::add_temps(world).await;
+        world.directory.set(TEMPS, "objectsid", &["temps"]);
+        world.directory.set(TEMPS, "grouptype", &["-2147483646"]);
+        world
+    }
+
+    async fn add_temps(world: Self) -> Self {
         world.add(UNIT);
         world.add_group(TEMPS, &["ann"]);
         world.change(vec![IdentityChange::Policy("temps".to_owned(), Some(TEMPS_POLICY.to_owned()))]);
@@ -160,6 +176,52 @@ async fn a_group_that_cannot_be_checked_grants_until_it_is_stale() {
         assert_eq!(world.applied("ann").await, Applied::Denial, "{number}");
         assert_eq!(world.block("bob").await, Some(LdapBlock::NoPolicy), "{number}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_that_looks_empty_in_active_directory_is_left_only_if_the_persons_entry_agrees() {
+    let (security, distribution) = ("-2147483646", "2");
+    let cases: [(&str, &[&str], &[&str], bool); 8] = [
+        (security, &["domain users", "temps"], &[], false),
+        (security, &["domain users", "temps"], &[MOVED], false),
+        (security, &[], &[TEMPS], false),
+        (security, &[], &[], false),
+        (distribution, &["domain users"], &[], false),
+        (security, &["domain users"], &[], true),
+        (security, &[], &[MOVED], true),
+        (distribution, &["domain users"], &[MOVED], true),
+    ];
+    for (number, (group_type, token, member_of, has_left)) in cases.into_iter().enumerate() {
+        let world = World::with_temps_in_active_directory().await;
+        world.directory.set(TEMPS, "grouptype", &[group_type]);
+        world.directory.set(&person_dn("ann"), "tokengroups", token);
+        world.directory.set(&person_dn("ann"), "memberof", member_of);
+        world.set_members(TEMPS, &[]);
+
+        world.session("ann").await.unwrap();
+        assert_eq!(world.group_doubts().await.is_empty(), has_left, "{number}");
+        assert_eq!(world.applied("ann").await == Applied::Nothing, has_left, "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_that_looks_empty_in_active_directory_keeps_out_only_its_hidden_members() {
+    let world = World::with_temps_in_active_directory().await;
+    world.set_members(TEMPS, &[]);
+    world.hire(&person_dn("cai"), "cai");
+    world.directory.set(&person_dn("cai"), "objectguid", &["*"]);
+    world.members("readers", &["ann", "bob", "cai"]);
+
+    world.directory.set(&person_dn("cai"), "tokengroups", &["domain users", "temps"]);
+    assert_eq!(world.session("cai").await.err(), Some(SignInError::Denied));
+
+    world.directory.set(&person_dn("cai"), "tokengroups", &["domain users"]);
+    world.session("cai").await.unwrap();
+
+    // Grants alone end without the person's entry.
+    world.members("readers", &[]);
+    world.round().await.unwrap();
+    assert_eq!(world.block("bob").await, Some(LdapBlock::NoPolicy));
 }
 
 #[tokio::test(start_paused = true)]

@@ -67,6 +67,11 @@ pub fn denying_groups(now: &Identities) -> BTreeMap<String, LdapMapping> {
     denying
 }
 
+/// Whether leaving the group could end a denial.
+pub fn has_denials(now: &Identities, name: &str) -> bool {
+    now.groups.get(name).is_some_and(|group| may_deny(now, group))
+}
+
 /// Whether a member gets only the [denials](only_denials) of a group.
 pub fn is_suspended_for(now: &Identities, group: &str, member: &str) -> bool {
     let is_suspended = mapping(now, group).is_ok_and(|known| known.is_some_and(|known| known.entry.is_suspended));

@@ -14,8 +14,8 @@ mod user;
 pub use self::dn::{Dn, DnError};
 pub use self::edit::LdapEdit;
 pub use self::group::{
-    denying_groups, denying_groups_at, forget_group, group_dn, groups_seen_at, is_mapped_group, is_suspended_for,
-    mapped_groups_of, mappings, only_denials, release_lost_entry, set_group, update_mapping,
+    denying_groups, denying_groups_at, forget_group, group_dn, groups_seen_at, has_denials, is_mapped_group,
+    is_suspended_for, mapped_groups_of, mappings, only_denials, release_lost_entry, set_group, update_mapping,
 };
 pub use self::mapping::{DirectoryGroup, LdapMapping, MappedEntry, groups_at, groups_mapped_to, mapping};
 pub use self::round::{LdapRound, round, set_round, set_valid_until, valid_until_ms};
