@@ -33,11 +33,13 @@ const WRITES_MIN: f64 = MIB / 8.0;
 const WRITES_HIGH: f64 = 64.0 * MIB;
 /// The limit of a loaded disk, as a multiple of the mean writes.
 const WRITES_ABOVE_MEAN: f64 = 1.25;
+/// The same while some disk has almost no writes.
+const WRITES_ABOVE_MEAN_WITH_IDLE: f64 = 1.15;
 /// Rates vary, so relief begins only this far above the limit, and other moves stay twice as far below it.
 const WRITES_MARGIN: f64 = 0.05;
 /// It keeps at least this part of its writes, so that they spread in steps, and no further than they load the disks.
 const WRITES_KEPT: f64 = 0.375;
-/// A shard with less than this part of the limit is not split for its writes. It fits on any disk with the mean.
+/// A shard with less than this part of the limit is not split for its writes.
 const FINEST_WRITES: f64 = 0.2;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,7 +57,8 @@ pub struct WriteLoads {
     current: Vec<f64>,
     /// To those that it has when all moves have finished.
     planned: Vec<f64>,
-    mean: f64,
+    /// The limit that follows from their mean.
+    limit: f64,
     /// The number of nodes that are alive and not being drained.
     open_nodes: usize,
 }
@@ -76,7 +79,9 @@ impl WriteLoads {
 
         let open_nodes = board.nodes.iter().filter(|node| node.open).count();
         let mean = planned.iter().sum::<f64>() / open_nodes.max(1) as f64;
-        Self { current, planned, mean, open_nodes }
+        let has_idle = board.nodes.iter().zip(&planned).any(|(node, writes)| node.open && *writes < mean / 10.0);
+        let limit = mean * if has_idle { WRITES_ABOVE_MEAN_WITH_IDLE } else { WRITES_ABOVE_MEAN };
+        Self { current, planned, limit, open_nodes }
     }
 
     pub fn shift(&mut self, from: usize, to: usize, writes: f64) {
@@ -121,7 +126,7 @@ impl<'a> Board<'a> {
         let writes = self.writes.planned[to] + report.writes;
         // The source's disk tells how much time a byte takes.
         let busy = self.busy_part(from) * writes / self.writes.current[from].max(1.0);
-        let limit = (1.0 - 2.0 * WRITES_MARGIN) * WRITES_ABOVE_MEAN * self.writes.mean;
+        let limit = (1.0 - 2.0 * WRITES_MARGIN) * self.writes.limit;
         let awaits_relief = self.is_worth_moving(Pressure::Writes, report, from)
             && self.groups[group].voters.iter().any(|at| self.is_overloaded(Pressure::Writes, *at));
         awaits_relief || is_loaded(writes, busy) && writes / self.nodes[to].share > limit
@@ -265,7 +270,7 @@ impl<'a> Board<'a> {
             Pressure::Bytes => FILL_MIN.max(self.mean[DISK] + START),
             Pressure::Writes => {
                 let kept = WRITES_KEPT * self.writes.current[node] / self.nodes[node].share;
-                kept.max(WRITES_ABOVE_MEAN * self.writes.mean)
+                kept.max(self.writes.limit)
             }
         }
     }
