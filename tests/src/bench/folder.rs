@@ -22,7 +22,12 @@ const MIB: f64 = (1 << 20) as f64;
 const BYTES_PER_SECOND: u64 = 512 << 10;
 /// A little more than `inline-max`, so that the bodies go to the throttled disks.
 const OBJECT: usize = 96 << 10;
-const CLIENTS: usize = 24;
+/// Clients are added while the slowest PUT of an interval stays within the latency, and removed otherwise. A fixed number
+/// would either leave twelve disks idle or run into timeouts on three.
+const CLIENTS_MIN: usize = 6;
+const CLIENTS_MAX: usize = 48;
+const LATENCY_MAX: Duration = Duration::from_secs(3);
+const ADJUST_INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(30);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 /// The length of the runs with three and with twelve disks.
@@ -115,7 +120,8 @@ async fn measure(options: &Options, nodes: usize, span: Duration) -> Measured<Ru
     let counts = Counts::default();
     let samples = tokio::select! {
         samples = sample(&throttled.disks, &counts, span) => samples?,
-        _ = join_all((0..CLIENTS).map(|client| write(&subject, client, &counts))) => unreachable!("clients never stop"),
+        () = adjust_clients(&counts) => unreachable!("it never stops"),
+        _ = join_all((0..CLIENTS_MAX).map(|client| write(&subject, client, &counts))) => unreachable!("clients never stop"),
     };
 
     let cores = (cpu_ms()? - cpu_before) as f64 / 1e3 / span.as_secs_f64();
@@ -127,6 +133,19 @@ async fn measure(options: &Options, nodes: usize, span: Duration) -> Measured<Ru
 struct Counts {
     stored: Cell<u64>,
     failed: Cell<u64>,
+    /// The number of clients that write.
+    clients: Cell<usize>,
+    /// The slowest PUT that has ended since that number was adjusted.
+    slowest: Cell<Option<Duration>>,
+}
+
+async fn adjust_clients(counts: &Counts) {
+    loop {
+        let has_time_left = counts.slowest.take().is_some_and(|slowest| slowest < LATENCY_MAX);
+        let clients = if has_time_left { counts.clients.get() + 2 } else { counts.clients.get().saturating_sub(2) };
+        counts.clients.set(clients.clamp(CLIENTS_MIN, CLIENTS_MAX));
+        sleep(ADJUST_INTERVAL).await;
+    }
 }
 
 /// Writes the keys of an image registry, one after the other.
@@ -135,8 +154,14 @@ async fn write(subject: &Subject, client: usize, counts: &Counts) {
     let mut raw = Raw::new(&target.gateways[client % target.gateways.len()], target.keys.clone(), TIMEOUT);
     let body = Bytes::from(vec![client as u8; OBJECT]);
     for number in 0..u64::MAX {
+        while client >= counts.clients.get() {
+            sleep(ADJUST_INTERVAL / 4).await;
+        }
+
+        let began = Instant::now();
         let key = format!("docker/registry/v2/blobs/{client}-{number}/data");
         let reply = raw.call(Call::object(Method::PUT, &target.bucket_of(0), &key).body(body.clone())).await;
+        counts.slowest.set(counts.slowest.get().max(Some(began.elapsed())));
         if reply.is_ok_and(|reply| reply.status.is_success()) {
             counts.stored.set(counts.stored.get() + 1);
         } else {
