@@ -122,10 +122,11 @@ fn nodes_are_removed_while_files_vanish_and_rot() {
 }
 
 #[test]
+#[ignore = "takes minutes; the suite `long-surge` runs it"]
 fn shards_split_at_once_beside_faults_a_drain_coding_a_feed_and_a_backup() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("trace");
-    let (sound, text) = sim(&["surge", "--seed", "1", "--safety", "3", "--trace", &path.display().to_string()]);
+    let (sound, text) = sim(&["surge", "--seed", "1", "--safety", "4", "--trace", &path.display().to_string()]);
     assert!(sound, "{text}");
     assert!(!text.contains(" 0 faults") && !text.contains(" 0 blobs coded"), "{text}");
 

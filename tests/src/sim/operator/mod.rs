@@ -63,7 +63,7 @@ fn jobs(scenario: Scenario) -> (Job, &'static [Job]) {
         Scenario::Turnover => (Turnover, &[Split]),
         Scenario::Volumes => (SwapVolume, &[SwapVolume, SwapVolume, Grow, Split, Shrink]),
         Scenario::Decay => (Shrink, &[Grow, Shrink, Shrink, Reconsider, Split, Backup, ToggleErasure]),
-        Scenario::Surge => (Shrink, &[Backup, Backup, Grow, Shrink, Reconsider]),
+        Scenario::Surge => (Shrink, &[Grow, Shrink, Reconsider]),
         Scenario::Absence => (Split, &[Split]),
         _ => (Grow, &[Grow, Shrink, Shrink, Shrink, Reconsider, Reconsider, Split, Split, Backup, SwapVolume]),
     }
@@ -187,6 +187,8 @@ impl JobContext {
             futures::join!(self.decay(options.seed, span), self.draw_jobs(options, span));
             self.await_moves().await;
             self.scrub().await;
+        } else if options.scenario == Scenario::Surge {
+            futures::join!(self.keep_backing_up(span), self.draw_jobs(options, span));
         } else {
             self.draw_jobs(options, span).await;
         }

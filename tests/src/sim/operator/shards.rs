@@ -9,7 +9,7 @@ use holdfast_replica::index::transplant;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
 use holdfast_wire::split::SplitRequest;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::JobContext;
 use crate::rng::Rng;
@@ -52,6 +52,19 @@ impl JobContext {
         }
         self.note(format!("backup: {copied} blobs copied"));
         Ok(())
+    }
+
+    /// Makes backups for `span`. Each begins while several splits are under way, and leaves them time to finish.
+    pub(super) async fn keep_backing_up(&self, span: Duration) {
+        let end = Instant::now() + span;
+        while Instant::now() < end {
+            if self.with_cluster(|site| site.cluster.splits_under_way() > 1).await {
+                let outcome = self.back_up().await;
+                self.shared.lock().report(outcome);
+                sleep(2 * HOLD).await;
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
     }
 
     async fn is_upload(&self, blob: BlobId, bytes: Bytes) -> bool {
