@@ -122,7 +122,7 @@ fn nodes_are_removed_while_files_vanish_and_rot() {
 }
 
 #[test]
-#[ignore = "takes minutes; the suite `long-surge` runs it"]
+#[ignore = "long: `make suite NAME=long-surge` runs it"]
 fn shards_split_at_once_beside_faults_a_drain_coding_a_feed_and_a_backup() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let path = dir.path().join("trace");

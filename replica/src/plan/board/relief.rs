@@ -39,8 +39,6 @@ const WRITES_ABOVE_MEAN_WITH_IDLE: f64 = 1.15;
 const WRITES_MARGIN: f64 = 0.05;
 /// It keeps at least this part of its writes, so that they spread in steps, and no further than they load the disks.
 const WRITES_KEPT: f64 = 0.375;
-/// A shard with less than this part of the limit is not split for its writes.
-const FINEST_WRITES: f64 = 0.2;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pressure {
@@ -57,8 +55,9 @@ pub struct WriteLoads {
     current: Vec<f64>,
     /// To those that it has when all moves have finished.
     planned: Vec<f64>,
-    /// The limit that follows from their mean.
-    limit: f64,
+    mean: f64,
+    /// The multiple of the mean that a loaded disk may have.
+    above_mean: f64,
     /// The number of nodes that are alive and not being drained.
     open_nodes: usize,
 }
@@ -80,8 +79,8 @@ impl WriteLoads {
         let open_nodes = board.nodes.iter().filter(|node| node.open).count();
         let mean = planned.iter().sum::<f64>() / open_nodes.max(1) as f64;
         let has_idle = board.nodes.iter().zip(&planned).any(|(node, writes)| node.open && *writes < mean / 10.0);
-        let limit = mean * if has_idle { WRITES_ABOVE_MEAN_WITH_IDLE } else { WRITES_ABOVE_MEAN };
-        Self { current, planned, limit, open_nodes }
+        let above_mean = if has_idle { WRITES_ABOVE_MEAN_WITH_IDLE } else { WRITES_ABOVE_MEAN };
+        Self { current, planned, mean, above_mean, open_nodes }
     }
 
     pub fn shift(&mut self, from: usize, to: usize, writes: f64) {
@@ -126,7 +125,7 @@ impl<'a> Board<'a> {
         let writes = self.writes.planned[to] + report.writes;
         // The source's disk tells how much time a byte takes.
         let busy = self.busy_part(from) * writes / self.writes.current[from].max(1.0);
-        let limit = (1.0 - 2.0 * WRITES_MARGIN) * self.writes.limit;
+        let limit = (1.0 - 2.0 * WRITES_MARGIN) * self.writes.above_mean * self.writes.mean;
         let awaits_relief = self.is_worth_moving(Pressure::Writes, report, from)
             && self.groups[group].voters.iter().any(|at| self.is_overloaded(Pressure::Writes, *at));
         awaits_relief || is_loaded(writes, busy) && writes / self.nodes[to].share > limit
@@ -270,16 +269,16 @@ impl<'a> Board<'a> {
             Pressure::Bytes => FILL_MIN.max(self.mean[DISK] + START),
             Pressure::Writes => {
                 let kept = WRITES_KEPT * self.writes.current[node] / self.nodes[node].share;
-                kept.max(self.writes.limit)
+                kept.max(self.writes.above_mean * self.writes.mean)
             }
         }
     }
 
-    /// The amount up to which a shard is not split.
+    /// The amount up to which a shard is not split. It fits on any disk that has the mean.
     fn finest(&self, pressure: Pressure, node: usize) -> f64 {
         match pressure {
             Pressure::Bytes => FINEST_FILL,
-            Pressure::Writes => FINEST_WRITES * self.limit(pressure, node),
+            Pressure::Writes => (1.0 - 1.0 / self.writes.above_mean) * self.limit(pressure, node),
         }
     }
 }

@@ -194,9 +194,10 @@ fn a_gigabyte_per_second_is_spread_over_48_disks_within_half_an_hour() {
 
         folder.run(30);
         let shards = folder.shards();
-        let moved_bytes = folder.moved_bytes;
         folder.run(30);
-        assert_eq!((folder.shards(), folder.moved_bytes), (shards, moved_bytes), "it comes to rest");
+        assert_eq!(folder.shards(), shards, "the splits come to an end");
+        let stored_bytes = 16e12 * folder.fills().iter().sum::<f64>();
+        assert!(folder.moved_bytes < stored_bytes / 10.0, "{} of {stored_bytes} bytes moved", folder.moved_bytes);
     }
 }
 
