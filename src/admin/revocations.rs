@@ -3,11 +3,14 @@
 //! A key is known by its ID together with its secret, so the ID can be used again with a new secret. A secret that was
 //! replaced is recorded too, but counts as revoked only while its key does not exist. The keys that a file has
 //! declared are recorded in advance, so their removal counts even if release 0.2.0 has made it.
+//!
+//! Users can remove any number of their own keys, so a generated secret ends with a *mark* of its user, by which it is
+//! recognized once that user's record is full.
 
 use std::collections::BTreeMap;
 
 use holdfast_gateway_iam::records;
-use holdfast_gateway_iam::records::revoked_keys::{self, DeclaredKey, RevokedKeys};
+use holdfast_gateway_iam::records::revoked_keys::{self, DeclaredKey, RemovedKey, RevokedKeys};
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange};
 use sha2::{Digest, Sha256};
 
@@ -16,6 +19,8 @@ use super::error::AdminError;
 
 /// Stands for a secret that could not be decrypted. Its fingerprint matches the ID with any secret.
 const UNKNOWN_SECRET: &[u8] = b"";
+/// The number of hexadecimal digits in a fingerprint, and so in a mark.
+const FINGERPRINT_LEN: usize = 10;
 
 impl Admin {
     /// Records the keys that a provision file declares, given as pairs of an ID and a secret, if they exist with that
@@ -51,12 +56,14 @@ impl Admin {
             }
         }
 
-        let mut by_user: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        let mut by_user: BTreeMap<&str, Vec<RemovedKey>> = BTreeMap::new();
         for (id, key) in removed {
-            let secret = self.stored_secret(now, id);
-            let revoked = declared(id, secret.as_deref().unwrap_or(UNKNOWN_SECRET), key);
+            let stored = self.stored_secret(now, id);
+            let secret = stored.as_deref().unwrap_or(UNKNOWN_SECRET);
+            let revoked = declared(id, secret, key);
             if !revoked_keys::is_declared(now, &key.user, &revoked) {
-                by_user.entry(key.user.as_str()).or_default().push(revoked.fingerprint);
+                let lost = RemovedKey { fingerprint: revoked.fingerprint, is_generated: has_mark(&key.user, secret) };
+                by_user.entry(key.user.as_str()).or_default().push(lost);
             }
         }
         for (user, replaced) in self.replaced_secrets(now, changes) {
@@ -66,7 +73,7 @@ impl Admin {
     }
 
     /// The user and the old fingerprint of each key that gets another secret, unless a file has declared the old one.
-    fn replaced_secrets<'a>(&self, now: &'a Identities, changes: &[IdentityChange]) -> Vec<(&'a str, String)> {
+    fn replaced_secrets<'a>(&self, now: &'a Identities, changes: &[IdentityChange]) -> Vec<(&'a str, RemovedKey)> {
         let mut resealed: BTreeMap<&str, &'a AccessKey> = BTreeMap::new();
         for change in changes {
             if let IdentityChange::Key(id, Some(next)) = change
@@ -85,7 +92,9 @@ impl Admin {
             let old = self.stored_secret(now, id)?;
             let is_replaced = self.stored_secret(&after, id).as_ref() != Some(&old);
             let is_unrecorded = is_replaced && !revoked_keys::is_declared(now, &key.user, &declared(id, &old, key));
-            is_unrecorded.then(|| (key.user.as_str(), replaced_fingerprint(id, &old)))
+            let lost =
+                RemovedKey { fingerprint: replaced_fingerprint(id, &old), is_generated: has_mark(&key.user, &old) };
+            is_unrecorded.then_some((key.user.as_str(), lost))
         });
         replaced.collect()
     }
@@ -95,13 +104,13 @@ impl Admin {
         let secret = secret.as_bytes();
         let created_ms = now.keys.get(id).map(|key| key.created_ms);
         let was_revoked = revoked.outlived_its_key(&fingerprint(id, secret), created_ms)
-            || [secret, UNKNOWN_SECRET].iter().any(|secret| revoked.covers(user, &fingerprint(id, secret)));
+            || [secret, UNKNOWN_SECRET].iter().any(|secret| revoked.covers(user, &fingerprint(id, secret)))
+            || revoked.incomplete().any(|owner| has_mark(owner, secret));
         let was_replaced = revoked.covers(user, &replaced_fingerprint(id, secret));
         if now.keys.contains_key(id) {
             was_revoked && self.stored_secret(now, id).as_deref() != Some(secret)
         } else {
-            // A full record must not keep an operator from replacing the secret of a key that exists.
-            was_revoked || was_replaced || revoked.is_incomplete(user)
+            was_revoked || was_replaced
         }
     }
 
@@ -117,9 +126,34 @@ fn declared(id: &str, secret: &[u8], key: &AccessKey) -> DeclaredKey {
 /// It does not depend on the cluster secret, so both sites of a pair compute the same.
 fn fingerprint(id: &str, secret: &[u8]) -> String {
     let digest = Sha256::digest([id.as_bytes(), b"/".as_slice(), secret].concat());
-    hex::encode(digest).chars().take(10).collect()
+    hex::encode(digest).chars().take(FINGERPRINT_LEN).collect()
 }
 
 fn replaced_fingerprint(id: &str, secret: &[u8]) -> String {
     format!("~{}", fingerprint(id, secret))
+}
+
+/// The secret for a key of `user` that consists of `random` and the user's mark.
+pub fn marked_secret(user: &str, random: &str) -> String {
+    format!("{random}{}", fingerprint(user, random.as_bytes()))
+}
+
+fn has_mark(user: &str, secret: &[u8]) -> bool {
+    let (random, mark) = secret.split_at(secret.len().saturating_sub(FINGERPRINT_LEN));
+    mark == fingerprint(user, random).as_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_generated_secret_has_the_mark_of_its_user_only() {
+        let secret = marked_secret("ann", "random");
+        assert_eq!(["ann", "bob"].map(|user| has_mark(user, secret.as_bytes())), [true, false]);
+
+        for chosen in [b"chosen-by-an-operator".as_slice(), b"short".as_slice(), UNKNOWN_SECRET] {
+            assert!(!has_mark("ann", chosen));
+        }
+    }
 }

@@ -43,7 +43,7 @@ impl Subject<'_> {
                 self.audited(bucket_action(step), &record.bucket, change_bucket(admin, step, record).await)?;
             }
             (Step::CreateUser, _, Some(record)) => {
-                let secret = key::generate(admin).secret_key;
+                let secret = key::generate(admin, &user).secret_key;
                 let created = admin.change_identities(|now| user_changes(admin, now, record, &secret)).await;
                 self.audited("key create", &user, created)?;
             }

@@ -14,7 +14,7 @@ use crate::resource::key::{self, CreatedKey, KeyUpdate};
 pub fn create(request: &Request<'_>, admin: &Admin, now: &Identities) -> Result<Changed, ActionError> {
     let user = owner(request, now)?;
     user.check_changeable()?;
-    let CreatedKey { access_key: id, secret_key } = key::generate(admin);
+    let CreatedKey { access_key: id, secret_key } = key::generate(admin, &user.name);
     let update = KeyUpdate { user: Some(&user.name), secret: Some(&secret_key), ..KeyUpdate::default() };
     let mut changes = key::changes(admin, now, &id, update)?;
     if request.is_self_service {

@@ -57,11 +57,11 @@ pub async fn add_for_ldap(call: &mut Call<'_>) -> Reply {
 
 async fn create(call: &mut Call<'_>, request: AddAccount) -> Reply {
     let admin = call.admin();
-    let generated = key::generate(admin);
-    let id = given(request.access_key).unwrap_or(generated.access_key);
-    let secret = given(request.secret_key).unwrap_or(generated.secret_key);
     let parent = request.target_user.unwrap_or_default();
     let (user, is_root) = (user_for(admin, &parent), is_root(admin, &parent));
+    let generated = key::generate(admin, user);
+    let id = given(request.access_key).unwrap_or(generated.access_key);
+    let secret = given(request.secret_key).unwrap_or(generated.secret_key);
     call.subject = format!("{id} of user {user}");
     key::check_credentials(&id, &secret)?;
     let audience = Audience::of(&admin.identities().await?, EntityKind::User, user);

@@ -15,7 +15,7 @@ use holdfast_wire::site::SiteChange;
 use serde_json::Value;
 
 pub use self::model::{CreateKeyRequest, CreatedKey, KeySpec};
-use crate::admin::{Admin, AdminError, InvalidInput, MAX_ATTEMPTS};
+use crate::admin::{Admin, AdminError, InvalidInput, MAX_ATTEMPTS, marked_secret};
 use crate::resource::policy::document;
 use crate::resource::site;
 use crate::text::is_invisible;
@@ -57,22 +57,21 @@ pub fn check_credentials(access: &str, secret: &str) -> Result<(), AdminError> {
     if public && hidden { Ok(()) } else { Err(AdminError::invalid(AccessKeyError::Credentials)) }
 }
 
-/// A random access key ID and secret.
-pub fn generate(admin: &Admin) -> CreatedKey {
+/// A random access key ID and a secret of 40 characters, for a key of `user`.
+pub fn generate(admin: &Admin, user: &str) -> CreatedKey {
     let letters = |letters: &[u8], count: usize| {
         let mut bytes = vec![0; count];
         admin.seams.random.fill(&mut bytes);
         bytes.iter().map(|byte| letters[usize::from(*byte) % letters.len()] as char).collect::<String>()
     };
-    CreatedKey {
-        access_key: format!("AKIA{}", letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16)),
-        secret_key: letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", 40),
-    }
+    let access_key = format!("AKIA{}", letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", 16));
+    let random = letters(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/", 30);
+    CreatedKey { access_key, secret_key: marked_secret(user, &random) }
 }
 
 /// Creates a key, and generates the ID and the secret if they are not given.
 pub async fn create(admin: &Admin, spec: &CreateKeyRequest) -> Result<CreatedKey, AdminError> {
-    let generated = generate(admin);
+    let generated = generate(admin, &spec.user);
     let access_key = spec.access_key.clone().unwrap_or(generated.access_key);
     let secret_key = spec.secret_key.clone().unwrap_or(generated.secret_key);
     let update = KeyUpdate {

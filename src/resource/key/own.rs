@@ -61,7 +61,7 @@ impl KeyOwner<'_> {
     ) -> Result<CreatedKey, AdminError> {
         let now_ms = admin.seams.clock.unix_millis();
         check_expiry(timestamp::parse(expires, now_ms)?, now_ms, longest)?;
-        let key = super::generate(admin);
+        let key = super::generate(admin, self.name);
         let (user, secret) = (Some(self.name), Some(key.secret_key.as_str()));
         let update = KeyUpdate { user, secret, expires: Some(expires), ..KeyUpdate::default() };
         admin

@@ -338,10 +338,10 @@ fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) ->
         secret.is_some_and(|secret| admin.would_revive(now, &revoked, &entry.user, &entry.access_key, secret))
     };
     let note = |KeyEntry { access_key, user, .. }: &KeyEntry| {
-        if revoked.is_incomplete(user) && !now.keys.contains_key(access_key) {
+        if revoked.is_unreadable(user) {
             return format!(
-                "key {access_key} may have been revoked, because the record of the removed keys of user {user} is full \
-                 or unreadable; remove it from the file, or create it with `holdfast key create`"
+                "key {access_key} may have been revoked, because the record of the removed keys of user {user} is \
+                 unreadable; remove it from the file, or create it with `holdfast key create`"
             );
         }
         format!(

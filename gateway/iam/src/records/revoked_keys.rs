@@ -4,8 +4,8 @@
 //!
 //! - `FINGERPRINT@CREATED`: a provision file has declared this secret for the key that was created at that time. It is
 //!   revoked as soon as that key is gone, whoever has removed it. Only operators add such words.
-//! - `FINGERPRINT`: any other key that was removed. Users can add these by rotating their own keys, so their number is
-//!   limited, and a full record keeps provisioning from creating keys for its user.
+//! - `FINGERPRINT`: any other key that was removed. Users can add these by rotating their own keys, so a full record
+//!   omits the secrets that were generated for its user. They carry a mark, and from then on all count as revoked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +23,13 @@ pub struct DeclaredKey {
     pub created_ms: u64,
 }
 
+/// A secret that no provision file has declared, and that its key has lost.
+pub struct RemovedKey {
+    pub fingerprint: String,
+    /// Whether the secret carries the mark of the key's user.
+    pub is_generated: bool,
+}
+
 impl DeclaredKey {
     fn word(&self) -> String {
         format!("{}@{}", self.fingerprint, self.created_ms)
@@ -34,17 +41,16 @@ pub fn declare(identities: &Identities, user: &str, keys: &[DeclaredKey]) -> Opt
     extend(identities, user, |_| keys.iter().map(DeclaredKey::word).collect())
 }
 
-/// The change that adds to the revoked keys of `user`, as far as the record has room.
-pub fn remember(identities: &Identities, user: &str, fingerprints: &[String]) -> Option<IdentityChange> {
+/// The change that adds to the revoked keys of `user`.
+pub fn remember(identities: &Identities, user: &str, keys: &[RemovedKey]) -> Option<IdentityChange> {
     extend(identities, user, |stored| {
-        let room = UNDECLARED_MAX.saturating_sub(undeclared(stored).count());
-        fingerprints
-            .iter()
-            .filter(|new| !undeclared(stored).any(|old| old == new.as_str()))
-            .take(room)
-            .cloned()
-            .collect()
+        let has_room = !is_full(stored);
+        keys.iter().filter(|key| has_room || !key.is_generated).map(|key| key.fingerprint.clone()).collect()
     })
+}
+
+fn is_full(record: &str) -> bool {
+    undeclared(record).count() >= UNDECLARED_MAX
 }
 
 /// An unreadable record stays, and goes on covering every key.
@@ -91,7 +97,7 @@ impl RevokedKeys {
                 revoked.unreadable.insert(user.to_owned());
                 continue;
             };
-            if undeclared(&text).count() >= UNDECLARED_MAX {
+            if is_full(&text) {
                 revoked.full.insert(user.to_owned());
             }
 
@@ -108,9 +114,13 @@ impl RevokedKeys {
         self.fingerprints.contains(fingerprint) || self.unreadable.contains(user)
     }
 
-    /// Whether the record of `user` is full or unreadable, so that any key that does not exist may have been revoked.
-    pub fn is_incomplete(&self, user: &str) -> bool {
-        self.full.contains(user) || self.unreadable.contains(user)
+    pub fn is_unreadable(&self, user: &str) -> bool {
+        self.unreadable.contains(user)
+    }
+
+    /// The users whose records may lack a secret that was generated for them and then revoked.
+    pub fn incomplete(&self) -> impl Iterator<Item = &str> {
+        self.full.union(&self.unreadable).map(String::as_str)
     }
 
     /// Whether a file has declared this fingerprint for another key than the present one, which was created at
@@ -126,20 +136,27 @@ mod tests {
     use super::*;
 
     fn after_revoking(before: &Identities, fingerprints: &[String]) -> Identities {
-        before.change(Vec::from_iter(remember(before, "ann", fingerprints))).unwrap()
+        let generated = |fingerprint: &String| RemovedKey { fingerprint: fingerprint.clone(), is_generated: true };
+        let keys: Vec<RemovedKey> = fingerprints.iter().map(generated).collect();
+        before.change(Vec::from_iter(remember(before, "ann", &keys))).unwrap()
     }
 
     #[test]
-    fn a_full_record_stops_growing_and_counts_as_incomplete() {
-        let fingerprints: Vec<String> = (0..3 * UNDECLARED_MAX).map(|number| number.to_string()).collect();
-        let nearly_full = after_revoking(&Identities::default(), &fingerprints[..UNDECLARED_MAX - 1]);
-        assert!(!RevokedKeys::of(&nearly_full).is_incomplete("ann"));
+    fn a_full_record_omits_only_generated_secrets_and_counts_as_incomplete() {
+        let fingerprints: Vec<String> = (0..UNDECLARED_MAX).map(|number| number.to_string()).collect();
+        let nearly_full = after_revoking(&Identities::default(), &fingerprints[1..]);
+        assert_eq!(RevokedKeys::of(&nearly_full).incomplete().count(), 0);
 
         let full = after_revoking(&nearly_full, &fingerprints);
         let revoked = RevokedKeys::of(&full);
-        assert!(fingerprints[..UNDECLARED_MAX].iter().all(|fingerprint| revoked.covers("bob", fingerprint)));
-        assert_eq!(["ann", "bob"].map(|user| revoked.is_incomplete(user)), [true, false]);
-        assert_eq!(remember(&full, "ann", &["other".to_owned()]), None);
+        assert!(fingerprints.iter().all(|fingerprint| revoked.covers("bob", fingerprint)));
+        assert_eq!(Vec::from_iter(revoked.incomplete()), ["ann"]);
+
+        let other =
+            |is_generated| remember(&full, "ann", &[RemovedKey { fingerprint: "other".to_owned(), is_generated }]);
+        assert_eq!(other(true), None);
+        let with_chosen = full.change(Vec::from_iter(other(false))).unwrap();
+        assert!(RevokedKeys::of(&with_chosen).covers("bob", "other"));
     }
 
     #[test]
