@@ -24,7 +24,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
 /// What both sites have spent together.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PairCost {
-    pub cpu_us: u64,
+    pub cpu_ms: u64,
     /// The log entries of all groups.
     pub entries: u64,
     /// The bytes between the sites, in both directions.
@@ -42,8 +42,8 @@ pub async fn table(options: &Options) -> Measured<()> {
     println!("| Operation | Buckets | CPU time in ms | Log entries | Bytes between the sites |\n|---|---|---|---|---|");
     for buckets in BUCKETS {
         pair.grow_to(buckets).await?;
-        for (operation, PairCost { cpu_us, entries, bytes }) in pair.costs(IDLE).await? {
-            println!("| {operation} | {buckets} | {} | {entries} | {bytes} |", cpu_us / 1000);
+        for (operation, PairCost { cpu_ms, entries, bytes }) in pair.costs(IDLE).await? {
+            println!("| {operation} | {buckets} | {cpu_ms} | {entries} | {bytes} |");
         }
     }
     println!("\nThe pair is idle for {} s. Each bucket has 2 KB of tags.", IDLE.as_secs());
@@ -108,12 +108,12 @@ impl MeasuredPair {
     async fn measure(&self, work: impl Future<Output = Measured<()>>) -> Measured<PairCost> {
         // The CPU time of reading the metrics is left out.
         let entries = self.entries().await?;
-        let cpu_us = self.cpu_us()?;
+        let cpu_ms = self.cpu_ms()?;
         let bytes = self.bytes();
         work.await?;
 
         Ok(PairCost {
-            cpu_us: self.cpu_us()?.saturating_sub(cpu_us),
+            cpu_ms: self.cpu_ms()?.saturating_sub(cpu_ms),
             bytes: self.bytes() - bytes,
             entries: self.entries().await? - entries,
         })
@@ -127,9 +127,9 @@ impl MeasuredPair {
         self.both().iter().map(|site| site.relay.counts().moved()).sum()
     }
 
-    fn cpu_us(&self) -> Measured<u64> {
+    fn cpu_ms(&self) -> Measured<u64> {
         let pids = self.both().into_iter().flat_map(|site| site.cluster.nodes()).filter_map(Node::pid);
-        pids.map(|pid| Ok(meter::read(pid)?.cpu_us)).sum()
+        pids.map(|pid| Ok(meter::read(pid)?.cpu_ms)).sum()
     }
 
     async fn entries(&self) -> Measured<u64> {

@@ -82,8 +82,8 @@ pub(super) fn first_page(
 ) -> PageStart {
     let also = if report.wants_snapshot { report.blocked.clone() } else { Default::default() };
     let is_known = link.partner == Some(report.cluster) && progress.is_paged && state.is_paged;
-    // The copies of what the standby has adopted since its last confirmation are not known here yet.
-    match link.adopted.min(report.adopted) {
+    // A standby that has gone back creates its later copies again, under other IDs.
+    match link.adopted.filter(|confirmed| Some(*confirmed) <= report.adopted) {
         Some(version) if is_known && !progress.awaits_copies && also.len() <= BLOCKED_MAX => {
             PageStart::Since { version, also }
         }
@@ -152,10 +152,7 @@ impl SiteReplicator {
     async fn stage_pages(&self, partner: &SitePartner, start: PageStart) -> Result<Option<StagedTransfer>, SiteError> {
         let (mut last, changed) = Box::pin(self.read_changes(start.clone())).await?;
         let (base, is_awaited) = match start {
-            PageStart::Since { version, also } if !last.page.is_walking => {
-                let confirmed = last.settings.link.as_ref().and_then(|link| link.adopted);
-                (Some(version), !also.is_empty() || Some(version) < confirmed)
-            }
+            PageStart::Since { version, also } if !last.page.is_walking => (Some(version), !also.is_empty()),
             _ => (None, true),
         };
         if is_awaited {

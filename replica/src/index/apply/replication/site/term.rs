@@ -71,6 +71,8 @@ impl LinkedSite<'_, '_> {
         });
         // No member has announced anything in the new era.
         self.progress.vouched_ms.get_or_insert(0);
+        // As a standby, the site has adopted the IDs of all copies.
+        self.progress.awaits_copies = false;
     }
 
     /// Follows the other site into `era` if this site has handed over exactly the version `base`. Returns whether it has.
