@@ -6,8 +6,8 @@
 //! If its log conflicts with the leader's, it also stops following, because that would truncate applied entries. If only
 //! its state differs, it goes on storing entries and voting, so that the group keeps its quorum.
 //!
-//! The file `diverged` keeps the records across restarts. Its first line names the cluster and the node, so it no longer
-//! applies after `holdfast salvage`. Each other line is `log GROUP REASON` or `state GROUP REASON`.
+//! The file `diverged` keeps the records across restarts. Its first line names the cluster and the node, to which alone
+//! it applies, and its last is a checksum. Each other line is `log GROUP REASON` or `state GROUP REASON`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,6 +17,7 @@ use std::sync::Arc;
 use holdfast_wire::error::CallError;
 use holdfast_wire::heartbeat::DIVERGED;
 use holdfast_wire::id::{GroupId, NodeId};
+use holdfast_wire_sum::crc32c;
 use parking_lot::{Mutex, RwLock};
 
 use crate::file::{self, Files};
@@ -24,6 +25,7 @@ use crate::group::RaftGroup;
 use crate::position::{Ballot, Position};
 
 const FILE: &str = "diverged";
+const CHECKSUM: &str = "crc32c ";
 
 /// The groups in which this node has diverged, each with the reason.
 pub struct Divergence {
@@ -43,14 +45,17 @@ impl Divergence {
         Self { logs: RwLock::default(), states: RwLock::default(), files, path, heading, saved: Mutex::default() }
     }
 
+    /// Removes the file from a directory that gets a new identity, because a damaged one would keep it from starting.
+    pub fn forget(files: &dyn Files, data: &Path) -> io::Result<()> {
+        file::remove(files, &data.join(FILE))
+    }
+
     /// Reads the records of earlier runs. No group may start before this has succeeded.
     pub fn load(&self) -> io::Result<()> {
         let Some(bytes) = file::read(&*self.files, &self.path)? else { return Ok(()) };
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a line is damaged");
-        let text = String::from_utf8_lossy(&bytes);
-        let Some(lines) = text.strip_prefix(&self.heading) else {
-            return if begins_with_identity(&text) { Ok(()) } else { Err(damaged()) };
-        };
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "it is damaged");
+        let text = verified(&bytes).ok_or_else(damaged)?;
+        let Some(lines) = text.strip_prefix(&self.heading) else { return Ok(()) };
 
         for line in lines.lines() {
             self.load_line(line).ok_or_else(damaged)?;
@@ -86,7 +91,7 @@ impl Divergence {
         }
 
         if lines != *saved {
-            file::replace(&*self.files, &self.path, format!("{}{lines}", self.heading).as_bytes())?;
+            file::replace(&*self.files, &self.path, with_checksum(&format!("{}{lines}", self.heading)).as_bytes())?;
             *saved = lines;
         }
         Ok(())
@@ -167,9 +172,14 @@ impl Divergence {
     }
 }
 
-fn begins_with_identity(text: &str) -> bool {
-    let words: Vec<&str> = text.split_once('\n').map_or("", |(first, _)| first).split(' ').collect();
-    matches!(words[..], ["cluster", id, "node", node] if u128::from_str_radix(id, 16).is_ok() && node.parse::<u64>().is_ok())
+fn with_checksum(text: &str) -> String {
+    format!("{text}{CHECKSUM}{:08x}\n", crc32c(text.as_bytes()))
+}
+
+/// The text before the checksum, unless the file is damaged.
+fn verified(bytes: &[u8]) -> Option<&str> {
+    let (text, _) = std::str::from_utf8(bytes).ok()?.rsplit_once(CHECKSUM)?;
+    (with_checksum(text).as_bytes() == bytes).then_some(text)
 }
 
 fn refuse_if_listed(reasons: &BTreeMap<GroupId, String>, group: GroupId) -> Result<(), CallError> {
@@ -204,9 +214,14 @@ mod tests {
         assert_eq!([1, 2, 3].map(|group| again.check_log(GroupId(group)).is_err()), [true, false, false]);
         assert_eq!(open("cluster 0b node 1\n").unwrap().reason(), None);
 
-        for damaged in [format!("{OLD}state").as_str(), "cluster 0a no", ""] {
-            file::replace(&*files, &first.path, damaged.as_bytes()).unwrap();
-            assert!(open(OLD).is_err(), "{damaged}");
+        let whole = file::read(&*files, &first.path).unwrap().unwrap();
+        for at in 0..whole.len() {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 1;
+            for damaged in [&flipped[..], &whole[..at]] {
+                file::replace(&*files, &first.path, damaged).unwrap();
+                assert!(open(OLD).is_err(), "{}", String::from_utf8_lossy(damaged));
+            }
         }
     }
 

@@ -36,6 +36,7 @@ use crate::file::{self, Files, NodeSpace};
 use crate::index::engine::Engine;
 use crate::index::{Index, RootRecord, reconcile_buckets};
 use crate::log::{Log, LogOptions};
+use crate::member::Divergence;
 use crate::position::{Ballot, Position};
 use crate::raft::types::MemberSets;
 
@@ -297,6 +298,7 @@ impl Salvage {
         pair()?;
         self.own.log.close().await;
         NodeIdentity::joined(cluster, node, self.config.name.clone()).save(&*self.files, data)?;
+        Divergence::forget(&*self.files, data).map_err(data_error)?;
         self.files.remove_file(&salvage_mark(data)).map_err(data_error)?;
         self.files.sync_dir(data).map_err(data_error)?;
         Ok(lost)

@@ -114,3 +114,17 @@ async fn the_blobs_of_a_shard_are_found_under_any_older_one() {
     cluster.whole_again(1).await;
     assert_eq!(cluster.get(0, bucket, &key, ReadMode::Strong).await, Ok(Some(large())));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_record_of_a_divergence_ends_with_the_salvage() {
+    let mut cluster = Cluster::single().await;
+    let bucket = cluster.create_bucket("photos").await.id;
+    cluster.put_blob(bucket, "only-copy", large()).await;
+    cluster.stop_node(0).await;
+    crate::file::replace(&cluster.disks[0].process(), "/data/diverged".as_ref(), b"damaged").unwrap();
+
+    assert_eq!(cluster.salvage(0).await.1, []);
+    cluster.start_node(0).await;
+    cluster.whole_again(1).await;
+    assert_eq!(cluster.get(0, bucket, "only-copy", ReadMode::Strong).await, Ok(Some(large())));
+}
