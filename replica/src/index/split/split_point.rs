@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::bucket::Bucket;
 use holdfast_wire::configuration::Document;
-use holdfast_wire::id::BucketId;
+use holdfast_wire::id::{BlobId, BucketId};
+use holdfast_wire::object::{Part, PieceSource};
 use holdfast_wire::placement::HashRange;
-use holdfast_wire::replication::SiteRole;
+use holdfast_wire::replication::{Era, SiteRole};
 use holdfast_wire::split::{SplitGoal, SplitPoint};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::owner::{Placements, RowOwner};
 use crate::index::key::{self, Table};
+use crate::index::record::{self, RecordDecodeError};
 use crate::index::rows::read;
-use crate::index::{IndexError, IndexReader, record};
+use crate::index::{IndexError, IndexReader, tally};
 
 /// The number of rows that are sampled.
 const SAMPLE: usize = 8192;
@@ -22,6 +24,8 @@ const SAMPLE: usize = 8192;
 const WITHIN_DIRECTORY: u64 = (1 << 20) - 1;
 /// The bytes that an object weighs beyond its body.
 const ROW_BYTES: u64 = 1024;
+/// A split for bytes is pointless if copies leave each half with more than this part of them.
+const HALF_MAX: f64 = 0.8;
 /// Objects up to this age show where clients write.
 const RECENT_MS: u64 = 10 * 60 * 1000;
 
@@ -36,15 +40,18 @@ pub fn middle(
     let Some(range) = reader.range() else { return Ok(None) };
     let spared = spared_buckets(reader, goal, first_tracked)?;
     let mut placements = Placements::default();
-    let mut sample: BTreeMap<(u64, u64), (u64, u64)> = BTreeMap::new();
+    let mut sample: BTreeMap<(u64, u64), SampledRow> = BTreeMap::new();
     let mut rows = 0u64;
-    // The planner counts the rows of histories, and the bytes of retained objects.
-    let past = if goal == SplitGoal::Rows { Table::History } else { Table::Deleted };
-    for table in [Table::Objects, Table::Versions, past] {
+    // These are the rows that the planner has counted, or whose bytes it has.
+    let tables: &[Table] = match goal {
+        SplitGoal::Rows => &[Table::Objects, Table::Versions, Table::History],
+        _ => &[Table::Objects, Table::Versions, Table::Deleted, Table::Parts],
+    };
+    for &table in tables {
         for row in reader.rows().under(&key::table(table)) {
             let (suffix, value) = row?;
-            rows += u64::from(table != past);
-            let Some(weight) = weigh(&suffix, &value, goal, now_ms)? else { continue };
+            rows += u64::from(matches!(table, Table::Objects | Table::Versions));
+            let Some(weight) = read(&suffix, weigh(table, &value, goal, now_ms))? else { continue };
 
             // Priority sampling (Duffield, Lund and Thorup): a row's chance follows its weight.
             let hash = xxh3_64(&suffix);
@@ -53,8 +60,14 @@ pub fn middle(
                 continue;
             }
             if let RowOwner::Point(point) = placements.home(reader.rows(), &suffix, &value)? {
-                let stays_whole = key::read_bucket(&suffix).is_some_and(|bucket| spared.contains(&bucket));
-                sample.insert(lot, (if stays_whole { point & !WITHIN_DIRECTORY } else { point }, weight));
+                let bucket = match table {
+                    Table::Parts => Some(tally::upload_of_part(reader.rows(), &suffix)?.bucket),
+                    _ => key::read_bucket(&suffix),
+                };
+                let stays_whole = bucket.is_some_and(|bucket| spared.contains(&bucket));
+                let point = if stays_whole { point & !WITHIN_DIRECTORY } else { point };
+                let blob = if goal == SplitGoal::Rows { None } else { read(&suffix, first_blob(table, &value))? };
+                sample.insert(lot, SampledRow { point, weight, blob });
             }
             if sample.len() > SAMPLE {
                 sample.pop_last();
@@ -65,25 +78,57 @@ pub fn middle(
     // A light row in a full sample stands for those that were left out.
     let last_lot = sample.last_key_value().filter(|_| sample.len() == SAMPLE).map(|((lot, _), _)| *lot);
     let weight_min: u64 = last_lot.map_or(0, |lot| u64::MAX / lot.max(1));
-    let weights = Weights::new(sample.into_values().map(|(point, weight)| (point, weight_min.max(weight))).collect());
+    let mut points = Vec::with_capacity(sample.len());
+    let mut half_bytes = 0.0;
+    for SampledRow { point, weight, blob } in sample.into_values() {
+        // Copies share a blob's weight, and a half keeps the blob unless all of them go to the other.
+        let copies = blob.map_or(Ok(1), |blob| reader.references(blob))?.max(1);
+        let weight = weight.max(weight_min).div_ceil(copies);
+        half_bytes += weight as f64 * (1.0 - 0.5f64.powf(copies as f64));
+        points.push((point, weight));
+    }
+
+    let weights = Weights::new(points);
+    if matches!(goal, SplitGoal::Bytes | SplitGoal::Room) && half_bytes > HALF_MAX * weights.total() as f64 {
+        return Ok(None);
+    }
     Ok(best(range, &weights, goal).map(|at| {
         let lower = (u128::from(rows) * weights.before(at) / weights.total().max(1)) as u64;
         SplitPoint { at, rows: [lower, rows - lower] }
     }))
 }
 
+struct SampledRow {
+    point: u64,
+    weight: u64,
+    /// The first blob of its body, which stands for the others.
+    blob: Option<BlobId>,
+}
+
 /// The weight of a row, unless it does not count for the goal.
-fn weigh(suffix: &[u8], value: &[u8], goal: SplitGoal, now_ms: u64) -> Result<Option<u64>, IndexError> {
+fn weigh(table: Table, value: &[u8], goal: SplitGoal, now_ms: u64) -> Result<Option<u64>, RecordDecodeError> {
     if goal == SplitGoal::Rows {
         return Ok(Some(1));
     }
-    let summary = if Table::of(suffix) == Some(Table::Deleted) {
-        read(suffix, record::decode_deleted(value))?.1.summary
-    } else {
-        read(suffix, record::decode_summary(value))?
+    let (size, modified_ms) = match table {
+        Table::Parts => record::decode::<Part>(value).map(|part| (part.size, part.modified_ms))?,
+        Table::Deleted => record::decode_deleted(value).map(|(_, it)| (it.summary.size, it.summary.modified_ms))?,
+        _ => record::decode_summary(value).map(|summary| (summary.size, summary.modified_ms))?,
     };
-    let counts = goal != SplitGoal::Writes || summary.modified_ms.saturating_add(RECENT_MS) >= now_ms;
-    Ok(counts.then_some(summary.size.saturating_add(ROW_BYTES)))
+    let counts = goal != SplitGoal::Writes || modified_ms.saturating_add(RECENT_MS) >= now_ms;
+    Ok(counts.then_some(size.saturating_add(ROW_BYTES)))
+}
+
+fn first_blob(table: Table, value: &[u8]) -> Result<Option<BlobId>, RecordDecodeError> {
+    let pieces = match table {
+        Table::Parts => record::decode::<Part>(value)?.pieces,
+        Table::Deleted => record::decode_deleted(value)?.1.detail.pieces,
+        _ => record::decode_object(value)?.detail.pieces,
+    };
+    Ok(pieces.iter().find_map(|piece| match piece.source {
+        PieceSource::Blob(blob) => Some(blob),
+        PieceSource::Inline(_) => None,
+    }))
 }
 
 /// The buckets whose directories stay whole, because clients may rely on RenameObject.
@@ -100,9 +145,11 @@ fn spared_buckets(
     for row in reader.rows().under(&key::table(Table::Buckets)) {
         let (suffix, value) = row?;
         let bucket: Bucket = read(&suffix, record::decode(&value))?;
-        // A standby cannot tell what clients do at the primary.
+        // The mark stays at the site where the renames happened, also after a promotion.
         let is_standby = SiteRole::of(&bucket).is_some_and(|role| !role.takes_writes());
-        let may_rename = is_standby || bucket.id < first_tracked || bucket.document(Document::Renames).is_some();
+        let was_written_elsewhere = is_standby || Era::of(&bucket) > Era::default();
+        let may_rename =
+            was_written_elsewhere || bucket.id < first_tracked || bucket.document(Document::Renames).is_some();
         spared.extend(bucket.states_renames().unwrap_or(may_rename).then_some(bucket.id));
     }
     Ok(spared)

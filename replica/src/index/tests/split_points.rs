@@ -92,3 +92,31 @@ fn a_history_without_objects_is_divided_unless_it_is_that_of_one_key() {
         assert!(if keys == 1 { moved.is_none() } else { is_divided(moved) }, "{keys} keys: {moved:?}");
     }
 }
+
+#[test]
+fn an_open_upload_is_one_heavy_key_and_its_neighbours_stay_whole() {
+    let (index, bucket) = filled(true, None);
+    let mut log = Log { index: 10_000, ..Log::default() };
+    log.apply(&index, HOUR_MS, create_upload("backup/base", 1));
+    for number in 1..=10 {
+        log.apply(&index, HOUR_MS, put_part("backup/base", 1, number, blob(1000 + u128::from(number), 100 << 20)));
+    }
+
+    let shard = (index, bucket);
+    for goal in [SplitGoal::Bytes, SplitGoal::Writes, SplitGoal::Room] {
+        assert_eq!(moved(&shard, goal, HOUR_MS), None, "{goal:?}");
+    }
+}
+
+#[test]
+fn a_shard_is_not_split_for_bytes_that_both_halves_would_keep() {
+    for (copies, is_split) in [(1, true), (10, false)] {
+        let (index, bucket) = filled(false, None);
+        let mut log = Log { index: 10_000, ..Log::default() };
+        for number in 0..copies * OBJECTS {
+            let command = copy(&index, &format!("hot/{}", number % OBJECTS), &format!("hot/copy-{number}"));
+            log.apply(&index, HOUR_MS, command);
+        }
+        assert_eq!(moved(&(index, bucket), SplitGoal::Room, HOUR_MS).is_some(), is_split, "{copies} copies");
+    }
+}
