@@ -269,6 +269,8 @@ pub struct Balance {
     pub scattering: TrailingField<Vec<BalanceMove>>,
     /// The other splits that are under way. Earlier releases run only one.
     pub further_splits: TrailingField<Vec<SplitProgress>>,
+    /// A shard that needs an early split, while the cluster has too many small shards for one.
+    pub capped_split: TrailingField<GroupId>,
 }
 
 impl Balance {

@@ -25,8 +25,10 @@ const SPLIT_ROWS_MIN: u64 = 50_000;
 const ROW_BYTES: u64 = 1024;
 /// The most early splits that one node prepares at once.
 const SPLITS_PER_NODE: usize = 4;
-/// Shards cannot be merged, so none is split for its writes once there are this many below [`BYTES`] for each node.
-const SMALL_PER_NODE: usize = 16;
+/// Shards cannot be merged, so early splits end at this many shards below [`BYTES`] for each node.
+const SMALL_PER_NODE: usize = 48;
+/// The same for the splits that relieve a full disk.
+const SMALL_PER_NODE_WHEN_FULL: usize = 64;
 
 /// The size of a shard, and the space on its voters' disks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +99,13 @@ pub fn due(
     few.then_some((largest.group, SplitReason::FewShards))
 }
 
+/// How many more shards early splits may make for this reason.
+pub fn shards_left(layout: &Layout, sizes: &[ShardSize], reason: SplitReason) -> usize {
+    let per_node = if reason.goal() == SplitGoal::Room { SMALL_PER_NODE_WHEN_FULL } else { SMALL_PER_NODE };
+    let large_shards = sizes.iter().filter(|size| size.bytes > BYTES).count();
+    (per_node * layout.nodes.len() + large_shards).saturating_sub(layout.map.shards().count())
+}
+
 /// Those of the `wanted` early splits that may begin beside the splits of the `running` shards.
 pub fn early(
     layout: &Layout,
@@ -104,8 +113,6 @@ pub fn early(
     wanted: &[(GroupId, SplitReason)],
     running: &[GroupId],
 ) -> Vec<(GroupId, SplitReason)> {
-    let small_shards =
-        layout.map.shards().count().saturating_sub(sizes.iter().filter(|size| size.bytes > BYTES).count());
     let voters = |group: GroupId| layout.map.group(group).map_or(&[][..], |place| &place.voters[..]);
     let size_of = |group: GroupId| sizes.iter().find(|size| size.group == group);
     let mut splitting = running.to_vec();
@@ -118,8 +125,7 @@ pub fn early(
             let copied: u64 = beside.clone().filter_map(|other| size_of(*other)).map(ShardSize::copied).sum();
             beside.count() < SPLITS_PER_NODE && copied + size.copied() < size.free
         };
-        let has_enough_shards = small_shards + splitting.len() >= SMALL_PER_NODE * layout.nodes.len();
-        let is_wanted = reason.goal() != SplitGoal::Writes || !has_enough_shards;
+        let is_wanted = splitting.len() < shards_left(layout, sizes, reason);
         if is_wanted && splitting.len() < SPLITS_MAX && voters(group).iter().all(has_capacity) {
             splitting.push(group);
             chosen.push((group, reason));
@@ -231,9 +237,10 @@ mod tests {
         let tight = Vec::from_iter(sizes.iter().map(|size| ShardSize { free: 3 << 30, ..*size }));
         assert_eq!(count(&layout(6, 6), &tight, writes, &[]), 2, "each copies a little more than 1 GiB");
 
-        assert_eq!(count(&layout(6, 95), &sizes, writes, &[]), 1);
-        assert_eq!(count(&layout(6, 96), &sizes, writes, &[]), 0);
-        assert_eq!(count(&layout(6, 96), &sizes, SplitReason::FullDisk(50), &[]), SPLITS_PER_NODE);
+        assert_eq!(count(&layout(6, 287), &sizes, writes, &[]), 1);
+        assert_eq!(count(&layout(6, 288), &sizes, writes, &[]), 0);
+        assert_eq!(count(&layout(6, 288), &sizes, SplitReason::FullDisk(50), &[]), SPLITS_PER_NODE);
+        assert_eq!(count(&layout(6, 384), &sizes, SplitReason::FullDisk(50), &[]), 0);
     }
 
     #[test]

@@ -25,6 +25,7 @@ use super::slow_disk::SLOW_MEAN_US;
 use super::split::{SplitCandidates, SplitSchedule, Splitting};
 use crate::blob::BlobStore;
 use crate::coordinator::{Coordinator, propose, voters};
+use crate::index::ActiveSplit;
 use crate::index::command::RootCommand;
 use crate::member::Member;
 use crate::plan::demand::{Measured, ResourceDemand, Work};
@@ -195,6 +196,8 @@ impl PlannerHistory {
         let rebuilds = self.rebuilds.observe(input, &fetched_bytes(&nodes), &replacing.nodes, now_ms);
         let BalancePlan { nodes, mut moves, splits } = plan(&layout, &reports, &groups, now_ms, planner.cooldowns);
         moves.retain(|step| !splitting.contains(&step.group));
+        let capped = splits.iter().find(|(_, reason)| split::shards_left(&layout, &self.sizes, *reason) == 0);
+        let capped_split = TrailingField(capped.map(|(group, _)| *group));
         let next_splits = self.splits.next(SplitCandidates {
             layout: &layout,
             sizes: &self.sizes,
@@ -215,7 +218,8 @@ impl PlannerHistory {
             drop(placing);
         };
         futures::future::join(replicas, carry_out_all(MoveKind::Leader)).await;
-        if !is_paused {
+        // No further split could end before a committed one, which may be stuck.
+        if !is_paused && !root.index().splits_under_way().iter().any(ActiveSplit::is_committed) {
             self.splits.start(&planner.splitting, &next_splits, &self.sizes, splitting).await;
         }
         let (replacements, growth) = (TrailingField(Some(replacing.nodes)), TrailingField(growth));
@@ -230,6 +234,7 @@ impl PlannerHistory {
             growth,
             rebuilds,
             scattering,
+            capped_split,
             ..Balance::default()
         })
     }

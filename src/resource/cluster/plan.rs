@@ -139,9 +139,20 @@ impl ClusterPlan {
             next_split: balance.next_split.map(PlannedSplit::of),
             replacements: replacements.map(PlacementNote::into_text).collect(),
             growth: balance.growth.0.map(|growth| growth_note(view.layout.copies, growth).into_text()),
-            warnings: overfull_disks(balance, view).chain(waiting_drains(balance, view)).collect(),
+            warnings: overfull_disks(balance, view)
+                .chain(waiting_drains(balance, view))
+                .chain(capped_split(balance))
+                .collect(),
         }
     }
+}
+
+fn capped_split(balance: &Balance) -> Option<String> {
+    let shard = balance.capped_split.0?;
+    Some(format!(
+        "shard {shard} overloads its disks, but the cluster has too many small shards to split it automatically: run \
+         `holdfast cluster split {shard}`"
+    ))
 }
 
 fn overfull_disks<'a>(balance: &'a Balance, view: &'a ClusterView) -> impl Iterator<Item = String> + 'a {

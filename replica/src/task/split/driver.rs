@@ -45,11 +45,15 @@ impl SplitDriver {
         self.splitting.progress.lock().retain(|child, _| self.last_progress.contains_key(child));
     }
 
+    fn is_stalled(&self, child: GroupId) -> bool {
+        self.last_progress.get(&child).is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT)
+    }
+
     async fn step(&self, active: ActiveSplit, activity: &Activity) {
         let Split { parent, child, .. } = active.split;
         activity.progress(format!("splitting shard {child} off shard {parent}"));
 
-        let stalled = self.last_progress.get(&child).is_some_and(|(_, since)| since.elapsed() > STALL_TIMEOUT);
+        let stalled = self.is_stalled(child);
         match timeout(TIMEOUT, advance(&self.splitting, active, stalled)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
@@ -82,7 +86,8 @@ impl Worker for SplitDriver {
 
         // Bucket operations wait for a committed split, and no other split can be committed before it has ended.
         if under_way.iter().any(ActiveSplit::is_committed) {
-            under_way.retain(ActiveSplit::is_committed);
+            // Stalled splits are still cancelled, because they keep their shards from being repaired.
+            under_way.retain(|active| active.is_committed() || self.is_stalled(active.split.child));
         }
         join_all(under_way.into_iter().map(|active| self.step(active, activity))).await;
         sleep(ACTIVE_INTERVAL).await;

@@ -99,7 +99,7 @@ async fn start_one(splitting: &Splitting, group: GroupId, why: SplitReason) -> O
             return None;
         }
         Ok(Err(SplitRefusal::Indivisible(_))) => {
-            tracing::info!(%group, ?why, "not splitting a shard: most of it is one key, or a directory that stays whole");
+            tracing::info!(%group, ?why, "not splitting a shard: most of it is one key, shared blobs, or a directory that stays whole");
             return Some(INDIVISIBLE_DELAY);
         }
         Ok(Err(refusal)) => tracing::info!(%group, %refusal, "an automatic split was refused; will retry"),
