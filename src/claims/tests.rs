@@ -72,8 +72,8 @@ fn a_class_starts_a_history_which_delays_the_deletion_of_the_bucket() {
     let own = BucketFacts { is_own: true, has_grant: true, ..BucketFacts::default() };
 
     let unbound = Record { phase: None, ..record.clone() };
-    let next =
-        plan::bind(&claim, &claim.label, &unbound, Quota::default(), &with_bucket(own.clone()), Outputs::default());
+    let outputs = Outputs { has_secret: Some(false), has_config_map: Some(false) };
+    let next = plan::bind(&claim, &claim.label, &unbound, Quota::default(), &with_bucket(own.clone()), outputs);
     assert_eq!(next, Ok(Some(Step::Bucket(BucketStep::StartHistory(7)))));
 
     let emptied = with_bucket(BucketFacts { is_empty: true, holds_history: true, ..own });

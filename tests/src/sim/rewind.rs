@@ -16,7 +16,7 @@ use holdfast_wire::deleted::Undelete;
 use holdfast_wire::history::{HistoryChange, HistoryWindow};
 use holdfast_wire::id::{ObjectKey, VersionId};
 use holdfast_wire::object::{Attributes, NewBody};
-use holdfast_wire::request::{DeleteKey, PutObject, RenameObject, Write, WriteOutcome};
+use holdfast_wire::request::{DeleteKey, NotRead, PutObject, RenameObject, Write, WriteOutcome};
 use holdfast_wire::service::Body;
 use parking_lot::Mutex;
 use tokio::time::sleep;
@@ -105,6 +105,7 @@ impl Client {
         let content = loop {
             match get(&self.router, &self.bucket, key).await {
                 Ok(content) => break content,
+                Err(RouteError::NotRead(NotRead::DeleteMarker { .. })) => break None,
                 Err(_) => sleep(RETRY_DELAY).await,
             }
         };
