@@ -149,8 +149,7 @@ impl RepairWorker {
 }
 
 /// Whether this node is a learner that nothing waits for: the group has all its copies without it, and none of them is
-/// on a node that is being drained. Client requests take priority then. Several new voters at once are the relief of
-/// overloaded disks, for which clients do wait.
+/// on a node that is being drained. Client requests take priority then.
 fn is_spare(custody: &Custody, group: GroupId) -> bool {
     let Ok(group) = custody.member.group(group) else { return false };
     let (voters, layout) = (group.status().voters, custody.member.layout());
@@ -159,7 +158,5 @@ fn is_spare(custody: &Custody, group: GroupId) -> bool {
     let stays = |voter: &&NodeId| custody.member.peer(**voter).is_some() && is_open(voter);
     // A shard that has not yet grown to the replication factor lacks no copy.
     let wanted = layout.map.group(group.id()).map_or(usize::from(layout.copies), |place| place.voters.len());
-    let placed = layout.map.group(group.id()).into_iter().flat_map(|place| &place.voters);
-    let newcomers = placed.filter(|node| !voters.contains(node)).count();
-    newcomers <= 1 && !voters.contains(&custody.member.id()) && voters.iter().filter(stays).count() >= wanted
+    !voters.contains(&custody.member.id()) && voters.iter().filter(stays).count() >= wanted
 }
