@@ -188,7 +188,8 @@ fn a_gigabyte_per_second_is_spread_over_48_disks_within_half_an_hour() {
         folder.run(30);
         let shares = folder.per_node(|at| folder.parts[at]);
         let mean = f64::from(copies) / 48.0;
-        assert!(shares.iter().all(|share| *share > 0.0 && *share <= 1.35 * mean), "{copies} copies: {shares:?}");
+        // The last moves are the largest, and may still be under way.
+        assert!(shares.iter().all(|share| *share > 0.0 && *share <= 2.0 * mean), "{copies}, {disk_speed}: {shares:?}");
         assert_eq!(folder.rate, folder.offered);
         assert!(folder.most_splits_at_once > 1 && folder.shards() <= 2 * 48, "{} shards", folder.shards());
 
@@ -196,6 +197,7 @@ fn a_gigabyte_per_second_is_spread_over_48_disks_within_half_an_hour() {
         let shards = folder.shards();
         folder.run(30);
         assert_eq!(folder.shards(), shards, "the splits come to an end");
+        assert!(highest(&folder.per_node(|at| folder.parts[at])) <= 1.5 * mean, "{copies}, {disk_speed}");
         let stored_bytes = 16e12 * folder.fills().iter().sum::<f64>();
         assert!(folder.moved_bytes < stored_bytes / 10.0, "{} of {stored_bytes} bytes moved", folder.moved_bytes);
     }
