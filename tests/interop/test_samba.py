@@ -56,7 +56,7 @@ class ActiveDirectory(DirectoryTest):
         ):
             hide("set", hidden)
             self.assertEqual(access(holdfast, SignIn(holdfast, "ann", PASSWORD).credentials), "read", hidden)
-            self.assertIn("is not confirmed", holdfast.cli("ldap", "sync", status=1), hidden)
+            self.assertIn("group temps was not confirmed", holdfast.cli("ldap", "sync", status=1), hidden)
             self.assertEqual(SignIn(holdfast, "bob", PASSWORD).outcome, DENIED, hidden)
             hide("delete", hidden)
 
