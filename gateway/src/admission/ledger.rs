@@ -17,6 +17,8 @@ use super::share::{Amounts, Capacity, Claimant, Resource};
 
 /// A tenant counts as active for this long after a request. Its account is dropped some time later.
 const ACTIVE_FOR: Duration = Duration::from_secs(10);
+/// A tenant is busy if its requests follow each other more closely than this.
+const BUSY_WITHIN: Duration = Duration::from_millis(10);
 /// New requests are refused while a tenant's bodies wait longer than this for each piece.
 const BANDWIDTH_DEBT_MAX: Duration = Duration::from_secs(10);
 
@@ -31,6 +33,8 @@ pub enum OverLimit {
 pub struct Terms {
     /// Whether another tenant has made a request lately.
     pub has_rival: bool,
+    /// Whether its previous request has only just arrived.
+    pub is_busy: bool,
     /// The estimated work of a listing.
     pub listing_units: u64,
     pub bandwidth: Option<Bandwidth>,
@@ -133,6 +137,7 @@ impl Ledger {
 
         let has_rival = self.has_rival(&tenant.name, now);
         let account = self.account(&tenant.name, now);
+        let is_busy = now < account.seen + BUSY_WITHIN;
         account.seen = now;
         if let Some(rate) = tenant.limits.bandwidth
             && account.bandwidth.lock().debt(now) > BANDWIDTH_DEBT_MAX
@@ -146,7 +151,7 @@ impl Ledger {
         }
 
         let bandwidth = tenant.limits.bandwidth.map(|rate| Bandwidth { bucket: account.bandwidth.clone(), rate });
-        Ok(Terms { has_rival, listing_units: account.listing_units, bandwidth, turns: account.turns.clone() })
+        Ok(Terms { has_rival, is_busy, listing_units: account.listing_units, bandwidth, turns: account.turns.clone() })
     }
 
     /// Makes a tenant the rival of all others for a while.

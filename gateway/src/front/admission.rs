@@ -184,6 +184,12 @@ impl RequestAdmission {
             let work = self.take_work(&tenant.name, units, WORK_TIMEOUT).await;
             let work = work.ok_or_else(|| shortage_refusal(Resource::Work))?;
             self.state.lock().work = Some(WorkLease::new(work, units));
+
+            // A read from memory ends within one poll. Without this, a tenant would never hold more than one request's
+            // work for each thread, and all its other requests would stand in the runtime's queue, ahead of its rivals.
+            if terms.has_rival && terms.is_busy {
+                tokio::task::yield_now().await;
+            }
         }
         Ok(())
     }
