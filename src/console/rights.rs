@@ -27,8 +27,12 @@ pub async fn admit(
         Right::Write if rights.may_administer(asker, ADMIN_WRITE) => Ok(()),
         Right::Rewrite if rights.may_administer(asker, ADMIN_WRITE) => {
             all(rights, asker, &["s3:ListBucket"], bucket, None).await?;
-            let every_key = ResourceRef { bucket: ask.parameter(0), key: "*", version: None };
-            all(rights, asker, &["s3:PutObject", "s3:DeleteObject"], every_key, None).await
+            for action in ["s3:PutObject", "s3:DeleteObject"] {
+                if !rights.may_throughout(asker, action, bucket.bucket).await.map_err(|_| ConsoleError::busy())? {
+                    return Err(missing(&format!("{action} on every key of {}", bucket.arn())));
+                }
+            }
+            Ok(())
         }
         Right::Write | Right::Rewrite => Err(missing(ADMIN_WRITE)),
         Right::Nobody => Err(ConsoleError::forbidden("this operation is not available in the console")),

@@ -163,7 +163,7 @@ def rewinding_needs_admin_write_and_access_to_the_bucket(world: World) -> None:
     call(page, "PUT", f"v1/buckets/{BUCKET}/history", {"days": 9}, status=403)
 
     administers = allowed | {"Action": ["s3:*", "admin:Read", "admin:Write"]}
-    denied = {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": f"arn:aws:s3:::{BUCKET}/*"}
+    denied = {"Effect": "Deny", "Action": "s3:DeleteObject", "Resource": f"arn:aws:s3:::{BUCKET}/legal/*"}
     call(root, "PUT", "v1/policies/watchers", {"document": policy(administers, denied)})
     until("the gateway has the new policy", lambda: call(page, "GET", "session")["may_change_cluster"])
     refusal = call(page, "POST", f"v1/buckets/{BUCKET}/rewind", {"to": "1s"}, status=403)

@@ -60,6 +60,22 @@ impl Rights {
         Ok(deciding.await?.0.is_allowed())
     }
 
+    /// Whether the caller may perform `action` on every key of a bucket, without exceptions.
+    pub async fn may_throughout(
+        &self,
+        asker: Requester<'_>,
+        action: &'static str,
+        bucket: &str,
+    ) -> Result<bool, RecordUnavailable> {
+        match self.buckets.find(bucket).await {
+            BucketLookup::Found(bucket) => {
+                Ok(asker.who.is_root() || self.authorizer.reaches_every_key(&self.context(asker), action, &bucket))
+            }
+            BucketLookup::Missing => Ok(false),
+            BucketLookup::Unknown => Err(RecordUnavailable),
+        }
+    }
+
     /// Whether a standby or fenced site must not show the caller the bucket's keys at present, although policies have
     /// allowed it.
     pub async fn is_withheld(&self, asker: Requester<'_>, bucket: &str) -> bool {

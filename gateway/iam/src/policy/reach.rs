@@ -180,7 +180,8 @@ impl ReachQuery<'_> {
     }
 
     fn statements(&self) -> impl Iterator<Item = &Statement> {
-        let policies = self.policies.identity.iter().map(|(_, policy)| *policy).chain(self.policies.bucket);
+        let of_caller = self.policies.identity.iter().chain(self.policies.session);
+        let policies = of_caller.map(|(_, policy)| *policy).chain(self.policies.bucket);
         policies
             .flat_map(|policy| &policy.statements)
             .filter(|statement| statement.names(&self.access) && statement.covers_action(self.access.action))
