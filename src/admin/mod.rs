@@ -18,4 +18,4 @@ mod tests;
 pub use self::audit::{AdminCaller, LateOutcome};
 pub use self::context::{Admin, MAX_ATTEMPTS, PossibleFinding, RemoteAccess};
 pub use self::error::{AdminError, InvalidInput};
-pub use self::revocations::marked_secret;
+pub use self::revocations::{marked_secret, would_relink};

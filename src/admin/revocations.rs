@@ -6,9 +6,12 @@
 //!
 //! Users can remove any number of their own keys, so a generated secret ends with a *mark* of its user, by which it is
 //! recognized once that user's record is full.
+//!
+//! The DNs of a removed directory user are recorded in the same way, because they may pass to another person.
 
 use std::collections::BTreeMap;
 
+use holdfast_gateway_iam::ldap::{self, Dn};
 use holdfast_gateway_iam::records;
 use holdfast_gateway_iam::records::revoked_keys::{self, DeclaredKey, RemovedKey, RevokedKeys};
 use holdfast_wire::identity::{AccessKey, Identities, IdentityChange};
@@ -69,6 +72,9 @@ impl Admin {
         for (user, replaced) in self.replaced_secrets(now, changes) {
             by_user.entry(user).or_default().push(replaced);
         }
+        for (user, link) in removed_links(now, changes) {
+            by_user.entry(user).or_default().push(link);
+        }
         by_user.into_iter().filter_map(|(user, revoked)| revoked_keys::remember(now, user, &revoked)).collect()
     }
 
@@ -117,6 +123,29 @@ impl Admin {
     fn stored_secret(&self, now: &Identities, id: &str) -> Option<Vec<u8>> {
         self.seal.open(&records::context_of(now, id), &now.keys.get(id)?.sealed).ok()
     }
+}
+
+/// The user and the fingerprint of each DN of the directory users that `changes` remove.
+fn removed_links<'a>(now: &Identities, changes: &'a [IdentityChange]) -> Vec<(&'a str, RemovedKey)> {
+    let mut removed = Vec::new();
+    for change in changes {
+        let IdentityChange::User(name, None) = change else { continue };
+        let Ok(Some(link)) = ldap::user(now, name) else { continue };
+        for dn in link.declared_dn().into_iter().chain([&link.dn]) {
+            removed.push((name.as_str(), RemovedKey { fingerprint: link_fingerprint(name, dn), is_generated: false }));
+        }
+    }
+    removed
+}
+
+/// Whether linking `user` to `dn` would undo its removal. It would not if an operator has declared it again.
+pub fn would_relink(now: &Identities, revoked: &RevokedKeys, user: &str, dn: &Dn) -> bool {
+    let is_declared = matches!(ldap::user(now, user), Ok(Some(link)) if link.declared_dn() == Some(dn));
+    !is_declared && revoked.covers(user, &link_fingerprint(user, dn))
+}
+
+fn link_fingerprint(user: &str, dn: &Dn) -> String {
+    format!("={}", fingerprint(user, dn.as_str().as_bytes()))
 }
 
 fn declared(id: &str, secret: &[u8], key: &AccessKey) -> DeclaredKey {

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_gateway_iam::records::revoked_keys::RevokedKeys;
 use holdfast_gateway_iam::root_only;
 use holdfast_replica::plan::targets::SharedZones;
 use holdfast_wire::bucket::Bucket;
@@ -17,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::check::named;
 use super::error::ProvisionError;
 use super::remotes::{RemoteEntry, RemoteKind};
+use super::revoked::{revoked_keys, without_removed_users};
 use super::{
     BucketEntry, GroupEntry, KeyEntry, PolicyEntry, Provision, RoleEntry, TenantEntry, UserEntry, buckets, check,
     replication,
@@ -184,19 +184,20 @@ impl Provisioning<'_> {
 
     async fn identities(&mut self, spec: &Provision) -> Result<(), AdminError> {
         let (admin, mode, described) = (self.admin, self.mode, parking_lot::Mutex::new(Vec::new()));
-        let skipped_keys = parking_lot::Mutex::new(Vec::<String>::new());
+        let skipped = parking_lot::Mutex::new(Vec::<String>::new());
         let decide = |now: &Identities| {
-            let (revoked, notes): (Vec<&KeyEntry>, Vec<String>) =
-                revoked_keys(admin, now, &spec.keys).into_iter().unzip();
-            let changes = identity_changes(admin, now, spec, &revoked)?;
-            *skipped_keys.lock() = notes;
+            let (remaining, user_notes) = without_removed_users(now, spec);
+            let (revoked, key_notes): (Vec<&KeyEntry>, Vec<String>) =
+                revoked_keys(admin, now, &remaining.keys).into_iter().unzip();
+            let changes = identity_changes(admin, now, &remaining, &revoked)?;
+            *skipped.lock() = [user_notes, key_notes].concat();
             *described.lock() = changes.iter().filter_map(describe).collect();
             Ok(if mode == ApplyMode::Apply { changes } else { Vec::new() })
         };
         admin.change_identities(decide).await?;
         self.result.changed.extend(described.into_inner());
 
-        for note in skipped_keys.into_inner() {
+        for note in skipped.into_inner() {
             self.note(note);
         }
         if mode == ApplyMode::Apply {
@@ -324,31 +325,6 @@ async fn with_current_users(admin: &Admin, name: &str, mut spec: TargetSpec) -> 
         spec.buckets += &format!(",{}", bucket.name);
     }
     Ok(spec)
-}
-
-/// The entries that would undo a revocation, each with a note.
-fn revoked_keys<'e>(admin: &Admin, now: &Identities, entries: &'e [KeyEntry]) -> Vec<(&'e KeyEntry, String)> {
-    if entries.is_empty() {
-        return Vec::new();
-    }
-
-    let revoked = RevokedKeys::of(now);
-    let is_revoked = |entry: &&KeyEntry| {
-        let secret = entry.secret_key.as_deref();
-        secret.is_some_and(|secret| admin.would_revive(now, &revoked, &entry.user, &entry.access_key, secret))
-    };
-    let note = |KeyEntry { access_key, user, .. }: &KeyEntry| {
-        if revoked.is_unreadable(user) {
-            return format!(
-                "key {access_key} may have been revoked, because the record of the removed keys of user {user} is \
-                 unreadable; remove it from the file, or create it with `holdfast key create`"
-            );
-        }
-        format!(
-            "key {access_key} was revoked, and is not created again; remove it from the file, or give it a new secret"
-        )
-    };
-    entries.iter().filter(is_revoked).map(|entry| (entry, note(entry))).collect()
 }
 
 fn identity_changes(

@@ -14,6 +14,7 @@ pub mod minio;
 mod pairing;
 pub mod remotes;
 mod replication;
+mod revoked;
 pub mod routes;
 mod site;
 

@@ -4,8 +4,9 @@
 //!
 //! - `FINGERPRINT@CREATED`: a provision file has declared this secret for the key that was created at that time. It is
 //!   revoked as soon as that key is gone, whoever has removed it. Only operators add such words.
-//! - `FINGERPRINT`: any other key that was removed. Users can add these by rotating their own keys, so a full record
-//!   omits the secrets that were generated for its user. They carry a mark, and from then on all count as revoked.
+//! - `FINGERPRINT`: any other key, or a link to the directory, that was removed. Users can add these by rotating their
+//!   own keys, so a full record omits the secrets that were generated for its user. They carry a mark, and from then on
+//!   all count as revoked.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -110,7 +110,20 @@ async fn neither_site_provisions_a_revoked_key_again() {
             must(output.contains("key ANN was revoked"), output)?;
         }
         let keys = west.run("key list").await?;
-        must(!keys.contains("ANN"), keys)
+        must(!keys.contains("ANN"), keys)?;
+
+        // Neither must a removed directory user return, until an operator declares it.
+        let entry = "ldap = 'uid=ann,dc=example'";
+        west.run("user remove ann").await?;
+        let output = provision_key(west, entry, "the-fourth-secret-of-ann").await?;
+        must(output.contains("directory user ann was removed"), output)?;
+        let users = west.run("user list").await?;
+        must(!users.contains("uid=ann"), users)?;
+
+        west.run("user set ann --ldap uid=ann,dc=example").await?;
+        provision_key(west, entry, "the-fourth-secret-of-ann").await?;
+        let keys = west.run("key list").await?;
+        must(keys.contains("ANN"), keys)
     })
     .await;
 }

@@ -119,6 +119,11 @@ impl LdapUser {
         })
     }
 
+    /// The DN under which an operator declared the user, unless a sign-in has created it.
+    pub fn declared_dn(&self) -> Option<&Dn> {
+        self.declared.as_ref()
+    }
+
     /// When the user becomes stale, in Unix milliseconds.
     pub fn until_ms(&self, now: &Identities) -> u64 {
         self.deadline_ms.unwrap_or_else(|| valid_until_ms(now).unwrap_or(0).max(self.confirmed_until_ms))
