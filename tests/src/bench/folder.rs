@@ -35,9 +35,10 @@ const SHORT_RUN: Duration = Duration::from_secs(90);
 const LONG_RUN: Duration = Duration::from_secs(300);
 /// The final rate is that of so many samples.
 const FINAL_SAMPLES: usize = 6;
-/// Twelve disks must reach this multiple of the rate of three, for so many samples in a row.
+/// The final rate of twelve disks must be this multiple of that of three.
 const AIM: f64 = 3.0;
-const AIM_SAMPLES: usize = 3;
+/// The best rate is that of so many samples in a row.
+const BEST_SAMPLES: usize = 3;
 
 /// The state of a run at one time.
 struct Sample {
@@ -67,7 +68,7 @@ impl Run {
     }
 
     fn best_rate(&self) -> f64 {
-        self.samples.windows(AIM_SAMPLES + 1).map(rate).fold(0.0, f64::max)
+        self.samples.windows(BEST_SAMPLES + 1).map(rate).fold(0.0, f64::max)
     }
 
     fn rate_line(&self, name: &str, unit: f64) -> Line {
@@ -112,7 +113,7 @@ pub async fn table(options: &Options, plot: &Path) -> Measured<()> {
         Panel { title: "Usage of each of the twelve disks, MiB".to_owned(), lines: usages },
     ];
     std::fs::write(plot, plot::svg(&panels, &[]))?;
-    if twelve.best_rate() < AIM * unit {
+    if twelve.final_rate() < AIM * unit {
         return Err(format!("twelve disks did not reach {AIM} times the rate of three").into());
     }
     Ok(())
