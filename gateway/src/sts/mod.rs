@@ -294,7 +294,8 @@ impl S3Route for Sts {
     async fn call(&self, mut req: S3Request<Body>) -> S3Result<S3Response<Body>> {
         let body = std::mem::take(&mut req.input);
         let call = Call::of(&req.extensions).ok_or_else(|| s3_error!(AccessDenied))?;
-        let (id, who) = (call.id.to_string(), call.identify(self.who(call, &req).await?));
+        let id = call.id.to_string();
+        let who = call.identify(self.who(call, &req).await?);
         let (status, text) = match self.answer(call, who, body).await {
             Ok(answer) => (StatusCode::OK, answer.xml(&id)),
             Err(refused) => {

@@ -168,7 +168,8 @@ impl ListAccess<'_> {
     }
 
     fn prefixes_to_try(&self) -> BTreeSet<String> {
-        let (context, required) = (self.context, self.required("s3:ListBucket"));
+        let context = self.context;
+        let required = self.required("s3:ListBucket");
         let params = Params::default();
         let facts = RequestFacts { context, required: &required, params: &params, old_tags: None, bucket: None };
         let query = AccessQuery { action: required.action, resource: "", caller: context.who.caller(), facts: &facts };

@@ -180,7 +180,8 @@ async fn a_group_that_cannot_be_checked_grants_until_it_is_stale() {
 
 #[tokio::test(start_paused = true)]
 async fn a_group_that_looks_empty_in_active_directory_is_left_only_if_the_persons_entry_agrees() {
-    let (security, distribution) = ("-2147483646", "2");
+    let security = "-2147483646";
+    let distribution = "2";
     let cases: [(&str, &[&str], &[&str], bool); 8] = [
         (security, &["domain users", "temps"], &[], false),
         (security, &["domain users", "temps"], &[MOVED], false),

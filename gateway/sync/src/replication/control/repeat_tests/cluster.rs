@@ -263,9 +263,11 @@ pub fn name() -> BucketName {
 }
 
 fn remotes() -> Remotes {
-    let (endpoint, secret) = ("http://west:9000".to_owned(), ClusterSecret::new(""));
+    let endpoint = "http://west:9000".to_owned();
+    let secret = ClusterSecret::new("");
     let sealed = Seal::new(&secret, remote::KEYS).seal(&OsRandom, &Remote::context("west", &endpoint), b"secret");
-    let (region, access_key) = ("us-east-1".to_owned(), ACCESS_KEY.to_owned());
+    let region = "us-east-1".to_owned();
+    let access_key = ACCESS_KEY.to_owned();
     let remote = Remote { endpoint, region, access_key, sealed, settings: Default::default() };
     Remotes { version: 1, stores: [("west".to_owned(), remote)].into() }
 }
