@@ -49,7 +49,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use holdfast_cluster::router::Router;
 use holdfast_gateway_iam::ownership::Ownership;
-use holdfast_gateway_protocol::body::Md5Pool;
+use holdfast_gateway_protocol::body::HashPool;
 use holdfast_gateway_store::Stores;
 use holdfast_gateway_store::cache::BodyCache;
 use holdfast_gateway_store::encryption::KeyProvider;
@@ -141,8 +141,8 @@ impl S3Service {
     /// Creates the service. `random` generates upload IDs, data keys and salts.
     pub fn new(router: Router, random: Arc<dyn Random>, config: S3Config) -> Self {
         let (keys, inline_max) = (config.keys.clone(), config.inline_max);
-        let (md5_pool, tasks) = (Md5Pool::default(), TaskTracker::new());
-        let local = LocalStore { router: router.clone(), random, keys, inline_max, cache: None, md5_pool, tasks };
+        let (hash_pool, tasks) = (HashPool::default(), TaskTracker::new());
+        let local = LocalStore { router: router.clone(), random, keys, inline_max, cache: None, hash_pool, tasks };
         let (stores, replication_rules) = (Stores::new(local), Arc::new(ReplicationRulesCache::new()));
         let (config, checked_primaries) = (Arc::new(config), Arc::new(CheckedPrimaries::new()));
         Self {

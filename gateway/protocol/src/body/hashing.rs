@@ -9,7 +9,7 @@ use holdfast_wire::seam::scheduler;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::pool::{Md5Pool, PooledMd5};
+use super::pool::{HashPool, PooledHasher};
 use crate::checksum::ChecksumHasher;
 
 /// The number of chunks queued for the hashing task. Together with the chunk being hashed, the latest chunk or else the
@@ -28,13 +28,13 @@ pub struct Digests {
 
 enum BodyMd5 {
     Alone(fast_md5::Md5),
-    Pooled(PooledMd5),
+    Pooled(PooledHasher),
 }
 
 impl Digests {
-    pub fn new(algorithm: ChecksumAlgorithm, pool: Option<&Md5Pool>) -> Self {
+    pub fn new(algorithm: ChecksumAlgorithm, pool: Option<&HashPool>) -> Self {
         let md5 = match pool {
-            Some(pool) => BodyMd5::Pooled(pool.open()),
+            Some(pool) => BodyMd5::Pooled(pool.open(false)),
             None => BodyMd5::Alone(fast_md5::Md5::new()),
         };
         Self { md5, checksum: (algorithm != ChecksumAlgorithm::Md5).then(|| ChecksumHasher::new(algorithm)) }
@@ -55,7 +55,7 @@ impl Digests {
     pub async fn finish(self) -> Option<(Vec<u8>, Vec<u8>)> {
         let md5 = match self.md5 {
             BodyMd5::Alone(md5) => md5.finalize().to_vec(),
-            BodyMd5::Pooled(md5) => md5.finish().await?.to_vec(),
+            BodyMd5::Pooled(md5) => md5.finish().await?.md5.to_vec(),
         };
         let value = self.checksum.map_or_else(|| md5.clone(), ChecksumHasher::finish);
         Some((md5, value))
@@ -74,7 +74,7 @@ pub enum Hashing {
 }
 
 impl Hashing {
-    pub fn new(algorithm: ChecksumAlgorithm, len: u64, pool: Option<&Md5Pool>) -> Self {
+    pub fn new(algorithm: ChecksumAlgorithm, len: u64, pool: Option<&HashPool>) -> Self {
         let is_long = len > INLINE_HASH_MAX;
         let mut digests = Digests::new(algorithm, pool.filter(|_| is_long));
         if !is_long || !scheduler::is_one_free() {

@@ -9,8 +9,8 @@
 //! The stream that the router sees ends only after the length, MD5, checksum and trailers have been verified. If they
 //! do not match, it ends with [`CallError::Aborted`] and no replica keeps what it received. Cost: streamed bodies are
 //! not copied, and small ones that arrive in several chunks are copied once. Each byte is hashed with MD5 and one
-//! checksum, on a separate task if the body is long and a thread is free. Long bodies share the work of MD5 through an
-//! [`Md5Pool`].
+//! checksum, on a separate task if the body is long and a thread is free. Long bodies share the work of MD5 through a
+//! [`HashPool`].
 
 mod hashing;
 mod pool;
@@ -31,7 +31,7 @@ use s3s::stream::upload_stream::UploadStreamError;
 use s3s::{BodySizeLimitExceeded, TrailingHeaders};
 
 use self::hashing::{Digests, Hashing};
-pub use self::pool::Md5Pool;
+pub use self::pool::HashPool;
 use crate::checksum::claim::{ChecksumClaim, ChecksumMismatch};
 use crate::refusal::GuardRefusal;
 
@@ -203,7 +203,7 @@ impl Intake {
     }
 
     /// Like [`Self::stream`], but a long body is hashed together with the others in `pool`.
-    pub fn stream_in(self, pool: Option<&Md5Pool>) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
+    pub fn stream_in(self, pool: Option<&HashPool>) -> (BoxStream<'static, Result<Bytes, CallError>>, Verification) {
         let verification = Verification(Arc::new(Mutex::new(None)));
         let hashing = Hashing::new(self.claim.algorithm(), self.len, pool);
         let state = VerifyingStream { intake: self, passed: 0, hashing, verification: verification.clone() };

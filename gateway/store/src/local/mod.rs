@@ -11,7 +11,7 @@ mod write;
 use std::sync::Arc;
 
 use holdfast_cluster::router::Router;
-use holdfast_gateway_protocol::body::Md5Pool;
+use holdfast_gateway_protocol::body::HashPool;
 use holdfast_wire::seam::Random;
 use tokio_util::task::TaskTracker;
 
@@ -37,7 +37,7 @@ pub struct LocalStore {
     /// Caches large bodies, including those of remote buckets.
     pub cache: Option<Arc<BodyCache>>,
     /// Hashes the long bodies that arrive at the same time.
-    pub md5_pool: Md5Pool,
+    pub hash_pool: HashPool,
     /// Tasks that continue after the client disconnects.
     pub tasks: TaskTracker,
 }

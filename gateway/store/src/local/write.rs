@@ -146,7 +146,7 @@ impl LocalStore {
         }
         scheduler::heavy();
         let plain = (!intake.may_be_shorter).then_some(intake.len);
-        let (mut stream, verification) = intake.stream_in(Some(&self.md5_pool));
+        let (mut stream, verification) = intake.stream_in(Some(&self.hash_pool));
         if let Some(key) = encryption {
             stream = match plain {
                 Some(len) => encryption::seal_stream(key.segment(), len, stream),

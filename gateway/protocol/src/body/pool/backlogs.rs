@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use bytes::{Buf, Bytes};
-use holdfast_gateway_md5::{LANES_MAX, Md5};
+use holdfast_gateway_lanes::{LANES_MAX, Md5};
 
 /// The bytes that a body may leave unhashed, and the most that it contributes to one batch.
 pub const BACKLOG_MAX: usize = 256 << 10;

@@ -23,7 +23,7 @@ use std::task::{Poll, Waker};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use holdfast_gateway_md5::{Input, Kernel, Md5};
+use holdfast_gateway_lanes::{Input, Kernel, Md5};
 use holdfast_wire::seam::scheduler;
 use parking_lot::Mutex;
 
@@ -31,35 +31,49 @@ use self::backlogs::{Backlogs, BodyId, Share, Sharing};
 
 /// The long bodies that one gateway is receiving. Cheap to clone.
 #[derive(Clone)]
-pub struct Md5Pool {
+pub struct HashPool {
     kernel: Kernel,
     backlogs: Arc<Mutex<Backlogs>>,
 }
 
-impl Default for Md5Pool {
+impl Default for HashPool {
     fn default() -> Self {
         Self { kernel: Kernel::detect(), backlogs: Arc::default() }
     }
 }
 
-impl Md5Pool {
-    pub(super) fn open(&self) -> PooledMd5 {
-        PooledMd5 { id: self.backlogs.lock().open(), pool: self.clone(), kept: Some(Md5::default()) }
+impl HashPool {
+    /// Adds a body. Its MD5 is always computed.
+    pub(super) fn open(&self, with_sha256: bool) -> PooledHasher {
+        let sha256 = with_sha256.then(|| ring::digest::Context::new(&ring::digest::SHA256));
+        PooledHasher { id: self.backlogs.lock().open(), pool: self.clone(), kept: Some(Md5::default()), sha256 }
     }
 }
 
+/// The digests of a whole body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BodyDigests {
+    pub md5: [u8; 16],
+    /// `None` unless it was requested.
+    pub sha256: Option<[u8; 32]>,
+}
+
 /// The MD5 of one body. Dropping it removes the body from the pool.
-pub(super) struct PooledMd5 {
-    pool: Md5Pool,
+pub(super) struct PooledHasher {
+    pool: HashPool,
     id: BodyId,
     /// The state, while the body is hashed alone. Otherwise the pool has it.
     kept: Option<Md5>,
+    sha256: Option<ring::digest::Context>,
 }
 
-impl PooledMd5 {
+impl PooledHasher {
     /// Appends `chunk`, and returns when the backlog is within its limits. `is_bottleneck` means that the chunk had to
     /// wait for the hashing of the one before.
     pub async fn update(&mut self, chunk: &Bytes, is_bottleneck: bool) {
+        if let Some(sha256) = &mut self.sha256 {
+            sha256.update(chunk);
+        }
         let is_alone = self.pool.backlogs.lock().count(self.id, chunk.len());
         let stays_alone = is_alone || (is_bottleneck && scheduler::is_one_free());
         if stays_alone && let Some(md5) = &mut self.kept {
@@ -83,13 +97,14 @@ impl PooledMd5 {
     }
 
     /// Returns the digest, or `None` if a batch with this body panicked.
-    pub async fn finish(mut self) -> Option<[u8; 16]> {
+    pub async fn finish(mut self) -> Option<BodyDigests> {
         if self.is_sharing() {
             self.withdraw(sharing).await;
         }
         let mean_lanes = self.pool.backlogs.lock().mean_lanes();
         tracing::debug!(kernel = self.pool.kernel.name(), mean_lanes, "computed the MD5 of a long body");
-        self.kept.take().map(Md5::finish)
+        let sha256 = self.sha256.take().and_then(|sha256| sha256.finish().as_ref().try_into().ok());
+        Some(BodyDigests { md5: self.kept.take()?.finish(), sha256 })
     }
 
     /// Hashes the whole backlog, and takes the state out of the pool.
@@ -117,7 +132,7 @@ impl PooledMd5 {
     }
 }
 
-impl Drop for PooledMd5 {
+impl Drop for PooledHasher {
     fn drop(&mut self) {
         self.pool.backlogs.lock().close(self.id);
     }
@@ -125,7 +140,7 @@ impl Drop for PooledMd5 {
 
 /// Gives its shares back when it is dropped, so that no body waits forever after a panic.
 struct Batch<'a> {
-    pool: &'a Md5Pool,
+    pool: &'a HashPool,
     shares: Vec<Share>,
     is_hashed: bool,
 }

@@ -27,21 +27,25 @@ fn expected(bytes: &[u8]) -> [u8; 16] {
     md5::Md5::digest(bytes).into()
 }
 
+fn md5_only(bytes: &[u8]) -> BodyDigests {
+    BodyDigests { md5: expected(bytes), sha256: None }
+}
+
 fn chunks(body: &Bytes, len: usize) -> Vec<Bytes> {
     body.chunks(len).map(|chunk| body.slice_ref(chunk)).collect()
 }
 
-fn unhashed(md5: &PooledMd5) -> usize {
+fn unhashed(md5: &PooledHasher) -> usize {
     md5.pool.backlogs.lock().unhashed(md5.id)
 }
 
-fn mean_lanes(pool: &Md5Pool) -> f64 {
+fn mean_lanes(pool: &HashPool) -> f64 {
     pool.backlogs.lock().mean_lanes()
 }
 
 /// Streams `body` with the `Content-MD5` of `claimed`, and returns its ETag. It yields after the body has entered the pool,
 /// as a request does while it waits for its first bytes.
-async fn upload(pool: Md5Pool, body: Bytes, chunk_len: usize, claimed: Bytes) -> Result<String, IntakeError> {
+async fn upload(pool: HashPool, body: Bytes, chunk_len: usize, claimed: Bytes) -> Result<String, IntakeError> {
     let claim = ChecksumClaim::new(Some(&encode(&expected(&claimed))), &[], &HeaderMap::new()).unwrap();
     let bytes = stream::iter(chunks(&body, chunk_len)).map(Ok).boxed();
     let (passed, verification) = Intake::of_source(bytes, body.len() as u64, claim).stream_in(Some(&pool));
@@ -51,8 +55,8 @@ async fn upload(pool: Md5Pool, body: Bytes, chunk_len: usize, claimed: Bytes) ->
 }
 
 /// A pool with two bodies, the second of which is in a batch that has not run yet.
-fn with_open_batch(pool: &Md5Pool) -> (PooledMd5, PooledMd5, Batch<'_>) {
-    let (mut first, mut second) = (pool.open(), pool.open());
+fn with_open_batch(pool: &HashPool) -> (PooledHasher, PooledHasher, Batch<'_>) {
+    let (mut first, mut second) = (pool.open(false), pool.open(false));
     first.update(&content(1, BACKLOG_MAX), false).now_or_never().unwrap();
     second.update(&content(2, BACKLOG_MAX), false).now_or_never().unwrap();
     let shares = pool.backlogs.lock().take(first.id, Sharing::All);
@@ -72,7 +76,7 @@ impl Wake for Woken {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn concurrent_bodies_get_their_own_md5_while_others_are_wrong_or_cancelled() {
     for turns in [Scheduler::of(2), Scheduler::of(4), Scheduler::of(64), Scheduler::default()] {
-        let pool = Md5Pool::default();
+        let pool = HashPool::default();
         let body = |number: usize| content(number, MIB + 1 + number * 40_009);
         let tasks: Vec<_> = (0..24)
             .map(|number| {
@@ -99,7 +103,7 @@ async fn concurrent_bodies_get_their_own_md5_while_others_are_wrong_or_cancelled
 async fn bodies_that_take_turns_on_one_thread_fill_the_lanes() {
     // The bodies end one after the other, so their last chunks have few lanes.
     for (count, least) in [(2, 1.5), (4, 2.5), (10, 4.5), (20, 6.0)] {
-        let (pool, turns, body) = (Md5Pool::default(), Scheduler::of(2), content(0, 3 * MIB));
+        let (pool, turns, body) = (HashPool::default(), Scheduler::of(2), content(0, 3 * MIB));
         let spawn = |_| tokio::spawn(turns.heavy(upload(pool.clone(), body.clone(), BACKLOG_MAX, body.clone())));
         for etag in join_all((0..count).map(spawn)).await {
             etag.unwrap().unwrap();
@@ -110,8 +114,8 @@ async fn bodies_that_take_turns_on_one_thread_fill_the_lanes() {
 
 #[test]
 fn bodies_that_wait_for_their_clients_fill_the_lanes_without_waiting_for_each_other() {
-    let (pool, body) = (Md5Pool::default(), content(0, 2 * MIB));
-    let mut bodies: Vec<_> = (0..8).map(|_| pool.open()).collect();
+    let (pool, body) = (HashPool::default(), content(0, 2 * MIB));
+    let mut bodies: Vec<_> = (0..8).map(|_| pool.open(false)).collect();
     for chunk in chunks(&body, 32 << 10) {
         for md5 in &mut bodies {
             md5.update(&chunk, false).now_or_never().unwrap();
@@ -119,16 +123,16 @@ fn bodies_that_wait_for_their_clients_fill_the_lanes_without_waiting_for_each_ot
         }
     }
     for md5 in bodies {
-        assert_eq!(md5.finish().now_or_never().unwrap(), Some(expected(&body)));
+        assert_eq!(md5.finish().now_or_never().unwrap(), Some(md5_only(&body)));
     }
     assert!(mean_lanes(&pool) > 7.5, "{}", mean_lanes(&pool));
 }
 
 #[test]
 fn a_lone_body_keeps_no_backlog_and_never_waits() {
-    let pool = Md5Pool::default();
-    drop(pool.open());
-    let mut md5 = pool.open();
+    let pool = HashPool::default();
+    drop(pool.open(false));
+    let mut md5 = pool.open(false);
     for len in [1, BACKLOG_MAX, MIB] {
         Scheduler::of(1).heavy(md5.update(&content(0, len), false)).now_or_never().unwrap();
         assert_eq!(unhashed(&md5), 0);
@@ -137,8 +141,8 @@ fn a_lone_body_keeps_no_backlog_and_never_waits() {
 
 #[tokio::test]
 async fn a_body_beside_a_stalled_one_counts_as_alone_until_that_resumes() {
-    let (pool, turns, chunk) = (Md5Pool::default(), Scheduler::of(1), content(0, BACKLOG_MAX));
-    let (mut stalled, mut fast) = (pool.open(), pool.open());
+    let (pool, turns, chunk) = (HashPool::default(), Scheduler::of(1), content(0, BACKLOG_MAX));
+    let (mut stalled, mut fast) = (pool.open(false), pool.open(false));
     stalled.update(&chunk.slice(..100), false).await;
     for _ in 0..SOLO_MAX as usize / BACKLOG_MAX {
         turns.heavy(fast.update(&chunk, false)).await;
@@ -153,8 +157,8 @@ async fn a_body_beside_a_stalled_one_counts_as_alone_until_that_resumes() {
 #[test]
 fn a_body_that_outruns_its_hashing_stays_alone_only_while_a_thread_is_free() {
     for (threads, backlog) in [(8, 0), (2, BACKLOG_MAX)] {
-        let (pool, chunk) = (Md5Pool::default(), content(0, BACKLOG_MAX));
-        let (mut other, mut fast) = (pool.open(), pool.open());
+        let (pool, chunk) = (HashPool::default(), content(0, BACKLOG_MAX));
+        let (mut other, mut fast) = (pool.open(false), pool.open(false));
         other.update(&chunk, false).now_or_never().unwrap();
         Scheduler::of(threads).heavy(fast.update(&chunk, true)).now_or_never().unwrap();
         assert_eq!((unhashed(&fast), unhashed(&other)), (backlog, BACKLOG_MAX));
@@ -164,8 +168,8 @@ fn a_body_that_outruns_its_hashing_stays_alone_only_while_a_thread_is_free() {
 #[test]
 fn a_body_that_is_due_is_left_to_its_own_thread_while_one_is_free() {
     for (threads, backlog) in [(8, 2 * BACKLOG_MAX), (2, BACKLOG_MAX)] {
-        let (pool, chunk) = (Md5Pool::default(), content(0, 2 * BACKLOG_MAX));
-        let (mut due, mut own) = (pool.open(), pool.open());
+        let (pool, chunk) = (HashPool::default(), content(0, 2 * BACKLOG_MAX));
+        let (mut due, mut own) = (pool.open(false), pool.open(false));
         pool.backlogs.lock().count(due.id, chunk.len());
         pool.backlogs.lock().push(due.id, due.kept.take(), chunk.clone());
         Scheduler::of(threads).heavy(own.update(&chunk, false)).now_or_never().unwrap();
@@ -175,8 +179,8 @@ fn a_body_that_is_due_is_left_to_its_own_thread_while_one_is_free() {
 
 #[test]
 fn a_body_may_change_between_hashing_alone_and_together_at_any_byte() {
-    let (pool, bodies) = (Md5Pool::default(), [content(1, 3 * MIB), content(2, 3 * MIB)]);
-    let mut streams = [pool.open(), pool.open()];
+    let (pool, bodies) = (HashPool::default(), [content(1, 3 * MIB), content(2, 3 * MIB)]);
+    let mut streams = [pool.open(false), pool.open(false)];
     for (number, start) in (0..3 * MIB).step_by(100_003).enumerate() {
         for (at, (md5, body)) in streams.iter_mut().zip(&bodies).enumerate() {
             let chunk = body.slice(start..body.len().min(start + 100_003));
@@ -186,7 +190,7 @@ fn a_body_may_change_between_hashing_alone_and_together_at_any_byte() {
         }
     }
     for (md5, body) in streams.into_iter().zip(bodies) {
-        assert_eq!(md5.finish().now_or_never().unwrap(), Some(expected(&body)));
+        assert_eq!(md5.finish().now_or_never().unwrap(), Some(md5_only(&body)));
     }
     assert!(mean_lanes(&pool) > 1.0);
     assert!(pool.backlogs.lock().is_empty());
@@ -194,19 +198,19 @@ fn a_body_may_change_between_hashing_alone_and_together_at_any_byte() {
 
 #[test]
 fn short_chunks_are_limited_by_their_number() {
-    let pool = Md5Pool::default();
-    let (_other, mut md5) = (pool.open(), pool.open());
+    let pool = HashPool::default();
+    let (_other, mut md5) = (pool.open(false), pool.open(false));
     for _ in 0..100 {
         md5.update(&Bytes::from_static(b"x"), false).now_or_never().unwrap();
         md5.update(&Bytes::new(), false).now_or_never().unwrap();
         assert!(unhashed(&md5) <= CHUNKS_MAX);
     }
-    assert_eq!(md5.finish().now_or_never().unwrap(), Some(expected(&[b'x'; 100])));
+    assert_eq!(md5.finish().now_or_never().unwrap(), Some(md5_only(&[b'x'; 100])));
 }
 
 #[test]
 fn a_body_waits_for_the_batch_that_has_its_state_and_outlives_the_others_in_it() {
-    let (pool, woken) = (Md5Pool::default(), Arc::new(Woken::default()));
+    let (pool, woken) = (HashPool::default(), Arc::new(Woken::default()));
     let (first, mut second, batch) = with_open_batch(&pool);
     let mut rest = pin!(async {
         second.update(&content(3, 1000), false).await;
@@ -214,16 +218,16 @@ fn a_body_waits_for_the_batch_that_has_its_state_and_outlives_the_others_in_it()
     });
     assert!(rest.poll_unpin(&mut Context::from_waker(&Waker::from(woken.clone()))).is_pending());
     drop(first);
-    let successor = pool.open();
+    let successor = pool.open(false);
     batch.run();
     assert!(woken.0.load(Ordering::SeqCst));
-    assert_eq!(rest.now_or_never().unwrap(), Some(expected(&[content(2, BACKLOG_MAX), content(3, 1000)].concat())));
-    assert_eq!(successor.finish().now_or_never().unwrap(), Some(expected(b"")));
+    assert_eq!(rest.now_or_never().unwrap(), Some(md5_only(&[content(2, BACKLOG_MAX), content(3, 1000)].concat())));
+    assert_eq!(successor.finish().now_or_never().unwrap(), Some(md5_only(b"")));
 }
 
 #[test]
 fn the_bodies_of_a_failed_batch_get_no_digest() {
-    let (pool, woken) = (Md5Pool::default(), Arc::new(Woken::default()));
+    let (pool, woken) = (HashPool::default(), Arc::new(Woken::default()));
     let (mut first, second, batch) = with_open_batch(&pool);
     let mut finishing = pin!(second.finish());
     assert!(finishing.poll_unpin(&mut Context::from_waker(&Waker::from(woken.clone()))).is_pending());

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use holdfast_cluster::membership::Membership;
 use holdfast_cluster::router::{Router, RouterOptions};
-use holdfast_gateway_protocol::body::Md5Pool;
+use holdfast_gateway_protocol::body::HashPool;
 use holdfast_gateway_protocol::limits::Limits;
 use holdfast_gateway_store::local::LocalStore;
 use holdfast_gateway_store::remote::{PlainNets, RemoteRegistry, RemoteShared};
@@ -73,7 +73,7 @@ impl Site {
             keys: None,
             inline_max: 64 << 10,
             cache: None,
-            md5_pool: Md5Pool::default(),
+            hash_pool: HashPool::default(),
             tasks,
         });
         stores.remotes = Some(Arc::new(registry));

@@ -1,10 +1,10 @@
 //! Prints how many bytes the kernel hashes in a second of CPU time, for 1 to 16 streams.
 //!
-//! `cargo run --release -p holdfast-gateway-md5 --example lanes`
+//! `cargo run --release -p holdfast-gateway-lanes --example lanes`
 
 use std::hint::black_box;
 
-use holdfast_gateway_md5::{Input, Kernel, Md5};
+use holdfast_gateway_lanes::{Input, Kernel, Md5};
 
 /// The bytes of each stream in one call, as in the gateway.
 const PIECE: usize = 256 << 10;
