@@ -4,7 +4,7 @@ use std::io;
 
 use holdfast_wire::id::{BlobId, GroupId};
 
-use super::error::BlobError;
+use super::error::{BlobError, write_error};
 use super::pins::DeletionGuard;
 use super::store::{BlobStore, BlobStoreShared, absent_is_fine};
 
@@ -82,7 +82,7 @@ impl BlobStore {
         let removed =
             self.0.writing.run(move || absent_is_fine(shared.files.remove_file(&shared.path(group, id)))).await;
         self.0.damaged.lock().remove(&(group, id));
-        removed.map_err(|source| BlobError::write("removing a blob", source))
+        removed.map_err(|source| write_error("removing a blob", source))
     }
 
     async fn delete_directory(&self, group: GroupId) -> Result<(), BlobError> {
@@ -94,7 +94,7 @@ impl BlobStore {
             if more.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::DirectoryNotEmpty) {
                 self.0.directories.lock().remove(&group);
             }
-            if !more.map_err(|source| BlobError::write("removing a group's blobs", source))? {
+            if !more.map_err(|source| write_error("removing a group's blobs", source))? {
                 break;
             }
         }

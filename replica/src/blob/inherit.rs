@@ -9,7 +9,7 @@ use std::path::Path;
 
 use holdfast_wire::id::{BlobId, GroupId};
 
-use super::error::BlobError;
+use super::error::{BlobError, write_error};
 use super::staged::synced;
 use super::store::{BlobStore, BlobStoreShared};
 use super::stored::BlobForm;
@@ -87,7 +87,7 @@ impl BlobStoreShared {
         let path = self.path(group, id);
         let linked = self.in_directories(None, || self.files.link(&self.path(older, id), &part));
         let renamed = linked.and_then(|()| self.files.rename(&part, &path));
-        renamed.map_err(|error| BlobError::write("replacing a damaged link", error))?;
+        renamed.map_err(|error| write_error("replacing a damaged link", error))?;
 
         synced(self, self.sync_dir(path.parent().expect("blobs lie in directories")))
     }

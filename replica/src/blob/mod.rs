@@ -17,17 +17,14 @@ mod buffer;
 mod claim;
 #[cfg(test)]
 mod claim_tests;
-pub(crate) mod content;
 #[cfg(test)]
 mod crash_tests;
 mod delete;
 mod directories;
-mod encode;
 mod error;
 pub mod fanout;
 mod form_writer;
-pub mod format;
-pub mod fragment;
+mod fragment_reader;
 mod inherit;
 mod lanes;
 pub mod marker;
@@ -44,7 +41,6 @@ mod staged;
 pub mod stats;
 pub mod store;
 mod stored;
-mod sum;
 pub mod verbatim;
 pub mod writer;
 
@@ -57,7 +53,9 @@ pub use delete::DeletionProof;
 pub use error::{BlobError, Damage};
 pub use form_writer::FormWriter;
 pub use fragment::FragmentFooter;
-pub use fragment::reader::FragmentReader;
+pub use fragment_reader::FragmentReader;
+use holdfast_fragments::{content, encode};
+pub use holdfast_fragments::{format, fragment};
 pub use pace::{CODING_REST, CodingSpeed};
 pub use pair::DiskPair;
 pub use pins::DeletionGuard;

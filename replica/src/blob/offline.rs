@@ -7,7 +7,7 @@ use std::sync::Arc;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::seam::Clock;
 
-use super::error::BlobError;
+use super::error::{BlobError, write_error};
 use super::store::{BlobOptions, BlobStore, BlobStoreShared};
 use crate::file::Files;
 
@@ -36,6 +36,6 @@ impl BlobStore {
                 _ => shared.sync_dir(&dir),
             }
         };
-        self.0.writing.run(keep).await.map_err(|source| BlobError::write("keeping a fragment", source))
+        self.0.writing.run(keep).await.map_err(|source| write_error("keeping a fragment", source))
     }
 }

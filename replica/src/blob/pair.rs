@@ -9,7 +9,7 @@ use holdfast_wire::id::{ClusterId, NodeId};
 use holdfast_wire::planted::PlantedBug;
 use parking_lot::Mutex;
 
-use super::error::BlobError;
+use super::error::{BlobError, write_error};
 use super::marker::{Marker, PairMismatch, PairSide};
 use super::store::BlobStore;
 use crate::file::{File, Files, Lane, OpenMode, is_full, is_shortage};
@@ -150,7 +150,7 @@ impl BlobStore {
             }
             work(&on_lane).map_err(|error| {
                 if is_shortage(&error) {
-                    return BlobError::write("updating the markers of the blobs directory", error);
+                    return write_error("updating the markers of the blobs directory", error);
                 }
                 *on_lane.failure.lock() = Some(on_lane.describe(&error));
                 shared.failed.store(true, Ordering::Relaxed);

@@ -11,14 +11,16 @@ use bytes::{Buf, Bytes};
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, TryStreamExt};
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use tokio::task::{coop, yield_now};
 
 use super::buffer::{Buffer, RUN};
+use super::content::BlobContent;
 use super::error::{BlobError, Damage};
 use super::format::{self, BLOCK, Footer};
-use super::fragment::reader::FragmentReader;
 use super::fragment::{self, FragmentFooter, StoredFooter};
+use super::fragment_reader::FragmentReader;
 use super::lanes::begun;
 use super::pace::CodingSpeed;
 use super::stats::count;
@@ -123,10 +125,6 @@ impl StoredBlob {
 }
 
 impl BlobReader {
-    pub(crate) fn id(&self) -> BlobId {
-        self.0.id
-    }
-
     /// The length of the blob in bytes.
     pub fn len(&self) -> u64 {
         self.0.footer.trailer().len
@@ -145,6 +143,12 @@ impl BlobReader {
     /// The checksums of its blocks.
     pub fn table(&self) -> &[u8] {
         self.0.footer.table()
+    }
+
+    /// The whole blob, to be written to another file.
+    pub fn content(&self) -> BlobContent {
+        let bytes = self.read(0..self.len()).map_err(CallError::from).boxed();
+        BlobContent { len: self.len(), created_ms: self.created_ms(), table: self.table().to_vec(), bytes }
     }
 
     /// Streams `range`, clamped to the blob's length, in chunks of up to [`READ`] bytes. An error ends the stream;

@@ -14,7 +14,7 @@ use holdfast_wire::planted::PlantedBug;
 use tokio::time::Instant;
 
 use super::buffer::BufferBatch;
-use super::error::BlobError;
+use super::error::{BlobError, write_error};
 use super::stats::count;
 use super::store::{BlobStoreShared, absent_is_fine};
 use crate::file::{ALIGNED, File, OpenMode, is_full};
@@ -75,7 +75,7 @@ impl StagedFile {
     }
 
     fn is_name_taken(&self) -> Result<bool, BlobError> {
-        self.shared.is_there(self.group, self.id).map_err(|e| BlobError::write("looking up a blob", e))
+        self.shared.is_there(self.group, self.id).map_err(|e| write_error("looking up a blob", e))
     }
 
     /// Appends full runs, of which there may be none.
@@ -109,7 +109,7 @@ impl StagedFile {
         synced(shared, shared.prepare(group))?;
         let path = shared.path(group, id);
         let renamed = shared.in_directories(Some(group), || shared.files.rename(&self.part, &path));
-        renamed.map_err(|e| BlobError::write("renaming a staged blob", e))?;
+        renamed.map_err(|e| write_error("renaming a staged blob", e))?;
         let named = match PlantedBug::NameUnsynced.is_planted() {
             true => Ok(()),
             false => shared.sync_dir(path.parent().expect("blobs lie in directories")),
@@ -160,7 +160,7 @@ impl StagedFile {
             return Err(BlobError::Exists { group, id });
         }
         let created = shared.in_directories(None, || shared.files.open(&self.part, OpenMode::Create));
-        let file = created.map_err(|e| BlobError::write("creating a blob file", e))?;
+        let file = created.map_err(|e| write_error("creating a blob file", e))?;
         Ok(self.file.insert(file).clone())
     }
 }
@@ -185,7 +185,7 @@ impl Drop for StagedFile {
 }
 
 fn unwritten(error: io::Error) -> BlobError {
-    BlobError::write("writing a blob", error)
+    write_error("writing a blob", error)
 }
 
 /// A failed sync is never retried, because the kernel may have discarded the unwritten pages or marked them clean.
@@ -196,7 +196,7 @@ pub(super) fn synced(shared: &BlobStoreShared, result: io::Result<()>) -> Result
         }
         // No sync was attempted: the group left this node, and its directory was deleted during the upload.
         if error.kind() == io::ErrorKind::NotFound {
-            return BlobError::write("opening the directory of a blob", error);
+            return write_error("opening the directory of a blob", error);
         }
         give_up(shared, &error)
     })

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
 
 use super::buffer::Buffers;
-use super::error::{BlobError, Damage};
+use super::error::{BlobError, Damage, write_error};
 use super::lanes::Lanes;
 use super::pace::CodingPace;
 use super::pair::DiskPair;
@@ -145,11 +145,7 @@ impl BlobStore {
 
     async fn start(shared: Arc<BlobStoreShared>) -> Result<Self, BlobError> {
         let on_lane = shared.clone();
-        shared
-            .writing
-            .run(move || on_lane.clean_up())
-            .await
-            .map_err(|e| BlobError::write("opening the blob store", e))?;
+        shared.writing.run(move || on_lane.clean_up()).await.map_err(|e| write_error("opening the blob store", e))?;
         Ok(Self(shared))
     }
 
@@ -178,7 +174,7 @@ impl BlobStore {
     pub async fn share(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<(), BlobError> {
         let shared = self.0.clone();
         let done = self.0.writing.run(move || shared.share(group, &blobs)).await;
-        for blob in done.map_err(|source| BlobError::write("linking blobs", source))? {
+        for blob in done.map_err(|source| write_error("linking blobs", source))? {
             Box::pin(self.inherit_intact(group, blob)).await?;
         }
         Ok(())
@@ -421,7 +417,7 @@ impl BlobStoreShared {
 
     fn check_free(&self, reserve_divisor: u64) -> Result<(), BlobError> {
         let space = self.in_directories(None, || self.files.space(&self.dir));
-        let space = space.map_err(|e| BlobError::write("checking free space", e))?;
+        let space = space.map_err(|e| write_error("checking free space", e))?;
         if space.free < self.options.reserve_of(space.total) / reserve_divisor {
             return Err(BlobError::NoSpace);
         }

@@ -1,52 +1,21 @@
 //! The two forms in which a node stores a blob, and how the store finds out which one it has.
 
-use std::fmt;
+use std::ops::Range;
 
-use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use holdfast_fragments::assemble::LocalFile;
+pub use holdfast_fragments::{BlobForm, HeldBlob};
+use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::planted::PlantedBug;
-use serde::{Deserialize, Serialize};
 
 use super::claim::BlobClaim;
-use super::error::BlobError;
-use super::fragment::reader::FragmentReader;
+use super::error::{BlobError, Damage};
+use super::fragment_reader::FragmentReader;
 use super::reader::{BlobReader, InheritedLookup};
 use super::store::BlobStore;
-
-/// What a blob's file holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BlobForm {
-    Copy,
-    Fragment(FragmentKind),
-}
-
-impl BlobForm {
-    /// Whether a member with `seat` may keep this form of a blob whose row has `k`. A copy is as good as any fragment.
-    /// Nothing calls for a particular fragment from a member that has lost its seat because it is leaving.
-    pub fn fits(self, k: CodeWidth, seat: Option<Seat>) -> bool {
-        match self {
-            Self::Copy => true,
-            Self::Fragment(kind) => kind.k == k && seat.is_none_or(|seat| seat == kind.seat),
-        }
-    }
-}
-
-impl fmt::Display for BlobForm {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Copy => f.write_str("a copy"),
-            Self::Fragment(kind) => write!(f, "the fragment of seat {} with k = {}", kind.seat, kind.k.0),
-        }
-    }
-}
-
-/// What a node has of a blob.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HeldBlob {
-    /// The length of the whole blob in bytes, whatever the form.
-    pub len: u64,
-    pub form: BlobForm,
-}
 
 /// An open file of either form.
 #[derive(Clone)]
@@ -75,6 +44,53 @@ impl StoredBlob {
         match self {
             Self::Copy(copy) => copy.verify().await,
             Self::Fragment(fragment) => fragment.verify().await,
+        }
+    }
+}
+
+impl LocalFile for StoredBlob {
+    fn held(&self) -> HeldBlob {
+        Self::held(self)
+    }
+
+    fn created_ms(&self) -> u64 {
+        match self {
+            Self::Copy(copy) => copy.created_ms(),
+            Self::Fragment(fragment) => fragment.created_ms(),
+        }
+    }
+
+    fn original(&self) -> &[u8] {
+        match self {
+            Self::Copy(copy) => copy.table(),
+            Self::Fragment(fragment) => fragment.original(),
+        }
+    }
+
+    fn checks_original(&self, stripe: u64) -> bool {
+        match self {
+            Self::Copy(_) => true,
+            Self::Fragment(fragment) => fragment.footer().agrees_with_original(stripe) == Some(true),
+        }
+    }
+
+    fn copy_bytes(&self, range: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
+        match self {
+            Self::Copy(copy) => copy.read(range).map_err(CallError::from).boxed(),
+            Self::Fragment(_) => stream::empty().boxed(),
+        }
+    }
+
+    fn fragment_blocks(&self, stripes: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
+        match self {
+            Self::Copy(_) => stream::empty().boxed(),
+            Self::Fragment(fragment) => fragment.read(stripes).map_err(CallError::from).boxed(),
+        }
+    }
+
+    fn report_bad_block(&self, stripe: u64) {
+        if let Self::Fragment(fragment) = self {
+            fragment.mark_damaged(Damage::Block(stripe));
         }
     }
 }

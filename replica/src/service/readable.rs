@@ -91,7 +91,7 @@ impl ReadableBlob {
     pub async fn content(self) -> Result<BlobContent, CallError> {
         let Self { group, blob, access } = self;
         match access {
-            BlobAccess::Copy(copy) => Ok(BlobContent::of(&copy)),
+            BlobAccess::Copy(copy) => Ok(copy.content()),
             BlobAccess::Assembled(fragment, member) => {
                 Box::pin(assemble::whole(holders(fragment, &member, group), blob)).await.map_err(|error| {
                     tracing::warn!(%group, %blob, %error, "failed to assemble a blob");

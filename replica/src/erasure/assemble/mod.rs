@@ -1,59 +1,17 @@
-//! Reads a blob from whatever copies and fragments its holders have.
-//!
-//! It goes by files, not by the index, so a holder may switch between a copy and a fragment at any moment. Sources are
-//! chosen for each stripe, so bad blocks in different stripes lose nothing. No block is returned before it matches the
-//! checksum that it got at the upload.
-//!
-//! From the bottom up: [`rpc`] (the request), [`source`] (a file or a node), [`stripe`] (checking and rebuilding),
-//! [`choice`] (whom to ask), [`holder`] (one source during a read), [`assembler`] (the read).
-//!
-//! A failure proves nothing about the blob, because a holder may only have been unreachable.
+//! The node's part in reading a blob from copies and fragments, which [`holdfast_fragments::assemble`] does.
 
-mod assembler;
-mod choice;
-mod holder;
 mod rpc;
-mod source;
-mod stripe;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
-use std::ops::Range;
-
-use bytes::Bytes;
-use futures::future::ready;
-use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryStreamExt};
-pub use holder::BlobHolder;
-use holdfast_wire::error::CallError;
+pub use holdfast_fragments::assemble::rpc::FRAGMENT;
+pub use holdfast_fragments::assemble::{BlobHolder, from_files, read, started, whole};
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::{Client, PeerTarget};
-pub use rpc::{FRAGMENT, copy_fragment, serve_fragment, serve_fragment_from};
+pub use rpc::{copy_fragment, serve_fragment, serve_fragment_from};
 
-use self::assembler::BlobAssembler;
-use self::stripe::BlobOutline;
 use crate::blob::peer::FetchError;
-use crate::blob::{BlobContent, BlobForm, BlobStore, StoredBlob, format, fragment};
-
-/// Streams `range` of a blob, clamped to its length. Nothing is requested before the stream is polled.
-///
-/// `holders` are in the order of preference, and the first that responds determines the checksums. The only error is
-/// [`CallError::NotHeld`].
-pub fn read(holders: Vec<BlobHolder>, id: BlobId, range: Range<u64>) -> BoxStream<'static, Result<Bytes, CallError>> {
-    let opened = async move { BlobAssembler::open(holders, id).await.map(|assembler| assembler.read(range)) };
-    stream::once(opened).try_flatten().map_err(move |error| not_held(id, &error)).boxed()
-}
-
-/// The whole blob from `holders`, as for [`read`]. Its first stripe has been assembled on return.
-///
-/// # Errors
-/// [`FetchError::Holder`] if no holder has a valid footer, and [`FetchError::NoGoodBlock`] if they have too few blocks.
-pub async fn whole(holders: Vec<BlobHolder>, id: BlobId) -> Result<BlobContent, FetchError> {
-    let assembler = BlobAssembler::open(holders, id).await?;
-    let outline = assembler.outline().clone();
-    Ok(content_of(outline, started(assembler.read(0..u64::MAX)).await?))
-}
+use crate::blob::{BlobContent, BlobStore};
 
 /// The [`whole`] blob from the intact blocks of the local file, if there is one, and from `sources`. These are in the
 /// order of preference, and each may have a copy, any fragment, or nothing.
@@ -68,47 +26,4 @@ pub async fn content(
     let local = store.open_stored(group, id).await.ok().flatten().map(BlobHolder::file);
     let peers = sources.iter().map(|target| BlobHolder::peer(client, target.clone(), group, None));
     whole(local.into_iter().chain(peers).collect(), id).await
-}
-
-/// The whole blob from open files; `None` if they include neither a copy nor enough fragments of one code.
-pub fn from_files(files: Vec<StoredBlob>) -> Option<BlobContent> {
-    let outline = files.iter().map(BlobOutline::of).find(|outline| suffice(&files, outline))?;
-    let assembler = BlobAssembler::new(files.into_iter().map(BlobHolder::file).collect(), outline.clone());
-    Some(content_of(outline, assembler.read(0..u64::MAX)))
-}
-
-/// Waits for the first chunk, so that a read which cannot begin fails before its response is sent.
-pub async fn started<E: Send + 'static>(
-    mut chunks: BoxStream<'static, Result<Bytes, E>>,
-) -> Result<BoxStream<'static, Result<Bytes, E>>, E> {
-    Ok(match chunks.try_next().await? {
-        Some(first) => stream::once(ready(Ok(first))).chain(chunks).boxed(),
-        None => stream::empty().boxed(),
-    })
-}
-
-/// Whether the files that agree with `outline` rebuild the blob if their blocks are intact.
-fn suffice(files: &[StoredBlob], outline: &BlobOutline) -> bool {
-    let mut kinds = BTreeSet::new();
-    for file in files.iter().filter(|file| outline.describes(file)) {
-        match file.held().form {
-            BlobForm::Copy => return true,
-            BlobForm::Fragment(kind) => kinds.extend((fragment::blocks_len(outline.len, kind) > 0).then_some(kind)),
-        }
-    }
-    // A blob of fewer than `k` blocks needs only as many fragments as it has blocks.
-    kinds.iter().any(|kind| {
-        let seats = kinds.iter().filter(|other| other.k == kind.k).count() as u64;
-        seats >= format::blocks(outline.len).min(kind.k.0.into())
-    })
-}
-
-fn content_of(outline: BlobOutline, chunks: BoxStream<'static, Result<Bytes, FetchError>>) -> BlobContent {
-    let BlobOutline { id, len, created_ms, table } = outline;
-    BlobContent { len, created_ms, table, bytes: chunks.map_err(move |error| not_held(id, &error)).boxed() }
-}
-
-fn not_held(blob: BlobId, error: &FetchError) -> CallError {
-    tracing::warn!(%blob, %error, "failed to assemble a blob");
-    CallError::NotHeld
 }

@@ -1,83 +1,22 @@
-//! The request with which a node learns what another has of a blob, and reads its fragment.
-
-use std::ops::Range;
-use std::time::Duration;
+//! Serves a local fragment to other nodes and gateways, and copies one from another node.
 
 use bytes::Bytes;
 use futures::future::ready;
-use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryStreamExt};
-use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
+use futures::{StreamExt, TryStreamExt, stream};
+use holdfast_fragments::assemble::rpc::{FragmentRequest, FragmentResponse, FragmentSelection, request};
+use holdfast_fragments::assemble::{LocalFile, started, table_sum};
+use holdfast_wire::erasure::FragmentKind;
 use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::service::Body;
 use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
-use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::started;
-use super::stripe::{BlobOutline, table_of, table_sum};
-use crate::blob::format::{self, BLOCK, SUM};
+use crate::blob::format::BLOCK;
 use crate::blob::peer::{FetchError, PROGRESS_TIMEOUT};
-use crate::blob::{BlobClaim, BlobForm, BlobStore, FragmentFooter, HeldBlob, StoredBlob, fragment};
+use crate::blob::{BlobClaim, BlobForm, BlobStore, StoredBlob, fragment};
 
-/// The RPC path for reading a fragment from a holder.
-pub const FRAGMENT: &str = "/blob/fragment";
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct FragmentRequest {
-    pub group: GroupId,
-    pub id: BlobId,
-    /// Whether to send the footer, which for a large blob is longer than a block.
-    pub footer: bool,
-    pub blocks: Option<FragmentSelection>,
-}
-
-/// The blocks to send. A holder of anything else sends none.
-#[derive(Serialize, Deserialize)]
-pub(super) struct FragmentSelection {
-    pub k: CodeWidth,
-    /// `None` for any seat.
-    pub seat: Option<Seat>,
-    pub stripes: Range<u64>,
-}
-
-#[derive(Serialize, Deserialize)]
-pub(super) struct FragmentResponse {
-    pub held: HeldBlob,
-    created_ms: u64,
-    /// Lets the caller compare footers without receiving one.
-    pub table_sum: u32,
-    /// If requested: the footer of a fragment, or the table of a copy.
-    #[serde(with = "serde_bytes")]
-    footer: Vec<u8>,
-}
-
-impl FragmentResponse {
-    /// Takes the outline from a response that includes the footer.
-    pub fn into_outline(self, id: BlobId) -> Result<BlobOutline, CallError> {
-        let table = match self.held.form {
-            BlobForm::Copy => self.footer,
-            BlobForm::Fragment(_) => self.fragment_footer()?.original().to_vec(),
-        };
-        if table.len() as u64 != format::blocks(self.held.len) * SUM as u64 || table_sum(&table) != self.table_sum {
-            return Err(invalid_footer());
-        }
-        Ok(BlobOutline { id, len: self.held.len, created_ms: self.created_ms, table })
-    }
-
-    fn fragment_footer(&self) -> Result<FragmentFooter, CallError> {
-        let footer = FragmentFooter::parse(&self.footer).map_err(|_| invalid_footer())?;
-        let held = HeldBlob { len: footer.trailer().len, form: BlobForm::Fragment(footer.kind()) };
-        if held == self.held { Ok(footer) } else { Err(invalid_footer()) }
-    }
-}
-
-fn invalid_footer() -> CallError {
-    CallError::Malformed { reason: "the holder sent an invalid footer".to_owned() }
-}
-
-/// Handles [`FRAGMENT`] by describing the local file and streaming the selected blocks, verified. The first block is
+/// Handles [`FRAGMENT`](super::FRAGMENT) by describing the local file and streaming the selected blocks, verified. The first block is
 /// verified before the response is sent.
 pub async fn serve_fragment(store: &BlobStore, head: Bytes) -> Result<(Bytes, Body), CallError> {
     let request: FragmentRequest = decode(&head)?;
@@ -93,7 +32,7 @@ pub async fn serve_fragment_from(stored: StoredBlob, head: Bytes) -> Result<(Byt
     };
     let footer = if request.footer { footer.to_vec() } else { Vec::new() };
     let response =
-        FragmentResponse { held: stored.held(), created_ms, table_sum: table_sum(table_of(&stored)), footer };
+        FragmentResponse { held: stored.held(), created_ms, table_sum: table_sum(stored.original()), footer };
     let payload = match (stored, request.blocks) {
         (StoredBlob::Fragment(file), Some(FragmentSelection { k, seat, stripes }))
             if file.kind().k == k && seat.is_none_or(|seat| seat == file.kind().seat) =>
@@ -110,17 +49,6 @@ pub async fn serve_fragment_from(stored: StoredBlob, head: Bytes) -> Result<(Byt
     Ok((encode(&response), payload))
 }
 
-/// Sends a request. `within` is the timeout for the response, not for the blocks that follow it.
-pub(super) async fn request(
-    client: &Client,
-    target: &PeerTarget,
-    request: FragmentRequest,
-    within: Duration,
-) -> Result<(FragmentResponse, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
-    let (response, payload) = client.exchange(target, FRAGMENT, encode(&request), Body::empty(), within).await?;
-    Ok((decode(&response)?, payload.stream))
-}
-
 /// What `source` has of a blob; `None` if it has no file with a valid footer. No block is read, and the file may not be
 /// durable yet.
 #[cfg(test)]
@@ -129,7 +57,7 @@ pub async fn probe(
     source: &PeerTarget,
     group: GroupId,
     id: BlobId,
-) -> Result<Option<HeldBlob>, CallError> {
+) -> Result<Option<crate::blob::HeldBlob>, CallError> {
     match request(client, source, FragmentRequest { group, id, footer: false, blocks: None }, PROGRESS_TIMEOUT).await {
         Ok((response, _)) => Ok(Some(response.held)),
         Err(CallError::NotHeld) => Ok(None),

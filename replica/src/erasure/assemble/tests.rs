@@ -1,18 +1,23 @@
 //! Reads over real connections on loopback.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::TryStreamExt;
+use futures::stream::BoxStream;
+use holdfast_fragments::assemble::BlobAssembler;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
-use tokio::time::{Instant, timeout};
+use holdfast_wire::error::CallError;
+use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 use super::rpc::probe;
-use super::source::ShareEvent;
 use super::*;
 use crate::blob::format::BLOCK;
 use crate::blob::tests::fixtures::{self, BlobTestNode, GROUP, bytes, client};
-use crate::blob::{HeldBlob, peer};
+use crate::blob::{BlobForm, HeldBlob, StoredBlob, format, peer};
 use crate::file::{Files, OpenMode, RealFiles};
 use crate::task::repair::rebuild;
 
@@ -171,30 +176,6 @@ async fn a_silent_holder_does_not_hold_up_the_footer_or_the_blocks() {
     assert!(collect(read(vec![all.peer(1), all.peer(0), all.peer(2)], ID, 0..LEN)).await.unwrap() == all.data);
 }
 
-#[tokio::test(start_paused = true)]
-async fn silence_is_100_ms_of_waiting_and_a_paused_client_does_not_add_to_it() {
-    let block = bytes(100, 1);
-    let table = format::block_sum(ID, 0, &block).to_le_bytes().to_vec();
-    let outline = BlobOutline { id: ID, len: 100, created_ms: 0, table };
-    let assembler = || {
-        let share = ShareEvent::Share { stripe: 0, seat: Seat(0), block: block.clone() };
-        let holders = [stream::pending().boxed(), stream::iter([Ok(share)]).boxed()].map(|stream| {
-            let mut holder = BlobHolder::peer(&client(), nowhere(), GROUP, None);
-            (holder.form, holder.stream) = (Some(COPY), Some((stream, u64::MAX)));
-            holder
-        });
-        BlobAssembler::new(holders.into(), outline.clone())
-    };
-    for (pause, waited_ms) in [(0, 100), (60, 75)] {
-        let mut chunks = assembler().read(0..100);
-        assert!(futures::poll!(chunks.next()).is_pending());
-        tokio::time::advance(Duration::from_secs(pause)).await;
-        let resumed = Instant::now();
-        assert_eq!(chunks.try_next().await.unwrap(), Some(block.clone()));
-        assert!((waited_ms..waited_ms + 10).contains(&resumed.elapsed().as_millis()), "{:?}", resumed.elapsed());
-    }
-}
-
 #[tokio::test]
 async fn bad_blocks_in_different_stripes_lose_nothing() {
     let all = SeatedNodes::coded(2, 3).await;
@@ -254,10 +235,10 @@ async fn too_few_fragments_fail_before_the_first_byte() {
     assert_eq!(started(read(all.holders(0).await, ID, 0..LEN)).await.err(), Some(CallError::NotHeld));
     assert!(matches!(whole(all.holders(0).await, ID).await, Err(FetchError::NoGoodBlock(1))));
     assert!(matches!(whole(vec![all.peer(1)], BlobId(1)).await, Err(FetchError::Holder(CallError::NotHeld))));
-    assert!(from_files(vec![all.file(0).await, all.file(1).await, all.file(2).await]).is_none());
+    assert!(from_files(ID, vec![all.file(0).await, all.file(1).await, all.file(2).await]).is_none());
 
     all.write(2, part(3, 4), &all.data).await;
-    let content = from_files(vec![all.file(0).await, all.file(1).await, all.file(2).await]).unwrap();
+    let content = from_files(ID, vec![all.file(0).await, all.file(1).await, all.file(2).await]).unwrap();
     assert!(collect(content.bytes).await.unwrap() == all.data);
 }
 

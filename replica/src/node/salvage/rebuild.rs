@@ -209,7 +209,7 @@ impl Salvage {
         files: Vec<StoredBlob>,
         mode: SalvageMode,
     ) -> Result<bool, BlobError> {
-        let Some(content) = assemble::from_files(files) else { return Ok(false) };
+        let Some(content) = assemble::from_files(blob, files) else { return Ok(false) };
         let read = match mode {
             SalvageMode::Preview => content.bytes.try_for_each(|_| async { Ok(()) }).await.map_err(BlobError::Source),
             SalvageMode::Founding => self.blobs.claim(group, blob)?.write(BlobForm::Copy, content).await,

@@ -6,7 +6,7 @@ use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat, ShardCoding};
 use holdfast_wire::id::{ClusterId, NodeId};
 
 use super::*;
-use crate::blob::{BlobContent, BlobForm, BlobStore};
+use crate::blob::{BlobForm, BlobStore};
 use crate::erasure::assemble;
 use crate::file;
 use crate::index::command::{Command, CommandOutcome, Envelope};
@@ -48,7 +48,7 @@ impl CodedRemains {
             let blobs = remains.blobs(at).await;
             let copy = blobs.open_blob(SHARD, blob).await.unwrap().expect("every voter has a copy");
             let form = BlobForm::Fragment(FragmentKind { k: K, seat: Seat(at as u8) });
-            blobs.claim(SHARD, blob).unwrap().write(form, BlobContent::of(&copy)).await.unwrap();
+            blobs.claim(SHARD, blob).unwrap().write(form, copy.content()).await.unwrap();
         }
         remains
     }
@@ -133,7 +133,7 @@ async fn a_copy_with_a_bad_block_is_repaired_from_other_directories_or_else_kept
     for at in [1, 2] {
         fragments.extend(remains.blobs(at).await.open_stored(SHARD, remains.blob).await.unwrap());
     }
-    let whole = assemble::from_files(fragments).unwrap();
+    let whole = assemble::from_files(remains.blob, fragments).unwrap();
     blobs.claim(SHARD, remains.blob).unwrap().write(BlobForm::Copy, whole).await.unwrap();
     assert_eq!(remains.open_with(&[1, 2]).await.look().await.unwrap().rebuild.blobs, 0);
 

@@ -4,14 +4,14 @@
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
+use holdfast_wire::planted::PlantedBug;
 
-use super::FragmentFooter;
-use crate::blob::encode::{share_sum, tested_block};
-use crate::blob::error::{BlobError, Damage};
-use crate::blob::format::{self, BLOCK, BlobTrailer, SUM};
+use super::{FragmentFooter, code};
+use crate::error::{BlobError, Damage};
+use crate::format::{self, BLOCK, BlobTrailer, SUM};
 
 /// Makes the blocks and the footer of each seat's fragment.
-pub(in crate::blob) struct StripeCutter {
+pub struct StripeCutter {
     trailer: BlobTrailer,
     k: CodeWidth,
     shares: Vec<SeatShare>,
@@ -109,4 +109,21 @@ impl StripeCutter {
         self.stripe.clear();
         Ok(())
     }
+}
+
+/// A seat's block of a stripe. Parity is returned only if a data block can be rebuilt from it.
+pub(crate) fn tested_block(blob: &BlobTrailer, kind: FragmentKind, stripe: &[Bytes]) -> Result<Bytes, BlobError> {
+    let block = code::encode(kind, stripe);
+    let untested = PlantedBug::ParityZero.is_planted() || PlantedBug::PaddingDirty.is_planted();
+    if code::data_column(kind).is_none() && !untested && !code::rebuilds_from(kind, &block, stripe) {
+        let reason = "a parity block failed its test, so memory or CPU may be faulty";
+        return Err(BlobError::Unencodable { group: blob.group, id: blob.id, reason });
+    }
+    Ok(block)
+}
+
+/// The checksum of a seat's block of a stripe. A data block must match its checksum in `original`, and is not read again.
+pub(crate) fn share_sum(blob: &BlobTrailer, kind: FragmentKind, stripe: u64, block: &[u8], original: &[u8]) -> u32 {
+    let derived = super::derived_block_sum(blob, kind, stripe, original);
+    derived.unwrap_or_else(|| super::block_sum(blob.id, kind, stripe, block))
 }

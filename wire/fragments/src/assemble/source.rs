@@ -12,19 +12,20 @@ use holdfast_wire::error::CallError;
 use holdfast_wire::id::{BlobId, GroupId};
 use holdfast_wire::transport::{Client, PeerTarget};
 
+use super::local::LocalFile;
 use super::rpc::{self, FragmentRequest, FragmentSelection};
 use super::stripe::{BlobOutline, table_sum};
-use crate::blob::content::BlockCutter;
-use crate::blob::format::{self, BLOCK};
-use crate::blob::peer::{self, PROGRESS_TIMEOUT};
-use crate::blob::{BlobForm, HeldBlob, StoredBlob, fragment};
+use crate::content::BlockCutter;
+use crate::format::{self, BLOCK};
+use crate::peer::{self, PROGRESS_TIMEOUT};
+use crate::{BlobForm, HeldBlob, fragment};
 
 type BlockStream = BoxStream<'static, Result<Bytes, CallError>>;
 pub(super) type ShareStream = BoxStream<'static, Result<ShareEvent, CallError>>;
 
 #[derive(Clone)]
 pub(super) enum ShareSource {
-    File(StoredBlob),
+    File(Arc<dyn LocalFile>),
     Peer(Client, PeerTarget, GroupId),
 }
 
@@ -50,7 +51,7 @@ impl ShareSource {
     /// Reads the footer.
     pub async fn describe(self, id: BlobId) -> Result<(BlobForm, BlobOutline), CallError> {
         match self {
-            Self::File(file) => Ok((file.held().form, BlobOutline::of(&file))),
+            Self::File(file) => Ok((file.held().form, BlobOutline::of(id, &*file))),
             Self::Peer(client, target, group) => {
                 let request = FragmentRequest { group, id, footer: true, blocks: None };
                 let (response, _) = rpc::request(&client, &target, request, PROGRESS_TIMEOUT).await?;
@@ -63,8 +64,7 @@ impl ShareSource {
     /// upload. The reader of a local file has checked them. Those of another node have crossed the network since.
     pub fn checks_original(&self, stripe: u64) -> bool {
         match self {
-            Self::File(StoredBlob::Copy(_)) => true,
-            Self::File(StoredBlob::Fragment(file)) => file.footer().agrees_with_original(stripe) == Some(true),
+            Self::File(file) => file.checks_original(stripe),
             Self::Peer(..) => false,
         }
     }
@@ -91,11 +91,11 @@ impl ShareSource {
     ) -> Result<(BlobForm, BlockStream), CallError> {
         let differs = || CallError::Malformed { reason: "the footer differs from another holder's".to_owned() };
         match self {
-            Self::File(file) if !outline.describes(file) => Err(differs()),
-            Self::File(file @ StoredBlob::Fragment(reader)) if reader.kind().k == k => {
-                Ok((file.held().form, reader.read(stripes).map_err(CallError::from).boxed()))
-            }
-            Self::File(file) => Ok((file.held().form, stream::empty().boxed())),
+            Self::File(file) if !outline.describes(&**file) => Err(differs()),
+            Self::File(file) => match file.held().form {
+                form @ BlobForm::Fragment(kind) if kind.k == k => Ok((form, file.fragment_blocks(stripes))),
+                form => Ok((form, stream::empty().boxed())),
+            },
             Self::Peer(client, target, group) => {
                 let blocks = Some(FragmentSelection { k, seat: None, stripes: stripes.clone() });
                 let request = FragmentRequest { group: *group, id: outline.id, footer: false, blocks };
@@ -137,9 +137,7 @@ impl ShareSource {
     async fn read_copy(self, id: BlobId, blocks: Range<u64>) -> Result<BlockStream, CallError> {
         let (first, end) = (blocks.start * BLOCK as u64, blocks.end * BLOCK as u64);
         match self {
-            Self::File(file) => {
-                Ok(file.into_copy().ok_or(CallError::NotHeld)?.read(first..end).map_err(CallError::from).boxed())
-            }
+            Self::File(file) => Ok(file.copy_bytes(first..end)),
             Self::Peer(client, target, group) => {
                 Ok(peer::read(&client, &target, group, id, (first, end - first)).await?.1)
             }

@@ -40,7 +40,7 @@ pub struct BlobTrailer {
 
 impl BlobTrailer {
     /// Whether the file belongs to this blob of `group`. After a split, the trailer still names the parent shard.
-    pub(super) fn names(&self, group: GroupId, id: BlobId) -> bool {
+    pub fn names(&self, group: GroupId, id: BlobId) -> bool {
         self.id == id && self.group <= group
     }
 
@@ -59,7 +59,7 @@ impl BlobTrailer {
     }
 
     /// Decodes the trailer that ends `tail` if it has this version. The checksum is not verified.
-    pub(super) fn at_end_of(tail: &[u8], version: u8) -> Option<Self> {
+    pub fn at_end_of(tail: &[u8], version: u8) -> Option<Self> {
         let trailer = tail.last_chunk::<TRAILER>()?;
         (trailer[..7] == MAGIC && trailer[7] == version && u32_at(trailer, 12) as usize == BLOCK).then(|| Self {
             group: GroupId(u32_at(trailer, 8)),
@@ -174,7 +174,7 @@ pub struct Footer {
 
 impl Footer {
     /// `table` must have one checksum for each block.
-    pub(super) fn of(trailer: BlobTrailer, table: Vec<u8>) -> Self {
+    pub fn of(trailer: BlobTrailer, table: Vec<u8>) -> Self {
         Self { trailer, bytes: trailer.append_to(table, VERSION) }
     }
 

@@ -8,11 +8,10 @@
 //! trailer   that of a copy, with version 0x02; the length is the blob's, and the CRC-32C covers the whole footer
 //! ```
 //! The CRC of a block covers `blob id u128 LE | k u8 | seat u8 | stripe number u64 LE | bytes`. [`code`] says what a
-//! seat's block is, [`stripes`](mod@stripes) cuts an upload into such blocks, and [`reader`] reads them back.
+//! seat's block is, and [`stripes`](mod@stripes) cuts an upload into such blocks.
 
 pub mod code;
-pub(super) mod reader;
-pub(super) mod stripes;
+pub mod stripes;
 #[cfg(test)]
 mod tests;
 
@@ -81,7 +80,7 @@ fn seeded(id: BlobId, kind: FragmentKind, stripe: u64) -> BlockSum {
 }
 
 /// Computes a fragment's footer incrementally from the seat's blocks, followed by the table of the copy.
-pub(super) struct FragmentFooterBuilder {
+pub struct FragmentFooterBuilder {
     trailer: BlobTrailer,
     kind: FragmentKind,
     block: BlockSum,

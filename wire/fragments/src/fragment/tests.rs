@@ -6,10 +6,10 @@ use holdfast_wire::id::BlobId;
 use proptest::prelude::*;
 
 use super::{FragmentFooter, StoredFooter, code};
-use crate::blob::encode::{EncoderInput, EncoderPlan, FileEncoder};
-use crate::blob::format::{BLOCK, FooterBuilder, TRAILER};
-use crate::blob::tests::fixtures::{GROUP, bytes, kind};
-use crate::blob::{BlobForm, Damage, fragment};
+use crate::encode::{EncoderInput, EncoderPlan, FileEncoder};
+use crate::fixtures::{GROUP, bytes, kind};
+use crate::format::{BLOCK, FooterBuilder, TRAILER};
+use crate::{BlobForm, Damage, fragment};
 
 const ID: BlobId = BlobId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
 

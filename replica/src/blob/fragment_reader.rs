@@ -8,14 +8,14 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::erasure::FragmentKind;
 
-use super::{FragmentFooter, block_len};
+use super::fragment::{FragmentFooter, block_len};
 use crate::blob::error::{BlobError, Damage};
 use crate::blob::format::BLOCK;
 use crate::blob::reader::{BlockFile, READ};
 
 /// An open fragment with a valid footer. Cheap to clone, and still readable after the file is removed or replaced.
 #[derive(Clone)]
-pub struct FragmentReader(pub(in crate::blob) Arc<BlockFile<FragmentFooter>>);
+pub struct FragmentReader(pub(super) Arc<BlockFile<FragmentFooter>>);
 
 impl FragmentReader {
     pub fn kind(&self) -> FragmentKind {

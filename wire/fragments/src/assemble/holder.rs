@@ -11,9 +11,10 @@ use holdfast_wire::id::GroupId;
 use holdfast_wire::transport::{Client, PeerTarget};
 
 use super::choice::{HolderCandidate, HolderOffer};
+use super::local::LocalFile;
 use super::source::{HolderRequest, ShareEvent, ShareSource, ShareStream};
 use super::stripe::{BlobOutline, StripeShares};
-use crate::blob::{BlobForm, Damage, StoredBlob};
+use crate::form::BlobForm;
 
 /// After this many ticks without progress, another holder is asked in addition.
 pub(super) const SILENT_TICKS: u32 = 4;
@@ -46,9 +47,9 @@ struct StripeAttempt {
 }
 
 impl BlobHolder {
-    pub fn file(file: StoredBlob) -> Self {
+    pub fn file(file: impl LocalFile) -> Self {
         let form = Some(file.held().form);
-        Self { form, ..Self::new(ShareSource::File(file), None) }
+        Self { form, ..Self::new(ShareSource::File(Arc::new(file)), None) }
     }
 
     /// Another node. `seat` is only a hint for whom to ask.
@@ -169,8 +170,8 @@ impl BlobHolder {
 
     fn sent_a_bad_block(&mut self, stripe: u64) {
         // The block has passed the fragment's own checksum, so the store has not noticed.
-        if let ShareSource::File(StoredBlob::Fragment(file)) = &self.source {
-            file.mark_damaged(Damage::Block(stripe));
+        if let ShareSource::File(file) = &self.source {
+            file.report_bad_block(stripe);
         }
         // In a retry, the other blocks of a copy may still be of use.
         if !self.attempt.retrying {

@@ -8,13 +8,13 @@ use holdfast_wire::id::BlobId;
 use holdfast_wire_sum::crc32c;
 
 use super::choice::StripeNeed;
-use crate::blob::StoredBlob;
-use crate::blob::format::{self, BLOCK};
-use crate::blob::fragment::{self, code};
+use super::local::LocalFile;
+use crate::format::{self, BLOCK};
+use crate::fragment::{self, code};
 
 /// The footer values that all copies and fragments of a blob share.
 #[derive(Clone)]
-pub(super) struct BlobOutline {
+pub struct BlobOutline {
     pub id: BlobId,
     pub len: u64,
     pub created_ms: u64,
@@ -23,17 +23,13 @@ pub(super) struct BlobOutline {
 }
 
 impl BlobOutline {
-    pub fn of(file: &StoredBlob) -> Self {
-        let (id, created_ms) = match file {
-            StoredBlob::Copy(copy) => (copy.id(), copy.created_ms()),
-            StoredBlob::Fragment(fragment) => (fragment.footer().trailer().id, fragment.created_ms()),
-        };
-        Self { id, len: file.held().len, created_ms, table: table_of(file).to_vec() }
+    pub fn of(id: BlobId, file: &dyn LocalFile) -> Self {
+        Self { id, len: file.held().len, created_ms: file.created_ms(), table: file.original().to_vec() }
     }
 
     /// Whether `file` was made from the same bytes.
-    pub fn describes(&self, file: &StoredBlob) -> bool {
-        file.held().len == self.len && table_of(file) == self.table
+    pub fn describes(&self, file: &dyn LocalFile) -> bool {
+        file.held().len == self.len && file.original() == self.table
     }
 
     pub fn block_len(&self, number: u64) -> usize {
@@ -45,15 +41,8 @@ impl BlobOutline {
     }
 }
 
-/// The checksums that a file's blob got at the upload.
-pub(super) fn table_of(file: &StoredBlob) -> &[u8] {
-    match file {
-        StoredBlob::Copy(copy) => copy.table(),
-        StoredBlob::Fragment(fragment) => fragment.original(),
-    }
-}
-
-pub(super) fn table_sum(table: &[u8]) -> u32 {
+/// Identifies a table of checksums.
+pub fn table_sum(table: &[u8]) -> u32 {
     crc32c(table)
 }
 
@@ -145,7 +134,7 @@ impl<'a> StripeShares<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::blob::tests::fixtures::bytes;
+    use crate::fixtures::bytes;
 
     const K: CodeWidth = CodeWidth(2);
 

@@ -5,16 +5,16 @@
 
 use bytes::Bytes;
 use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
-use holdfast_wire::planted::PlantedBug;
 
 use super::error::{BlobError, Damage};
+use super::form::BlobForm;
 use super::format::{self, BLOCK, BlobTrailer, Footer, SUM};
+use super::fragment::stripes::{share_sum, tested_block};
 use super::fragment::{self, FragmentFooter, code};
-use super::stored::BlobForm;
 
 /// Which blocks an encoder is given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EncoderInput {
+pub enum EncoderInput {
     /// All blocks of the blob.
     Whole,
     /// Only those that the file keeps.
@@ -23,7 +23,7 @@ pub(super) enum EncoderInput {
 
 /// What an encoder takes and makes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct EncoderPlan {
+pub struct EncoderPlan {
     pub trailer: BlobTrailer,
     pub form: BlobForm,
     pub input: EncoderInput,
@@ -64,25 +64,8 @@ impl EncoderPlan {
     }
 }
 
-/// A seat's block of a stripe. Parity is returned only if a data block can be rebuilt from it.
-pub(super) fn tested_block(blob: &BlobTrailer, kind: FragmentKind, stripe: &[Bytes]) -> Result<Bytes, BlobError> {
-    let block = code::encode(kind, stripe);
-    let untested = PlantedBug::ParityZero.is_planted() || PlantedBug::PaddingDirty.is_planted();
-    if code::data_column(kind).is_none() && !untested && !code::rebuilds_from(kind, &block, stripe) {
-        let reason = "a parity block failed its test, so memory or CPU may be faulty";
-        return Err(BlobError::Unencodable { group: blob.group, id: blob.id, reason });
-    }
-    Ok(block)
-}
-
-/// The checksum of a seat's block of a stripe. A data block must match its checksum in `original`, and is not read again.
-pub(super) fn share_sum(blob: &BlobTrailer, kind: FragmentKind, stripe: u64, block: &[u8], original: &[u8]) -> u32 {
-    let derived = fragment::derived_block_sum(blob, kind, stripe, original);
-    derived.unwrap_or_else(|| fragment::block_sum(blob.id, kind, stripe, block))
-}
-
 /// Encodes the stripes of one blob, in order.
-pub(super) struct FileEncoder {
+pub struct FileEncoder {
     plan: EncoderPlan,
     /// The checksums that the blob's blocks got at the upload.
     original: Vec<u8>,

@@ -72,8 +72,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::blob::format::BLOCK;
-    use crate::blob::tests::fixtures::bytes;
+    use crate::fixtures::bytes;
+    use crate::format::BLOCK;
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]

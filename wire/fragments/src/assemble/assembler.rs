@@ -21,14 +21,14 @@ use tokio::time::{Instant, sleep};
 use super::choice::choose;
 use super::holder::{BlobHolder, SILENT_TICKS};
 use super::stripe::{BlobOutline, StripeShares};
-use crate::blob::format::{self, BLOCK};
-use crate::blob::peer::FetchError;
+use crate::format::{self, BLOCK};
+use crate::peer::FetchError;
 
 /// The unit in which silence is measured. The next tick starts when the last one is noticed, so a slow client that does
 /// not poll the read costs the holders one tick, however long it pauses.
 const TICK: Duration = Duration::from_millis(25);
 
-pub(super) struct BlobAssembler {
+pub struct BlobAssembler {
     holders: Vec<BlobHolder>,
     outline: Arc<BlobOutline>,
     /// The code whose fragments are used. Copies fit any code.

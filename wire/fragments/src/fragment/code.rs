@@ -12,7 +12,7 @@ use holdfast_wire::erasure::{CodeWidth, FragmentKind, Seat};
 use holdfast_wire::planted::PlantedBug;
 use rustfs_erasure_codec::galois_8::{div, mul, mul_slice, mul_slice_xor};
 
-use crate::blob::format::BLOCK;
+use crate::format::BLOCK;
 
 /// Blocks are combined in strips of this many bytes, so that the partial sums stay in the first-level cache.
 const STRIP: usize = 4 << 10;

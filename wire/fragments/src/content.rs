@@ -5,8 +5,6 @@ use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use holdfast_wire::error::CallError;
 
-use super::reader::BlobReader;
-
 /// A whole blob, from a local copy or assembled from other nodes.
 pub struct BlobContent {
     pub len: u64,
@@ -18,15 +16,8 @@ pub struct BlobContent {
     pub bytes: BoxStream<'static, Result<Bytes, CallError>>,
 }
 
-impl BlobContent {
-    pub fn of(copy: &BlobReader) -> Self {
-        let bytes = copy.read(0..copy.len()).map_err(CallError::from).boxed();
-        Self { len: copy.len(), created_ms: copy.created_ms(), table: copy.table().to_vec(), bytes }
-    }
-}
-
 /// Cuts chunks of any size into blocks. A block is copied only if it spans chunks.
-pub(crate) struct BlockCutter {
+pub struct BlockCutter {
     chunks: BoxStream<'static, Result<Bytes, CallError>>,
     chunk: Bytes,
 }

@@ -1,0 +1,108 @@
+//! The requests with which a blob is written to, read from and dropped on its holders.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use holdfast_wire::erasure::FragmentKind;
+use holdfast_wire::error::CallError;
+use holdfast_wire::id::{BlobId, GroupId};
+use holdfast_wire::service::Body;
+use holdfast_wire::transport::{Client, PeerTarget, decode, encode};
+use serde::{Deserialize, Serialize};
+
+use crate::error::BlobError;
+
+/// The RPC path for sending a blob to a follower.
+pub const WRITE: &str = "/blob/write";
+/// The RPC path for sending a follower its fragment of a new blob: the seat's blocks, then the table of the copy.
+pub const WRITE_FRAGMENT: &str = "/blob/write-fragment";
+/// The RPC path for reading a blob from a holder.
+pub const READ: &str = "/blob/read";
+/// The RPC path for deleting a blob that was never committed.
+pub const DROP: &str = "/blob/drop";
+
+/// A transfer is aborted if the holder sends nothing for this long.
+pub const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Serialize, Deserialize)]
+pub struct WriteHead {
+    pub group: GroupId,
+    pub id: BlobId,
+    pub created_ms: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct FragmentWriteHead {
+    pub blob: WriteHead,
+    /// The length of the whole blob.
+    pub len: u64,
+    pub kind: FragmentKind,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct BlobWriteResponse {
+    pub len: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct ReadHead {
+    pub group: GroupId,
+    pub id: BlobId,
+    /// The offset and length to read; `None` for the whole blob.
+    pub range: Option<(u64, u64)>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct BlobReadResponse {
+    /// The length of the whole blob.
+    pub len: u64,
+    pub created_ms: u64,
+    /// The checksums of all blocks, if the whole blob was requested.
+    #[serde(with = "serde_bytes")]
+    pub table: Vec<u8>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct DropHead {
+    pub group: GroupId,
+    pub id: BlobId,
+}
+
+/// Why a blob could not be fetched.
+#[derive(Debug, thiserror::Error)]
+pub enum FetchError {
+    /// The other node returned an error or did not respond.
+    #[error("failed to fetch from a replica: {0}")]
+    Holder(#[from] CallError),
+    /// This node failed to store the blob.
+    #[error(transparent)]
+    Store(#[from] BlobError),
+    /// This block, counted from 0, is damaged in every copy that could be read, and too few fragments can rebuild it.
+    #[error("no reachable node has an intact copy of block {0}")]
+    NoGoodBlock(u64),
+}
+
+impl FetchError {
+    /// The error of a write whose bytes came from other nodes.
+    pub fn of_write(error: BlobError) -> Self {
+        match error {
+            BlobError::Source(error) => Self::Holder(error),
+            error => Self::Store(error),
+        }
+    }
+}
+
+/// Reads `range` of a blob from a holder. Returns the blob's length and the bytes, which the holder has verified.
+pub async fn read(
+    client: &Client,
+    target: &PeerTarget,
+    group: GroupId,
+    id: BlobId,
+    range: (u64, u64),
+) -> Result<(u64, BoxStream<'static, Result<Bytes, CallError>>), CallError> {
+    let head = encode(&ReadHead { group, id, range: Some(range) });
+    let (answer, payload) = client.exchange(target, READ, head, Body::empty(), PROGRESS_TIMEOUT).await?;
+    let answer: BlobReadResponse = decode(&answer)?;
+    Ok((answer.len, payload.stream))
+}
