@@ -25,10 +25,10 @@ pub async fn run<H: Handler>(shared: Arc<FrontShared>, listener: Box<dyn Listene
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok(accepted) if acceptor.shared.config.traffic == Traffic::Data => acceptor.take(accepted),
+            Ok(accepted) if acceptor.shared.config.traffic == Traffic::Data => acceptor.take(accepted).await,
             Ok(accepted) => match stop.run_until_cancelled(wait_for_place(&acceptor.shared)).await {
                 Some(place) => acceptor.serve(accepted, place),
-                None => acceptor.take(accepted),
+                None => acceptor.take(accepted).await,
             },
             Err(error) => {
                 // Most likely out of file descriptors. Closing connections will free some.
@@ -39,7 +39,7 @@ pub async fn run<H: Handler>(shared: Arc<FrontShared>, listener: Box<dyn Listene
     }
     // The kernel has already accepted these connections, so their clients consider themselves connected.
     while let Some(Ok(accepted)) = listener.accepted() {
-        acceptor.take(accepted);
+        acceptor.take(accepted).await;
     }
 }
 
@@ -59,7 +59,7 @@ struct Acceptor<H> {
     shared: Arc<FrontShared>,
     secure: bool,
     handler: Arc<H>,
-    /// One permit for each connection over the limit that may wait for a place or for its 503.
+    /// One permit for each connection over the limit that may wait for its 503.
     surplus: Arc<Semaphore>,
 }
 
@@ -70,23 +70,31 @@ impl<H: Handler> Acceptor<H> {
     }
 
     /// Serves a connection if there is room or a slow one can be shed, and otherwise rejects it.
-    fn take(&self, accepted: Accepted) {
-        if let Ok(place) = self.shared.places.clone().try_acquire_owned() {
+    async fn take(&self, accepted: Accepted) {
+        if let Some(place) = self.make_room().await {
             return self.serve(accepted, place);
         }
-        let (shared, secure, handler) = (self.shared.clone(), self.secure, self.handler.clone());
-        match self.surplus.clone().try_acquire_owned() {
-            Ok(waiting) if shared.crowd.shed_for_connection() => self.shared.executor.execute(async move {
-                if let Ok(place) = shared.places.clone().acquire_owned().await {
-                    drop(waiting);
-                    connection::serve(shared, secure, handler, accepted, place).await;
-                }
-            }),
-            Ok(waiting) => {
-                shared.metrics.refused(RefusalCause::Connections);
-                self.shared.executor.tasks.spawn(overload::reject_overloaded(shared, accepted.0, waiting));
+
+        self.shared.metrics.refused(RefusalCause::Connections);
+        if let Ok(waiting) = self.surplus.clone().try_acquire_owned() {
+            self.shared.executor.tasks.spawn(overload::reject_overloaded(self.shared.clone(), accepted.0, waiting));
+        }
+    }
+
+    /// A place, unless none is free and no connection can be shed. While shed connections close, later ones wait in the
+    /// kernel's queue, so that a burst of one tenant does not get those of others refused.
+    async fn make_room(&self) -> Option<OwnedSemaphorePermit> {
+        let places = &self.shared.places;
+        loop {
+            if let Ok(place) = places.clone().try_acquire_owned() {
+                return Some(place);
             }
-            Err(_) => shared.metrics.refused(RefusalCause::Connections),
+            if !self.shared.crowd.is_shedding() && !self.shared.crowd.shed_for_connection() {
+                return places.clone().try_acquire_owned().ok();
+            }
+            if let Ok(Ok(place)) = timeout(QUEUE_INTERVAL, places.clone().acquire_owned()).await {
+                return Some(place);
+            }
         }
     }
 }

@@ -55,6 +55,8 @@ pub struct ConnectionRegistry {
 struct RegistryState {
     next_id: u64,
     pulses: Pulses,
+    /// The number of connections that have been shed, and so have left `pulses`, but are still open.
+    closing: usize,
     not_before: HashMap<Search, Instant>,
 }
 
@@ -63,7 +65,10 @@ pub struct ConnectionRegistration<'a>(&'a ConnectionRegistry, u64);
 
 impl Drop for ConnectionRegistration<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().pulses.remove(&self.1);
+        let mut state = self.0.state.lock();
+        if state.pulses.remove(&self.1).is_none() {
+            state.closing -= 1;
+        }
     }
 }
 
@@ -79,6 +84,11 @@ impl ConnectionRegistry {
         let id = state.next_id;
         state.pulses.insert(id, pulse);
         ConnectionRegistration(self, id)
+    }
+
+    /// Whether a connection that has been shed is about to leave its place.
+    pub fn is_shedding(&self) -> bool {
+        self.state.lock().closing > 0
     }
 
     /// Makes room for a new connection. Returns whether that was possible.
@@ -183,8 +193,11 @@ impl ConnectionRegistry {
             state.not_before.retain(|_, at| now < *at);
             state.not_before.insert(search, now + SEARCH_INTERVAL);
         }
-        for pulse in chosen.iter().filter_map(|candidate| state.pulses.remove(&candidate.id)) {
-            pulse.shed.notify_one();
+        for candidate in &chosen {
+            if let Some(pulse) = state.pulses.remove(&candidate.id) {
+                state.closing += 1;
+                pulse.shed.notify_one();
+            }
         }
         !chosen.is_empty()
     }

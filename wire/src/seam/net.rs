@@ -93,8 +93,9 @@ pub(super) mod tcp {
         TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(10)).with_retries(6)
     }
 
-    /// The listen backlog, which is the same as tokio's default.
-    const BACKLOG: u32 = 1024;
+    /// The listen backlog, which is the most that Linux allows by default. When it is full, one client's burst of
+    /// connections makes every other client repeat its SYN a second later.
+    const BACKLOG: u16 = 4096;
 
     fn everywhere(port: u16) -> io::Result<TcpListener> {
         let bind = |socket: io::Result<TcpSocket>, address: IpAddr| {
@@ -104,7 +105,7 @@ pub(super) mod tcp {
             }
             socket.set_reuseaddr(true)?;
             socket.bind((address, port).into())?;
-            socket.listen(BACKLOG)
+            socket.listen(BACKLOG.into())
         };
         match bind(TcpSocket::new_v6(), Ipv6Addr::UNSPECIFIED.into()) {
             Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
@@ -173,7 +174,12 @@ pub(super) mod tcp {
     pub async fn bind(address: &str) -> io::Result<TcpListener> {
         match address.strip_prefix("[::]:").map(str::parse) {
             Some(Ok(port)) => everywhere(port),
-            _ => TcpListener::bind(address).await,
+            _ => {
+                let listener = TcpListener::bind(address).await?;
+                // tokio has set a backlog of 128.
+                SockRef::from(&listener).listen(BACKLOG.into())?;
+                Ok(listener)
+            }
         }
     }
 
@@ -243,6 +249,17 @@ mod tests {
         let (_, from) = listener.accepted().expect("it is there").unwrap();
         assert_eq!(from, connected.local_addr().unwrap());
         assert!(listener.accepted().is_none());
+    }
+
+    #[tokio::test]
+    async fn a_burst_of_connections_fits_into_the_backlog() {
+        let listener = TcpNet.listen("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        for number in 0..300 {
+            // A connection stays in the backlog after its client has closed it.
+            let connected = std::net::TcpStream::connect_timeout(&address, std::time::Duration::from_secs(5));
+            assert!(connected.is_ok(), "connection {number}: {connected:?}");
+        }
     }
 
     #[tokio::test]

@@ -61,6 +61,11 @@ async fn the_tenant_with_most_connections_soon_loses_an_idle_one() {
 
     assert!(registry.shed_for_connection());
     assert_eq!([&quiet, &noisy[0], &noisy[1]].map(Connection::is_shed), [false, false, true]);
+
+    drop(quiet);
+    assert!(registry.is_shedding());
+    drop(noisy);
+    assert!(!registry.is_shedding());
 }
 
 #[tokio::test(start_paused = true)]

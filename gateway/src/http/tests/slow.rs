@@ -156,6 +156,21 @@ async fn the_idlest_connection_makes_room_for_a_new_one() {
 }
 
 #[tokio::test]
+async fn a_burst_of_new_connections_replaces_idle_ones_and_none_is_refused() {
+    const CONNECTIONS: usize = 100;
+    let harness = Harness::start(Limits { max_connections: CONNECTIONS, ..Limits::default() }).await;
+    // These calls block the only thread, so the gateway finds all connections in the backlog at once.
+    let connect = |_| std::net::TcpStream::connect(harness.gateway.local_addr()).unwrap();
+    let _idle: Vec<_> = (0..CONNECTIONS).map(connect).collect();
+    until("they are accepted", || harness.metrics.connections() == CONNECTIONS as u64).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+
+    let _burst: Vec<_> = (1..CONNECTIONS).map(connect).collect();
+    assert_eq!(harness.send(&harness.request("GET", READY_PATH)).await.status, 200);
+    assert_eq!(harness.metrics.refusals(RefusalCause::Connections), 0);
+}
+
+#[tokio::test]
 async fn an_upload_that_trickles_makes_room_for_another_request() {
     let harness = Harness::start(Limits { max_in_flight: 1, ..crowded() }).await;
     let mut slow = harness.connect().await;
