@@ -102,6 +102,9 @@ pub struct Keyring {
     /// When the copy was last confirmed.
     confirmed: Mutex<Option<Instant>>,
     refreshing: tokio::sync::Mutex<()>,
+    /// The queue of the requests that need a refresh. Only the first waits for `refreshing`, so a flood of unknown keys
+    /// cannot delay the worker that notices revocations, and its requests do not all wake at once.
+    requesting: tokio::sync::Mutex<()>,
 }
 
 impl std::fmt::Debug for Keyring {
@@ -150,6 +153,7 @@ impl Keyring {
             site: ArcSwapOption::empty(),
             confirmed: Mutex::new(None),
             refreshing: tokio::sync::Mutex::new(()),
+            requesting: tokio::sync::Mutex::new(()),
         }
     }
 
@@ -178,7 +182,7 @@ impl Keyring {
     async fn confirm(&self, moment: Instant) -> Option<RouteError> {
         let source = self.source.as_ref()?;
         let _one_at_a_time = self.refreshing.lock().await;
-        if self.confirmed.lock().is_some_and(|confirmed| confirmed > moment) {
+        if self.is_confirmed_since(moment) {
             return None;
         }
         let (asked, known, site) = (Instant::now(), self.directory(), self.site());
@@ -229,6 +233,10 @@ impl Keyring {
         self.clock.unix_millis()
     }
 
+    fn is_confirmed_since(&self, moment: Instant) -> bool {
+        self.confirmed.lock().is_some_and(|confirmed| confirmed > moment)
+    }
+
     fn age(&self) -> Option<Duration> {
         self.confirmed.lock().map(|confirmed| confirmed.elapsed())
     }
@@ -244,9 +252,14 @@ impl Keyring {
         let missing = !works(&directory) && !self.sessions.is_one(access_key);
         if missing || age.is_none_or(|age| age > STALE_AFTER) {
             let asking = async {
+                let _first = self.requesting.lock().await;
+                if self.is_confirmed_since(arrived) {
+                    return;
+                }
+
                 // Wait, so that a key that was just created works, while unknown keys cannot raise the load on the root
                 // group.
-                sleep(RETRY_DELAY.saturating_sub(age.unwrap_or(RETRY_DELAY))).await;
+                sleep(RETRY_DELAY.saturating_sub(self.age().unwrap_or(RETRY_DELAY))).await;
                 self.confirm(arrived).await;
             };
             // Whether the refresh finishes or times out, the current copy is used.

@@ -134,6 +134,30 @@ async fn keys_that_do_not_work_take_as_long_as_keys_that_are_not_there() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn requests_with_unknown_keys_that_wait_for_a_thread_do_not_delay_a_revocation() {
+    let (ring, known, _) = ring();
+    known.change(vec![ann(true), key(true, None)]);
+    ring.refresh().await;
+    let mut flood = [(); 3].map(|()| Box::pin(code(&ring, "AKNOBODY")));
+    for request in &mut flood {
+        assert!(futures::poll!(request.as_mut()).is_pending());
+    }
+
+    // All are due during a slow refresh, and then only the first gets a thread.
+    let slow_refresh = ring.refreshing.lock().await;
+    tokio::time::advance(2 * RETRY_DELAY).await;
+    for request in &mut flood {
+        assert!(futures::poll!(request.as_mut()).is_pending());
+    }
+    drop(slow_refresh);
+    assert_eq!(flood[0].as_mut().await, "InvalidAccessKeyId");
+
+    known.change(vec![key(false, None)]);
+    tokio::time::timeout(CONFIRM_INTERVAL, ring.refresh()).await.expect("the flood is not ahead of the refresh");
+    assert_eq!(code(&ring, "AKANN").await, "InvalidAccessKeyId");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_copy_that_cannot_be_confirmed_lets_only_the_root_key_in() {
     let (ring, known, _) = ring();
     known.change(vec![ann(true), key(true, None)]);
