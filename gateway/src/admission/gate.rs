@@ -48,6 +48,17 @@ impl FairGate {
         self.ledger.lock().has_rival(tenant, now)
     }
 
+    /// Moves the current task to the turns of a tenant, for a request that is not admitted.
+    pub fn join_turns(&self, tenant: &Arc<str>) {
+        let now = Instant::now();
+        let mut ledger = self.ledger.lock();
+        let has_rival = ledger.has_rival(tenant, now);
+        let turns = ledger.turns(tenant, now);
+        drop(ledger);
+
+        turns.join(has_rival);
+    }
+
     /// Records that an anonymous request was allowed. Other tenants are active from the arrival of a request.
     pub fn note_active(&self, tenant: &Arc<str>) {
         let now = Instant::now();

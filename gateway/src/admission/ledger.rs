@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::identity::ANONYMOUS_TENANT;
-use holdfast_wire::seam::Scheduler;
+use holdfast_wire::seam::{Scheduler, TaskGroup};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -38,8 +38,8 @@ pub struct Terms {
     /// The estimated work of a listing.
     pub listing_units: u64,
     pub bandwidth: Option<Bandwidth>,
-    /// The turns of the tenant's large bodies.
-    pub turns: Scheduler,
+    /// The turns of the tenant's tasks at the threads.
+    pub turns: TaskGroup,
 }
 
 /// A tenant has one queue of each kind, so that its large uploads do not hold up its other requests.
@@ -79,7 +79,7 @@ struct Account {
     listing_units: u64,
     requests: TokenBucket,
     bandwidth: Arc<Mutex<TokenBucket>>,
-    turns: Scheduler,
+    turns: TaskGroup,
 }
 
 impl Account {
@@ -163,6 +163,10 @@ impl Ledger {
 
     pub fn has_rival(&self, tenant: &str, now: Instant) -> bool {
         self.latest.iter().chain(&self.previous).any(|(name, seen)| **name != *tenant && now < *seen + ACTIVE_FOR)
+    }
+
+    pub fn turns(&mut self, tenant: &Arc<str>, now: Instant) -> TaskGroup {
+        self.account(tenant, now).turns.clone()
     }
 
     pub fn note_listing(&mut self, tenant: &str, bytes: u64) {

@@ -25,7 +25,7 @@ pub use self::gate::{FairGate, Permit};
 pub use self::lease::WorkLease;
 pub use self::ledger::OverLimit;
 pub use self::rate::{Bandwidth, Pacer};
-pub use self::share::{Amounts, Capacity, Resource, SMALL_BODY};
+pub use self::share::{Amounts, Capacity, LIGHT_UNITS_MAX, Resource, SMALL_BODY};
 pub use self::stored::StoredBytes;
 
 /// The tenant of a caller, as of one version of the identities.

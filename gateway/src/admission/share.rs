@@ -13,7 +13,7 @@ pub const SMALL_BODY: u64 = 64 << 10;
 /// The [work](super::cost) that keeps one thread busy. Every tenant may hold this much.
 pub const UNITS_PER_THREAD: u64 = 64;
 /// Requests of up to this many units are light. They are a resource of their own, so they never wait behind listings.
-const LIGHT_UNITS_MAX: u64 = 4;
+pub const LIGHT_UNITS_MAX: u64 = 4;
 /// A light request takes less time than a timer can measure, so fewer units keep a thread busy.
 const LIGHT_UNITS_PER_THREAD: u64 = 32;
 /// The network buffers of a waiting request fill with its body, so it takes a further place for this many bytes.

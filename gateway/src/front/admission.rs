@@ -14,6 +14,7 @@ use futures::future::BoxFuture;
 use holdfast_gateway_protocol::operation::Operation;
 use holdfast_gateway_protocol::refusal::{GuardRefusal, RefusalCause};
 use holdfast_wire::identity::ANONYMOUS_TENANT;
+use holdfast_wire::seam::scheduler;
 use holdfast_wire::traffic::RequestCounts;
 use http::StatusCode;
 use parking_lot::Mutex;
@@ -23,8 +24,8 @@ use super::Client;
 use super::place::{Place, shortage_refusal};
 use crate::admission::usage::NamedBucket;
 use crate::admission::{
-    Amounts, Bandwidth, FairGate, OverLimit, Pacer, Permit, Resource, SMALL_BODY, Tenant, WorkLease, is_listing,
-    work_units,
+    Amounts, Bandwidth, FairGate, LIGHT_UNITS_MAX, OverLimit, Pacer, Permit, Resource, SMALL_BODY, Tenant, WorkLease,
+    is_listing, work_units,
 };
 use crate::call::Entrance;
 
@@ -105,6 +106,7 @@ impl RequestAdmission {
             return;
         }
         let tenant = self.tenant();
+        self.gate().join_turns(&tenant);
         if !self.gate().limits_work() || !self.gate().has_rival(&tenant) {
             return;
         }
@@ -166,7 +168,7 @@ impl RequestAdmission {
 
     async fn admit(&self, tenant: &Tenant) -> Result<(), GuardRefusal> {
         let terms = self.gate().arrive(tenant).map_err(|limit| limit_refusal(&tenant.name, limit))?;
-        terms.turns.join();
+        terms.turns.join(terms.has_rival);
         if let Some(bandwidth) = terms.bandwidth {
             self.bandwidth.get_or_init(|| bandwidth);
         }
@@ -178,6 +180,11 @@ impl RequestAdmission {
         self.state.lock().place = Some(place);
 
         let units = work_units(self.operation, self.length, terms.listing_units);
+        let is_long = units > LIGHT_UNITS_MAX;
+        if is_long {
+            scheduler::expect_long_polls();
+        }
+
         // The small requests of a lone tenant need no turns.
         let needs_turn = units > 1 || (units == 1 && terms.has_rival);
         if needs_turn && self.gate().limits_work() {
@@ -187,7 +194,8 @@ impl RequestAdmission {
 
             // A read from memory ends within one poll. Without this, a tenant would never hold more than one request's
             // work for each thread, and all its other requests would stand in the runtime's queue, ahead of its rivals.
-            if terms.has_rival && terms.is_busy {
+            // A long request yields because this poll may have begun without a turn.
+            if terms.has_rival && (terms.is_busy || is_long) {
                 tokio::task::yield_now().await;
             }
         }
@@ -219,8 +227,10 @@ impl RequestAdmission {
             self.operation == Operation::PostObject && self.received.load(Ordering::Relaxed) < SMALL_BODY;
         let length = if is_at_beginning { self.length.min(SMALL_BODY) } else { self.length };
         if state.anonymous_length != Some(length) {
+            let anonymous: Arc<str> = ANONYMOUS_TENANT.into();
+            self.gate().join_turns(&anonymous);
             state.place = None;
-            state.place = Some(self.client.try_admit(&ANONYMOUS_TENANT.into(), length)?);
+            state.place = Some(self.client.try_admit(&anonymous, length)?);
             state.anonymous_length = Some(length);
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, mpsc};
 
+use holdfast_wire::seam::scheduler;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
@@ -19,6 +20,7 @@ pub fn has_worker_threads() -> bool {
 
 /// Runs blocking work on the calling thread, without stalling the other tasks of that thread.
 pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
+    scheduler::end_light_turn();
     if has_worker_threads() { tokio::task::block_in_place(work) } else { work() }
 }
 

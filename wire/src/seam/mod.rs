@@ -23,7 +23,7 @@ pub use gated::NetGate;
 pub use memory::MemoryNet;
 pub use net::{Accepted, Connection, Listener, Net, OutsideNet, TcpNet, is_outside, local_ip_towards};
 pub use random::{OsRandom, Random};
-pub use scheduler::Scheduler;
+pub use scheduler::{Scheduler, TaskGroup};
 pub use seeded::{SIMULATED_EPOCH_MS, SeededRandom, TokioClock};
 pub use shared_port::{SharedPort, UnroutedConnection, adopt, split_disk};
 
