@@ -1,19 +1,25 @@
 """Measures a quiet tenant beside each kind of noisy tenant, and the throughput of a lone tenant.
 
-Prints two tables (docs/results/benchmarks.md). Fails if a request of Holdfast's quiet tenant fails.
+Prints two tables (docs/results/benchmarks.md). Fails if a request of Holdfast's quiet tenant fails, or if a p99 of that
+tenant is more than five times its p99 without noise.
 """
 
 import argparse
 import asyncio
+import contextlib
 import http.client
 import json
 import multiprocessing
 import os
 import resource
+import socket
 import sys
 import tempfile
 import time
+from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
 
 import noise
@@ -33,9 +39,25 @@ QUIET_REQUESTS = {
 QUIET_MIX = ["GET 4 KiB"] * 5 + ["PUT 4 KiB"] * 4 + ["PUT 2 MiB"]
 LONE_KINDS = ["small GETs", "small PUTs", "fast downloads", "fast uploads", "listings", "DeleteObjects"]
 LONE_CONNECTIONS = 64
-WARM_UP = 3
+SLOWDOWN_MAX = 5
 # A tenant stays a rival for ten seconds after its last request.
 FORGOTTEN_AFTER = 11
+
+
+@dataclass
+class Samples:
+    """What the quiet tenant has seen beside one kind of noise."""
+
+    # The sorted durations by kind of request.
+    milliseconds: dict[str, list[float]]
+    # The failed requests by status or error.
+    errors: Counter[str]
+    # The threads that the server has kept busy on average, which shows how strong the noise was.
+    server_cores: float
+
+    def percentile(self, request: str, percent: int) -> float:
+        durations = self.milliseconds[request]
+        return durations[len(durations) * percent // 100]
 
 
 class Holdfast(Server):
@@ -114,64 +136,107 @@ def cpu_seconds(server: Server) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def sample_quiet(server: Server, key: Key, seconds: float) -> tuple[dict[str, list[float]], int]:
-    """The milliseconds of each request by its kind, and the number of those that failed."""
+def timed(port: int, request: bytes) -> tuple[float, str]:
+    """The milliseconds from connecting to the end of the response, and its status or the error."""
+    began = time.monotonic()
+    try:
+        with socket.socket() as link:
+            link.settimeout(20)
+            link.connect(("127.0.0.1", port))
+            link.sendall(request)
+            response = b"".join(iter(lambda: link.recv(1 << 16), b""))
+            ended = time.monotonic()
+        return (ended - began) * 1000, response[9:12].decode() or "no response"
+    except OSError as error:
+        return (time.monotonic() - began) * 1000, type(error).__name__
 
-    def timed(kind: str, due: float) -> tuple[str, float, bool]:
-        status = call(server, key, *QUIET_REQUESTS[kind])
-        return kind, (time.monotonic() - due) * 1000, status == 200
 
-    # Requests start on schedule, so that a stall counts for all that it delays.
+@contextlib.contextmanager
+def real_time_priority() -> Iterator[None]:
+    """Keeps this thread and those that it starts from waiting for a core, as if they ran on another machine."""
+    try:
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+    except PermissionError:
+        print("without CAP_SYS_NICE, the durations include the client's waits for a core", file=sys.stderr)
+    try:
+        yield
+    finally:
+        os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
+
+
+def sample_quiet(server: Server, key: Key, seconds: float) -> Samples:
+    # Hashing and signing are not part of the durations.
+    signed = {kind: noise.request(server, key, *parts, Connection="close") for kind, parts in QUIET_REQUESTS.items()}
+    pending = []
+    cpu_before = cpu_seconds(server)
+
+    # Requests start on schedule, each in a free thread, so that a stall counts for all that it delays.
     start = time.monotonic()
-    with ThreadPoolExecutor(64) as pool:
-        pending = []
+    with real_time_priority(), ThreadPoolExecutor(1024) as pool:
         for number in range(int(seconds / QUIET_INTERVAL)):
-            due = start + number * QUIET_INTERVAL
-            time.sleep(max(0, due - time.monotonic()))
-            pending.append(pool.submit(timed, QUIET_MIX[number % len(QUIET_MIX)], due))
+            time.sleep(max(0, start + number * QUIET_INTERVAL - time.monotonic()))
+            kind = QUIET_MIX[number % len(QUIET_MIX)]
+            pending.append((kind, pool.submit(timed, server.ports["s3"], signed[kind])))
+    server_cores = (cpu_seconds(server) - cpu_before) / (time.monotonic() - start)
 
-    results = [one.result() for one in pending]
-    times = {wanted: sorted(took for kind, took, _ in results if kind == wanted) for wanted in QUIET_REQUESTS}
-    return times, sum(not succeeded for _, _, succeeded in results)
+    results = [(kind, *request.result()) for kind, request in pending]
+    milliseconds = {wanted: sorted(took for kind, took, _ in results if kind == wanted) for wanted in QUIET_REQUESTS}
+    return Samples(milliseconds, Counter(status for _, _, status in results if status != "200"), server_cores)
 
 
 def make_noise(port: int, connections: int, client: noise.Client) -> None:
-    # The generator shares the machine with the server, and must not itself delay the quiet tenant.
-    os.nice(10)
+    # The generator shares the machine with the server. With any nice value, it would keep a core until its time slice
+    # ends. With this policy, it gives way at once.
+    os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     asyncio.run(noise.run(port, connections, client))
 
 
-def beside_noise(name: str, server: Server, quiet: Key, noisy: list[Key], kinds: list[str], seconds: float) -> int:
-    """Prints a row for each kind of noise, and returns the number of the quiet tenant's errors."""
-    idle: dict[str, float] = {}
-    all_errors = 0
-    for kind in ["none", *kinds]:
+@contextlib.contextmanager
+def generating(server: Server, noisy: list[Key], kind: str, warm_up: float) -> Iterator[None]:
+    arguments = (server.ports["s3"], *noise.kinds(server, noisy)[kind])
+    generator = multiprocessing.get_context("fork").Process(target=make_noise, args=arguments)
+    generator.start()
+    try:
+        time.sleep(warm_up)
+        yield
+        assert generator.is_alive(), f"the generator of {kind} has failed"
+    finally:
+        generator.kill()
+        generator.join()
+    time.sleep(warm_up)
+
+
+def report(name: str, kind: str, samples: Samples, idle: Samples) -> bool:
+    """Prints a row, and returns whether the quiet tenant was left undisturbed."""
+    slowdowns = {request: samples.percentile(request, 99) / idle.percentile(request, 99) for request in QUIET_REQUESTS}
+    cells = " | ".join(
+        f"{samples.percentile(request, 50):.1f} / {samples.percentile(request, 99):.1f} ({slowdown:.1f}×)"
+        for request, slowdown in slowdowns.items()
+    )
+    errors = ", ".join(f"{count} × {error}" for error, count in samples.errors.items()) or "0"
+    print(f"| {name} | {kind} | {cells} | {errors} | {samples.server_cores:.2f} |", flush=True)
+    return not samples.errors and max(slowdowns.values()) <= SLOWDOWN_MAX
+
+
+def beside_noise(
+    name: str, server: Server, quiet: Key, noisy: list[Key], kinds: list[str], seconds: float, warm_up: float
+) -> list[str]:
+    """Prints a row for each kind of noise, and returns the kinds that have disturbed the quiet tenant."""
+    time.sleep(warm_up)
+    idle = sample_quiet(server, quiet, seconds)
+    disturbing = [] if report(name, "none", idle, idle) else ["none"]
+
+    for kind in kinds:
         if "HTTP/2" in kind and isinstance(server, Minio):
             continue
-        generator = None
-        if kind != "none":
-            arguments = (server.ports["s3"], *noise.kinds(server, noisy)[kind])
-            generator = multiprocessing.get_context("fork").Process(target=make_noise, args=arguments)
-            generator.start()
-        try:
-            time.sleep(WARM_UP)
-            times, errors = sample_quiet(server, quiet, seconds)
-            assert generator is None or generator.is_alive(), f"the generator of {kind} has failed"
-        finally:
-            if generator:
-                generator.kill()
-                generator.join()
-
-        p99 = {request: samples[len(samples) * 99 // 100] for request, samples in times.items()}
-        idle = idle or p99
-        cells = " | ".join(f"{p99[request]:.1f} ({p99[request] / idle[request]:.1f}×)" for request in p99)
-        print(f"| {name} | {kind} | {cells} | {errors} |", flush=True)
-        all_errors += errors
-        time.sleep(WARM_UP)
-    return all_errors
+        with generating(server, noisy, kind, warm_up):
+            samples = sample_quiet(server, quiet, seconds)
+        if not report(name, kind, samples, idle):
+            disturbing.append(kind)
+    return disturbing
 
 
-def alone(name: str, server: Server, noisy: list[Key], kinds: list[str], seconds: float) -> list[str]:
+def alone(name: str, server: Server, noisy: list[Key], kinds: list[str], seconds: float, warm_up: float) -> list[str]:
     """The rows of a tenant that has the server to itself."""
     time.sleep(FORGOTTEN_AFTER)
     rows = []
@@ -183,7 +248,7 @@ def alone(name: str, server: Server, noisy: list[Key], kinds: list[str], seconds
         done = statuses.count(200)
         cpu_micros = (cpu_seconds(server) - before) * 1e6 / max(done, 1)
         rows.append(f"| {name} | {kind} | {done / seconds:.0f} | {cpu_micros:.0f} | {len(statuses) - done} |")
-        time.sleep(WARM_UP)
+        time.sleep(warm_up)
     return rows
 
 
@@ -192,8 +257,10 @@ def main() -> int:
     parser.add_argument("binary", type=Path)
     parser.add_argument("--minio", type=Path, help="also measure this MinIO; `mc` must be in the same folder")
     parser.add_argument("--baseline", type=Path, help="also measure this other build of Holdfast")
-    parser.add_argument("--seconds", type=float, default=20, help="the duration of each row")
-    parser.add_argument("--only", help="only the kinds of noise whose names contain this text", default="")
+    parser.add_argument("--seconds", type=float, default=40, help="the duration of each row with noise; 0 skips them")
+    parser.add_argument("--lone-seconds", type=float, default=10, help="the same for the rows of a lone tenant")
+    parser.add_argument("--warm-up", type=float, default=3, help="the seconds before and after each row")
+    parser.add_argument("--only", nargs="+", default=[""], help="only the noise whose name contains such a text")
     arguments = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
@@ -202,22 +269,29 @@ def main() -> int:
         ("baseline", Holdfast, arguments.baseline),
         ("MinIO", Minio, arguments.minio),
     ]
-    columns = " | ".join(f"{request}: p99 ms" for request in QUIET_REQUESTS)
-    print(f"| Store | Noise | {columns} | Errors |\n" + "|---" * 6 + "|")
-    errors, lone_rows = {}, []
+    columns = " | ".join(f"{request}: median / p99 ms" for request in QUIET_REQUESTS)
+    print(f"| Store | Noise | {columns} | Errors | Server cores |\n" + "|---" * 7 + "|")
+    disturbing: dict[str, list[str]] = {}
+    lone_rows = []
     for name, start, binary in [store for store in stores if store[2]]:
         server = start(binary)
         try:
             quiet, noisy = prepare(server)
-            kinds = [kind for kind in noise.kinds(server, noisy) if arguments.only in kind]
-            lone_rows += alone(name, server, noisy, kinds, arguments.seconds)
-            errors[name] = beside_noise(name, server, quiet, noisy, kinds, arguments.seconds)
+            kinds = [kind for kind in noise.kinds(server, noisy) if any(text in kind for text in arguments.only)]
+            # This comes first, because the background work after a load would slow the row without noise.
+            if arguments.seconds:
+                disturbing[name] = beside_noise(name, server, quiet, noisy, kinds, arguments.seconds, arguments.warm_up)
+            if arguments.lone_seconds:
+                lone_rows += alone(name, server, noisy, kinds, arguments.lone_seconds, arguments.warm_up)
         finally:
             server.stop()
 
     print("\n| Store | Lone tenant | Requests a second | Server CPU µs each | Errors |\n" + "|---" * 5 + "|")
     print("\n".join(lone_rows))
-    return 1 if errors["Holdfast"] else 0
+    if failed := disturbing.get("Holdfast"):
+        print(f"errors, or more than {SLOWDOWN_MAX} times the p99, beside: {', '.join(failed)}", file=sys.stderr)
+        return 1
+    return 0
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import hashlib
 import re
+import socket
 import struct
 from collections.abc import Awaitable, Callable
 
@@ -70,6 +71,8 @@ def trickling(upload: bytes) -> Client:
 
 def pausing(download: bytes) -> Client:
     async def client(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        # A growing receive buffer would use up the TCP memory of the server's machine, which a remote client cannot.
+        writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 128 << 10)
         writer.write(download)
         await writer.wait_closed()
 
