@@ -39,6 +39,10 @@ pub fn certificates(page: &mut MetricsPage<'_>, expiries: &[CertificateExpiry]) 
     page.gauge("holdfast_certificate_expiry_timestamp_seconds", "Expiry of a certificate in use, Unix time.", samples)
 }
 
+pub fn peer_connections(page: &mut MetricsPage<'_>, opened: u64) -> fmt::Result {
+    page.counter("holdfast_peer_connections_opened_total", "Connections opened to peers.", unlabeled(opened))
+}
+
 pub fn router(page: &mut MetricsPage<'_>, counted: &RouterMetrics) -> fmt::Result {
     let counters = [
         ("holdfast_router_writes_total", "Writes routed, excluding uploads.", &counted.writes),

@@ -5,18 +5,20 @@ use std::collections::HashMap;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use holdfast_wire::seam::{Connection, Listener, Net};
 use parking_lot::Mutex;
 
 use crate::tls::{Acceptor, TlsListener};
 
-/// A network that hands out listeners bound beforehand.
+/// A network that hands out listeners bound beforehand, and counts the connections that it opens to peers.
 pub struct Sockets {
     net: Arc<dyn Net>,
     bound: Mutex<HashMap<String, Box<dyn Listener>>>,
+    opened: AtomicU64,
 }
 
 /// An address that cannot be listened on.
@@ -40,7 +42,16 @@ fn reason(error: &io::Error) -> String {
 
 impl Sockets {
     pub fn new(net: Arc<dyn Net>) -> Self {
-        Self { net, bound: Mutex::default() }
+        Self { net, bound: Mutex::default(), opened: AtomicU64::new(0) }
+    }
+
+    /// The number of outgoing connections so far.
+    pub fn opened(&self) -> u64 {
+        self.opened.load(Ordering::Relaxed)
+    }
+
+    fn count_opened(&self) {
+        self.opened.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Binds `address` and keeps the listener until it is requested by the returned address, in which port 0 is
@@ -77,11 +88,11 @@ impl Sockets {
 
 impl Net for Sockets {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        self.net.connect(address)
+        self.net.connect(address).inspect_ok(|_| self.count_opened()).boxed()
     }
 
     fn connect_at<'a>(&'a self, address: &'a str, ip: IpAddr) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
-        self.net.connect_at(address, ip)
+        self.net.connect_at(address, ip).inspect_ok(|_| self.count_opened()).boxed()
     }
 
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
@@ -108,5 +119,16 @@ mod tests {
         let listener = sockets.listen(&address).await.unwrap();
         assert_eq!(listener.local_addr().unwrap().to_string(), address);
         assert!(sockets.listen(&address).await.is_err(), "the port is still held by the first");
+    }
+
+    #[tokio::test]
+    async fn connections_are_counted_once_they_are_open() {
+        let sockets = Sockets::new(Arc::new(TcpNet));
+        let address = sockets.bind("127.0.0.1:0", "peers").await.unwrap();
+
+        sockets.connect(&address).await.unwrap();
+        sockets.connect_at(&address, IpAddr::from([127, 0, 0, 1])).await.unwrap();
+        assert!(sockets.connect("127.0.0.1").await.is_err(), "the address has no port");
+        assert_eq!(sockets.opened(), 2);
     }
 }

@@ -112,6 +112,8 @@ impl Process {
         let peers = connect_peers(&setup, &nodes);
         nodes.register_metrics(&mut registry);
         registry.register(move |page| metrics::certificates(page, &certificates.expiries()));
+        let sockets = setup.sockets.clone();
+        registry.register(move |page| metrics::peer_connections(page, sockets.opened()));
 
         let runners = Runners::new();
         let s3 = start_gateway(&setup, &nodes, &peers, &audit, &runners, &mut registry).await?;

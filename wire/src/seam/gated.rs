@@ -110,6 +110,18 @@ impl AsyncWrite for GatedConnection {
         when_open!(self, cx, |inner: Pin<&mut Box<dyn Connection>>| inner.poll_write(cx, buf))
     }
 
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        when_open!(self, cx, |inner: Pin<&mut Box<dyn Connection>>| inner.poll_write_vectored(cx, slices))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.inner.is_write_vectored()
+    }
+
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         when_open!(self, cx, |inner: Pin<&mut Box<dyn Connection>>| inner.poll_flush(cx))
     }

@@ -2,19 +2,16 @@
 //! for everything else.
 
 use std::collections::HashMap;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt};
+use futures::StreamExt;
 use http::{Request, StatusCode};
-use http_body::{Body as _, Frame};
+use http_body::Frame;
 use http_body_util::StreamBody;
 use http_body_util::combinators::UnsyncBoxBody;
-use hyper::body::Incoming;
-use hyper::client::conn::http1::{self, SendRequest};
+use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -24,8 +21,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::TaskTracker;
 
 use super::dial::PeerDialer;
+use super::pool::{Pool, Sender};
 use super::shared::{SHARED_MAX, SharedConnection, SharedResponse};
-use super::{DEDICATED, SHARED, decode, encode, is_urgent, join, split};
+use super::{DEDICATED, SHARED, decode, encode, is_urgent, join, split, unknown};
 use crate::error::CallError;
 use crate::handshake::{ClusterSecret, PeerIdentity};
 use crate::id::{ClusterId, NodeId};
@@ -36,16 +34,7 @@ use crate::service::Body;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The least time for a shared connection's dial. More would delay the next attempt after a lost first packet.
 const DIAL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
-/// Idle connections kept per target.
-const IDLE_MAX: usize = 64;
-/// An idle connection older than this is not used again.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A keep-alive connection and the time when it became idle.
-type IdleConnection = (SendRequest<OutBody>, Instant);
-/// The idle connections of each target.
-type Pool = Mutex<HashMap<PeerTarget, Vec<IdleConnection>>>;
-type OutBody = UnsyncBoxBody<Bytes, CallError>;
 /// The connection that a target's small requests share, and when it was opened. It is locked while connecting.
 type SharedSlot = Arc<tokio::sync::Mutex<Option<(Arc<SharedConnection>, Instant)>>>;
 
@@ -69,7 +58,7 @@ pub struct Client {
 struct ClientShared {
     dialer: PeerDialer,
     /// Two pools: one for throttled connections that carry large bodies, and one for urgent requests.
-    idle: [Pool; 2],
+    idle: [Arc<Pool>; 2],
     in_common: Mutex<HashMap<PeerTarget, SharedSlot>>,
     /// Owns the tasks that drive connections; each ends with its connection.
     tasks: TaskTracker,
@@ -161,10 +150,7 @@ impl Client {
         let urgent = is_urgent(path);
         let sent = async {
             loop {
-                let mut sender = match self.idle(target, urgent) {
-                    Some(sender) => sender,
-                    None => self.connect(target, urgent).await?,
-                };
+                let mut sender = self.dedicated(target, urgent).await?;
                 match sender.try_send_request(request).await {
                     Ok(response) => return Ok((sender, response)),
                     // The peer had closed this keep-alive connection, so nothing was sent.
@@ -179,18 +165,7 @@ impl Client {
             .await
             .map_err(|_| CallError::Unknown { reason: format!("timed out after {within:?}") })??;
         let status = response.status();
-        let incoming = response.into_body();
-        let body = Body {
-            len: incoming.size_hint().exact(),
-            stream: PooledBody {
-                incoming,
-                sender: Some(sender),
-                shared: self.shared.clone(),
-                target: target.clone(),
-                urgent,
-            }
-            .boxed(),
-        };
+        let body = self.pool(urgent).body(target, sender, response.into_body());
         let (head, payload) = timeout_at(deadline, split(body))
             .await
             .map_err(|_| CallError::Unknown { reason: format!("timed out after {within:?}") })??;
@@ -200,15 +175,16 @@ impl Client {
         }
     }
 
-    fn idle(&self, target: &PeerTarget, urgent: bool) -> Option<SendRequest<OutBody>> {
-        let mut idle = self.shared.idle[usize::from(urgent)].lock();
-        let connections = idle.get_mut(target)?;
-        while let Some((sender, since)) = connections.pop() {
-            if since.elapsed() < IDLE_TIMEOUT && sender.is_ready() && !self.has_restarted(target, since) {
-                return Some(sender);
-            }
+    /// An idle connection to `target`, or else a new one.
+    async fn dedicated(&self, target: &PeerTarget, urgent: bool) -> Result<Sender, CallError> {
+        match self.pool(urgent).take(target, |since| self.has_restarted(target, since)).await {
+            Some(sender) => Ok(sender),
+            None => self.connect(target, urgent).await,
         }
-        None
+    }
+
+    fn pool(&self, urgent: bool) -> &Arc<Pool> {
+        &self.shared.idle[usize::from(urgent)]
     }
 
     /// Whether `target` has announced itself after `since`. A connection from before may lead to an address that no
@@ -244,7 +220,7 @@ impl Client {
     }
 
     /// Opens an HTTP/1.1 connection, which carries one request at a time.
-    async fn connect(&self, target: &PeerTarget, urgent: bool) -> Result<SendRequest<OutBody>, CallError> {
+    async fn connect(&self, target: &PeerTarget, urgent: bool) -> Result<Sender, CallError> {
         let (stream, _) = self.open(target, DEDICATED).await?;
         let (sender, connection) = http1::Builder::new()
             .max_buf_size(256 << 10)
@@ -278,67 +254,4 @@ impl Client {
 
 fn no_connection(target: &PeerTarget, within: Duration) -> CallError {
     CallError::Unreachable { reason: format!("{}: no connection within {within:?}", target.address) }
-}
-
-fn unknown(error: &(dyn std::error::Error + 'static)) -> CallError {
-    // An error from our own body stream (the uploading client disconnected) is more informative than the connection's.
-    let mut cause = Some(error);
-    while let Some(error) = cause {
-        if let Some(own) = error.downcast_ref::<CallError>() {
-            return own.clone();
-        }
-        cause = error.source();
-    }
-    CallError::Unknown { reason: error.to_string() }
-}
-
-/// A response body that returns its connection to the pool once it has been read to the end.
-struct PooledBody {
-    incoming: Incoming,
-    sender: Option<SendRequest<OutBody>>,
-    shared: Arc<ClientShared>,
-    target: PeerTarget,
-    urgent: bool,
-}
-
-impl PooledBody {
-    fn give_back(&mut self) {
-        let Some(sender) = self.sender.take() else { return };
-        let mut idle = self.shared.idle[usize::from(self.urgent)].lock();
-        let connections = idle.entry(self.target.clone()).or_default();
-        if connections.len() < IDLE_MAX {
-            connections.push((sender, Instant::now()));
-        }
-    }
-}
-
-impl Stream for PooledBody {
-    type Item = Result<Bytes, CallError>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        loop {
-            if self.incoming.is_end_stream() {
-                self.give_back();
-                return Poll::Ready(None);
-            }
-            match ready!(Pin::new(&mut self.incoming).poll_frame(cx)) {
-                Some(Ok(frame)) => {
-                    if let Ok(data) = frame.into_data() {
-                        if self.incoming.is_end_stream() {
-                            self.give_back();
-                        }
-                        return Poll::Ready(Some(Ok(data)));
-                    }
-                }
-                Some(Err(error)) => {
-                    self.sender = None;
-                    return Poll::Ready(Some(Err(unknown(&error))));
-                }
-                None => {
-                    self.give_back();
-                    return Poll::Ready(None);
-                }
-            }
-        }
-    }
 }

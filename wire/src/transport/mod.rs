@@ -10,6 +10,7 @@ mod dial;
 mod heartbeat_changes;
 mod heartbeats;
 mod log_throttle;
+mod pool;
 mod remote;
 mod server;
 mod shared;
@@ -51,6 +52,19 @@ const JOIN_MAX: usize = 16 << 10;
 /// it.
 fn is_urgent(path: &str) -> bool {
     path == HEARTBEATS || path.starts_with("/raft/")
+}
+
+/// The error of a request whose connection has failed.
+fn unknown(error: &(dyn std::error::Error + 'static)) -> CallError {
+    // An error from our own body stream (the uploading client disconnected) is more informative than the connection's.
+    let mut cause = Some(error);
+    while let Some(error) = cause {
+        if let Some(own) = error.downcast_ref::<CallError>() {
+            return own.clone();
+        }
+        cause = error.source();
+    }
+    CallError::Unknown { reason: error.to_string() }
 }
 
 pub fn encode<T: Serialize>(head: &T) -> Bytes {

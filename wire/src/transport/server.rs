@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
 use http::{Request, Response, StatusCode};
 use http_body::{Body as _, Frame};
 use http_body_util::combinators::UnsyncBoxBody;
@@ -17,6 +17,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, copy, sink};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -157,14 +158,20 @@ async fn answer(
     if !is_urgent(parts.uri.path()) {
         scheduler::heavy();
     }
-    let body = Body {
-        len: incoming.size_hint().exact(),
-        stream: BodyDataStream::new(incoming).map(|chunk| chunk.map_err(|_| CallError::Aborted)).boxed(),
-    };
+
+    // A handler drops a framed body after its end frame. If hyper had not yet received the end of the HTTP body by
+    // then, it would close the connection, so the body stays alive until the response.
+    let len = incoming.size_hint().exact();
+    let kept = Arc::new(Mutex::new(BodyDataStream::new(incoming)));
+    let chunks = kept.clone();
+    let chunks = stream::poll_fn(move |cx| chunks.lock().poll_next_unpin(cx));
+    let body = Body { len, stream: chunks.map(|chunk| chunk.map_err(|_| CallError::Aborted)).boxed() };
     let answered = match split(body).await {
         Ok((head, payload)) => handler.handle(parts.uri.path(), head, payload).await,
         Err(error) => Err(error),
     };
+    drop(kept);
+
     let (status, body) = match answered {
         Ok((head, payload)) => (StatusCode::OK, join(&head, payload)),
         Err(error) => (StatusCode::SERVICE_UNAVAILABLE, join(&encode(&error), Body::empty())),
