@@ -1,4 +1,4 @@
-//! Streaming encryption and decryption, each with memory for one chunk.
+//! Streaming encryption and decryption, each with memory for a few chunks. Both copy a byte once, and work in place.
 
 use std::collections::VecDeque;
 
@@ -12,6 +12,8 @@ use super::key::{DataKey, SegmentKey};
 
 const CHUNK_LEN: usize = CHUNK as usize;
 const TAG_LEN: usize = TAG as usize;
+/// The most plaintext bytes that are encrypted into one buffer.
+const PIECE_MAX: u64 = 4 * CHUNK;
 
 /// Encrypts a segment that is entirely in memory.
 pub fn seal(key: &SegmentKey, plain: &[u8]) -> Bytes {
@@ -32,7 +34,7 @@ pub fn seal_stream(
     len: u64,
     plain: BoxStream<'static, Result<Bytes, CallError>>,
 ) -> BoxStream<'static, Result<Bytes, CallError>> {
-    let state = EncryptingStream { key, plain, waiting: Bytes::new(), filled: empty_chunk(), number: 0, left: len };
+    let state = EncryptingStream { key, plain, waiting: Bytes::new(), number: 0, left: len };
     stream::try_unfold(state, |mut state| async move { Ok(state.next().await?.map(|chunk| (chunk, state))) }).boxed()
 }
 
@@ -69,38 +71,60 @@ fn empty_chunk() -> BytesMut {
 struct EncryptingStream {
     key: SegmentKey,
     plain: BoxStream<'static, Result<Bytes, CallError>>,
-    /// The bytes that did not fit into the last chunk.
+    /// The bytes that have arrived but are not yet in a chunk.
     waiting: Bytes,
-    filled: BytesMut,
     number: u64,
     /// The number of plaintext bytes that are not yet in a finished chunk.
     left: u64,
 }
 
 impl EncryptingStream {
+    /// Encrypts the chunks that have begun to arrive into one buffer. Later steps copy a block that spans two buffers,
+    /// and pay for each buffer with a frame and a wakeup.
     async fn next(&mut self) -> Result<Option<Bytes>, CallError> {
-        let wanted = self.left.min(CHUNK) as usize;
-        loop {
-            let taken = (wanted - self.filled.len()).min(self.waiting.len());
-            self.filled.extend_from_slice(&self.waiting.split_to(taken));
-            if self.filled.len() == wanted && (wanted > 0 || !self.waiting.is_empty()) {
-                break;
-            }
-            match self.plain.next().await {
-                Some(chunk) => self.waiting = chunk?,
-                None if self.left == 0 => return Ok(None),
-                // A truncated segment is never accepted: the plaintext stream has already ended with an error.
-                None => return Err(CallError::Aborted),
-            }
-        }
-        if wanted == 0 {
+        let has_more = self.receive().await?;
+        if has_more != (self.left > 0) {
             return Err(CallError::Aborted);
         }
-        let mut sealed = std::mem::replace(&mut self.filled, empty_chunk());
+        if !has_more {
+            return Ok(None);
+        }
+
+        let len = (self.waiting.len() as u64).next_multiple_of(CHUNK).min(PIECE_MAX).min(self.left);
+        let mut piece = BytesMut::with_capacity(stored_len(len) as usize);
+        for _ in 0..len.div_ceil(CHUNK) {
+            let mut chunk = piece.split_off(piece.len());
+            self.seal_chunk(&mut chunk).await?;
+            piece.unsplit(chunk);
+        }
+        Ok(Some(piece.freeze()))
+    }
+
+    /// Writes the next chunk to `chunk`, which is empty and has room for it.
+    async fn seal_chunk(&mut self, chunk: &mut BytesMut) -> Result<(), CallError> {
+        let wanted = self.left.min(CHUNK) as usize;
+        while chunk.len() < wanted {
+            // A truncated segment is never accepted: the plaintext stream has already ended with an error.
+            if !self.receive().await? {
+                return Err(CallError::Aborted);
+            }
+            let taken = (wanted - chunk.len()).min(self.waiting.len());
+            chunk.extend_from_slice(&self.waiting.split_to(taken));
+        }
+
         self.left -= wanted as u64;
-        self.key.seal(self.number, self.left == 0, &mut sealed);
+        self.key.seal(self.number, self.left == 0, chunk);
         self.number += 1;
-        Ok(Some(sealed.freeze()))
+        Ok(())
+    }
+
+    /// Waits until there are bytes in `waiting`. Returns false at the end of the plaintext.
+    async fn receive(&mut self) -> Result<bool, CallError> {
+        while self.waiting.is_empty() {
+            let Some(bytes) = self.plain.next().await else { return Ok(false) };
+            self.waiting = bytes?;
+        }
+        Ok(true)
     }
 }
 
@@ -193,7 +217,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
         #[test]
-        fn any_range_comes_back(len in 1usize..300_000, cuts in 1usize..100_000, from in 0.0f64..1.0, part in 0.0f64..1.0) {
+        fn any_range_comes_back(len in 1usize..300_000, cuts in prop_oneof![1usize..100_000, 100_000usize..300_000], from in 0.0f64..1.0, part in 0.0f64..1.0) {
             let (key, bytes) = (DataKey::draw(&OsRandom), plain(len));
             let sealed = all(seal_stream(key.segment(Salt(5)), len as u64, cut(&bytes, cuts))).unwrap();
             prop_assert_eq!(sealed.len() as u64, stored_len(len as u64));
@@ -204,6 +228,20 @@ mod tests {
             let opened = all(open(&key, vec![span], cut(&sealed[range(&sealed, &span)], cuts))).unwrap();
             prop_assert_eq!(&opened, &bytes[first as usize..(first + count) as usize]);
         }
+    }
+
+    #[test]
+    fn chunks_that_arrive_together_share_a_buffer() {
+        let bytes = plain(6 * CHUNK_LEN + 1);
+        let lens = |arriving: usize| -> Vec<usize> {
+            let key = DataKey::draw(&OsRandom).segment(Salt(1));
+            let pieces = seal_stream(key, bytes.len() as u64, cut(&bytes, arriving));
+            futures::executor::block_on(pieces.map_ok(|piece| piece.len()).try_collect()).unwrap()
+        };
+
+        let chunk = CHUNK_LEN + TAG_LEN;
+        assert_eq!(lens(bytes.len()), [4 * chunk, 2 * chunk + 1 + TAG_LEN]);
+        assert_eq!(lens(1000), [chunk, chunk, chunk, chunk, chunk, chunk, 1 + TAG_LEN]);
     }
 
     #[test]
