@@ -1,7 +1,7 @@
 //! The server side of TLS. The handshake runs on first use of the connection, so a slow client cannot block the accept
 //! loop. It times out after ten seconds.
 
-use std::io::{self, Cursor};
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,12 +13,14 @@ use futures::{FutureExt, TryFutureExt};
 use holdfast_wire::seam::{Accepted, Connection, Listener};
 use holdfast_wire::transport::LogThrottle;
 use parking_lot::RwLock;
-use rustls::ServerConfig;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, join, split};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::LazyConfigAcceptor;
 
+use super::algorithms::ServerConfigs;
 use super::explain::explain;
+use super::read_ahead::{BatchedTls, ReadAhead};
+use super::{CLIENT_WRITE_MAX, WRITE_MAX};
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of every TLS connection (RFC 8446, section 5.1). The peer protocol starts with a letter.
@@ -32,29 +34,56 @@ pub struct Acceptor {
     explain: fn(&io::Error) -> Option<String>,
     /// Whether connections that do not start with a TLS handshake are served as they are.
     allows_plaintext: bool,
-    current: RwLock<Arc<ServerConfig>>,
+    /// The most bytes that a connection encrypts for one system call.
+    write_max: usize,
+    current: RwLock<ServerConfigs>,
     complaints: LogThrottle,
 }
 
 impl Acceptor {
     /// The acceptor of a port for clients.
-    pub(super) fn for_clients(config: ServerConfig) -> Self {
-        Self { purpose: "clients", loud: false, ..Self::for_peers(config, explain, false) }
+    pub(super) fn for_clients(configs: ServerConfigs) -> Self {
+        Self {
+            purpose: "clients",
+            loud: false,
+            write_max: CLIENT_WRITE_MAX,
+            ..Self::for_peers(configs, explain, false)
+        }
     }
 
     /// The acceptor of the peer port, which logs failed handshakes as `explain` describes them.
     pub(super) fn for_peers(
-        config: ServerConfig,
+        configs: ServerConfigs,
         explain: fn(&io::Error) -> Option<String>,
         allows_plaintext: bool,
     ) -> Self {
-        let (current, complaints) = (RwLock::new(Arc::new(config)), LogThrottle::default());
-        Self { purpose: "peers", loud: true, explain, allows_plaintext, current, complaints }
+        let current = RwLock::new(configs);
+        let complaints = LogThrottle::default();
+        Self { purpose: "peers", loud: true, explain, allows_plaintext, write_max: WRITE_MAX, current, complaints }
     }
 
-    /// Uses `config` for new connections.
-    pub fn replace(&self, config: ServerConfig) {
-        *self.current.write() = Arc::new(config);
+    /// Uses `configs` for new connections.
+    pub(super) fn replace(&self, configs: ServerConfigs) {
+        *self.current.write() = configs;
+    }
+
+    async fn handshake(self: Arc<Self>, mut stream: Stream) -> io::Result<Stream> {
+        let socket = if self.allows_plaintext {
+            let first = stream.read_u8().await?;
+            let socket = ReadAhead::starting_with(vec![first], stream);
+            if first != HANDSHAKE_RECORD {
+                return Ok(Box::new(socket));
+            }
+            socket
+        } else {
+            ReadAhead::new(stream)
+        };
+
+        let started = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
+        let config = self.current.read().for_client(&started.client_hello());
+        let accepting = started.into_stream_with(config, |session| session.set_buffer_limit(Some(self.write_max)));
+        let stream = accepting.await?;
+        Ok(Box::new(BatchedTls(stream.into())))
     }
 
     fn failed(&self, from: SocketAddr, error: &io::Error) {
@@ -76,8 +105,7 @@ pub struct TlsListener {
 
 impl TlsListener {
     fn start_handshake(&self, (stream, from): Accepted) -> Accepted {
-        let config = self.acceptor.current.read().clone();
-        let shaking = timeout(HANDSHAKE_TIMEOUT, handshake(stream, config, self.acceptor.allows_plaintext));
+        let shaking = timeout(HANDSHAKE_TIMEOUT, self.acceptor.clone().handshake(stream));
         let state = HandshakeState::Shaking(shaking.map(|shaken| shaken?).boxed());
         (Box::new(IncomingTls { state, from, acceptor: self.acceptor.clone() }), from)
     }
@@ -98,18 +126,6 @@ impl Listener for TlsListener {
 }
 
 type Stream = Box<dyn Connection>;
-
-async fn handshake(mut stream: Stream, config: Arc<ServerConfig>, allows_plaintext: bool) -> io::Result<Stream> {
-    if allows_plaintext {
-        let first = stream.read_u8().await?;
-        let (rest, writer) = split(stream);
-        stream = Box::new(join(Cursor::new([first]).chain(rest), writer));
-        if first != HANDSHAKE_RECORD {
-            return Ok(stream);
-        }
-    }
-    Ok(Box::new(TlsAcceptor::from(config).accept(stream).await?))
-}
 
 enum HandshakeState {
     Shaking(BoxFuture<'static, io::Result<Stream>>),

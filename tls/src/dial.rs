@@ -20,7 +20,8 @@ use tokio_rustls::TlsConnector;
 
 use super::bundles::CaBundles;
 use super::explain::explain;
-use super::{CertificateMaterial, Sources, TlsError, client_builder, provider, system_authorities};
+use super::read_ahead::{BatchedTls, ReadAhead};
+use super::{CertificateMaterial, Sources, TlsError, WRITE_MAX, client_builder, provider, system_authorities};
 
 /// The trusted CAs and client certificate for outgoing connections. They can be replaced at run time.
 pub struct Dialer {
@@ -70,10 +71,12 @@ impl Dialer {
         &self,
         name: ServerName<'static>,
         stream: Box<dyn Connection>,
-    ) -> io::Result<Box<dyn Connection>> {
+    ) -> io::Result<BatchedTls> {
         self.reload_bundles();
         let connector = TlsConnector::from(self.current.read().clone());
-        Ok(Box::new(connector.connect(name, stream).await?))
+        let socket = ReadAhead::new(stream);
+        let stream = connector.connect_with(name, socket, |session| session.set_buffer_limit(Some(WRITE_MAX))).await?;
+        Ok(BatchedTls(stream.into()))
     }
 
     /// Uses `config` for new connections.
@@ -170,7 +173,7 @@ impl TlsClient for TlsNet {
         match self.dialer.handshake(server_name(address)?, stream).await {
             Ok(stream) => {
                 self.dialer.complaints.settle(address);
-                Ok(stream)
+                Ok(Box::new(stream))
             }
             Err(error) => {
                 let Some(reason) = explain(&error) else { return Err(error) };

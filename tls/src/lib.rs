@@ -11,6 +11,7 @@
 //! TLS 1.2 and 1.3 only. Certificates are validated against the clock seam; randomness comes from the crypto library.
 
 mod accept;
+mod algorithms;
 mod bundles;
 mod der;
 mod derived;
@@ -20,6 +21,7 @@ mod external;
 mod fingerprint;
 mod material;
 mod peers;
+mod read_ahead;
 mod reload;
 mod trust;
 
@@ -30,13 +32,13 @@ use std::time::Duration;
 
 use holdfast_replica::file::Files;
 use holdfast_wire::seam::Clock;
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::UnixTime;
 use rustls::time_provider::TimeProvider;
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
+use rustls::{ClientConfig, ConfigBuilder, SupportedProtocolVersion, WantsVerifier};
 
 pub use accept::{Acceptor, TlsListener};
+pub use algorithms::provider;
 pub use der::date;
 pub use derived::DerivedAuthorities;
 pub use dial::{Dialer, TlsNet, server_name, unverified};
@@ -47,6 +49,11 @@ pub use reload::{CertificateExpiry, Tls};
 pub use trust::{authorities, system_authorities};
 
 const VERSIONS: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
+
+/// The most bytes that a connection to a peer or another server encrypts for one system call.
+const WRITE_MAX: usize = 128 << 10;
+/// The same for a client's connection. Thousands of slow clients may each leave this much unsent.
+const CLIENT_WRITE_MAX: usize = 64 << 10;
 
 /// A certificate chain and its private key, both PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,15 +135,6 @@ impl TlsConfig {
     }
 }
 
-/// The cryptography provider.
-#[expect(
-    deprecated,
-    reason = "key exchange that resists quantum computers comes with aws-lc-rs, whose C takes minutes to build"
-)]
-pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
-}
-
 /// Adapts the clock seam to the TLS library.
 struct SeamTime(Arc<dyn Clock>);
 
@@ -150,12 +148,6 @@ impl TimeProvider for SeamTime {
     fn current_time(&self) -> Option<UnixTime> {
         Some(UnixTime::since_unix_epoch(Duration::from_millis(self.0.unix_millis())))
     }
-}
-
-fn server_builder(clock: &Arc<dyn Clock>) -> ConfigBuilder<ServerConfig, WantsVerifier> {
-    ServerConfig::builder_with_details(provider(), Arc::new(SeamTime(clock.clone())))
-        .with_protocol_versions(VERSIONS)
-        .expect("the provider has suites for both versions")
 }
 
 fn client_builder(clock: &Arc<dyn Clock>) -> ConfigBuilder<ClientConfig, WantsVerifier> {

@@ -9,16 +9,17 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use holdfast_wire::seam::{Connection, Listener, Net};
 use holdfast_wire::transport::LogThrottle;
+use rustls::ClientConfig;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, ServerConfig};
 
 use super::accept::Acceptor;
+use super::algorithms::ServerConfigs;
 use super::derived::PEER_NAME;
 use super::dial::{Dialer, client_config, server_name};
 use super::explain::{NO_TLS, explain, explain_derived, lacks_tls};
 use super::trust::{PeerVerifier, authorities};
-use super::{CertificateMaterial, PeerCertificates, PeerTls, Sources, TlsError, server_builder};
+use super::{CertificateMaterial, PeerCertificates, PeerTls, Sources, TlsError};
 
 /// The certificates in use between this process and its peers.
 pub struct PeerTlsState {
@@ -63,7 +64,7 @@ impl PeerTlsState {
         let error = match self.dialer.handshake(name, open().await?).await {
             Ok(stream) => {
                 self.complaints.settle(address);
-                return Ok(stream);
+                return Ok(Box::new(stream));
             }
             Err(error) => error,
         };
@@ -114,7 +115,7 @@ fn explainer(settings: &PeerTls) -> fn(&io::Error) -> Option<String> {
 }
 
 /// The configurations for accepting and dialling, and the expiry of their certificate.
-fn configs(certificates: &PeerCertificates, sources: &Sources) -> Result<(ServerConfig, ClientConfig, i64), TlsError> {
+fn configs(certificates: &PeerCertificates, sources: &Sources) -> Result<(ServerConfigs, ClientConfig, i64), TlsError> {
     let (material, roots) = match certificates {
         PeerCertificates::Files(files) => {
             (CertificateMaterial::load(sources, &files.pair)?, authorities(sources, &files.ca)?)
@@ -122,11 +123,15 @@ fn configs(certificates: &PeerCertificates, sources: &Sources) -> Result<(Server
         PeerCertificates::Derived(authorities) => authorities.issue()?,
     };
     let resolver = Arc::new(SingleCertAndKey::from((*material.key).clone()));
-    let builder = server_builder(&sources.clock).with_client_cert_verifier(Arc::new(PeerVerifier::new(roots.clone())));
-    let mut server = builder.with_cert_resolver(resolver);
-    // No session resumption: a peer that is no longer trusted must not reconnect with an old session.
-    server.session_storage = Arc::new(NoServerSessionStorage {});
-    server.send_tls13_tickets = 0;
+    let verifier = Arc::new(PeerVerifier::new(roots.clone()));
+    let server = ServerConfigs::new(&sources.clock, |builder| {
+        let mut config = builder.with_client_cert_verifier(verifier.clone()).with_cert_resolver(resolver.clone());
+        // No session resumption: a peer that is no longer trusted must not reconnect with an old session.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        config
+    });
+
     let mut client = client_config(&sources.clock, roots, Some(&material));
     // The name in derived certificates would mislead a proxy that routes by it.
     client.enable_sni = matches!(certificates, PeerCertificates::Files(_));

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use holdfast_cluster::worker::{Activity, Next, Worker};
 use holdfast_wire::seam::Net;
-use rustls::ServerConfig;
 use rustls::crypto::ring::Ticketer;
 use rustls::server::ProducesTickets;
 use rustls::sign::SingleCertAndKey;
 
 use super::accept::Acceptor;
+use super::algorithms::ServerConfigs;
 use super::fingerprint::print;
 use super::peers::{PeerNet, PeerTlsState};
-use super::{CertKeyPair, CertificateMaterial, Port, Sources, TlsConfig, TlsError, server_builder};
+use super::{CertKeyPair, CertificateMaterial, Port, Sources, TlsConfig, TlsError};
 
 /// Interval for polling the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -171,10 +171,14 @@ fn server_config(
     material: &CertificateMaterial,
     tickets: &Arc<dyn ProducesTickets>,
     alpn: &[&str],
-) -> ServerConfig {
+) -> ServerConfigs {
     let resolver = Arc::new(SingleCertAndKey::from((*material.key).clone()));
-    let mut config = server_builder(&sources.clock).with_no_client_auth().with_cert_resolver(resolver);
-    config.alpn_protocols = alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
-    config.ticketer = tickets.clone();
-    config
+    ServerConfigs::new(&sources.clock, |builder| {
+        let mut config = builder.with_no_client_auth().with_cert_resolver(resolver.clone());
+        config.alpn_protocols = alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
+        config.ticketer = tickets.clone();
+        // Each connection replaces the ticket that it has used.
+        config.send_tls13_tickets = 1;
+        config
+    })
 }

@@ -1,5 +1,8 @@
 //! Handshakes over real sockets: which peers are accepted, and that reloading does not disturb open connections.
 
+mod negotiation;
+mod transfer;
+
 use std::io;
 
 use holdfast_cluster::worker::Workers;

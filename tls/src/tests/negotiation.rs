@@ -1,0 +1,97 @@
+//! The algorithms that clients of different abilities get, and the resumption of their sessions.
+
+use rustls::crypto::ring::{cipher_suite, kx_group};
+use rustls::crypto::{CryptoProvider, SupportedKxGroup};
+use rustls::{CipherSuite, HandshakeKind, NamedGroup, SupportedCipherSuite};
+use tokio_rustls::TlsConnector;
+
+use super::*;
+
+struct Server {
+    ca: Ca,
+    listener: TlsListener,
+    address: String,
+}
+
+impl Server {
+    async fn start() -> Self {
+        let ca = Ca::new();
+        let config = TlsConfig { server: Some(ca.issue("s3", "localhost", 2100, Vec::new())), ..TlsConfig::default() };
+        let tls = Tls::load(&config, sources()).unwrap();
+        let (listener, address) = listen(tls.server(Port::S3).unwrap()).await;
+        Self { ca, listener, address }
+    }
+
+    fn client(&self, suites: &[SupportedCipherSuite], groups: &[&'static dyn SupportedKxGroup]) -> TlsConnector {
+        let offer = CryptoProvider {
+            cipher_suites: suites.to_vec(),
+            kx_groups: groups.to_vec(),
+            ..Arc::unwrap_or_clone(provider())
+        };
+        let roots = authorities(&sources(), &self.ca.path("ca.crt")).unwrap();
+        let builder = ClientConfig::builder_with_provider(Arc::new(offer)).with_protocol_versions(VERSIONS).unwrap();
+        TlsConnector::from(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
+    }
+
+    async fn negotiate(&self, client: &TlsConnector) -> (CipherSuite, NamedGroup, HandshakeKind) {
+        let accepting = async {
+            let (mut stream, _) = self.listener.accept().await.unwrap();
+            stream.write_all(b"x").await.unwrap();
+            stream.flush().await.unwrap();
+            stream
+        };
+        let dialling = async {
+            let stream = TcpNet.connect(&self.address).await.unwrap();
+            let mut stream = client.connect("localhost".try_into().unwrap(), stream).await.unwrap();
+            // The session ticket precedes this byte.
+            stream.read_u8().await.unwrap();
+            stream
+        };
+        let (_accepted, stream) = tokio::join!(accepting, dialling);
+
+        let (_, session) = stream.get_ref();
+        let suite = session.negotiated_cipher_suite().unwrap().suite();
+        let group = session.negotiated_key_exchange_group().unwrap().name();
+        (suite, group, session.handshake_kind().unwrap())
+    }
+}
+
+#[tokio::test]
+async fn a_client_like_openssl_gets_the_cheapest_algorithms_in_one_round_trip_and_resumes() {
+    let server = Server::start().await;
+    let suites = [
+        cipher_suite::TLS13_AES_256_GCM_SHA384,
+        cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
+        cipher_suite::TLS13_AES_128_GCM_SHA256,
+    ];
+    let client = server.client(&suites, &[kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1]);
+
+    let fastest = if algorithms::has_aes_instructions() {
+        CipherSuite::TLS13_AES_128_GCM_SHA256
+    } else {
+        CipherSuite::TLS13_CHACHA20_POLY1305_SHA256
+    };
+    for kind in [HandshakeKind::Full, HandshakeKind::Resumed, HandshakeKind::Resumed] {
+        assert_eq!(server.negotiate(&client).await, (fastest, NamedGroup::X25519, kind));
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_needs_p384_and_aes_256_gets_them() {
+    let server = Server::start().await;
+    let client = server.client(&[cipher_suite::TLS13_AES_256_GCM_SHA384], &[kx_group::SECP384R1]);
+
+    let expected = (CipherSuite::TLS13_AES_256_GCM_SHA384, NamedGroup::secp384r1, HandshakeKind::Full);
+    assert_eq!(server.negotiate(&client).await, expected);
+}
+
+#[tokio::test]
+async fn a_client_that_prefers_chacha20_gets_it_and_one_that_only_prefers_p384_does_not() {
+    let server = Server::start().await;
+    let suites = [cipher_suite::TLS13_CHACHA20_POLY1305_SHA256, cipher_suite::TLS13_AES_128_GCM_SHA256];
+    let client = server.client(&suites, &[kx_group::SECP384R1, kx_group::X25519]);
+
+    let (suite, group, _) = server.negotiate(&client).await;
+    assert_eq!(suite, CipherSuite::TLS13_CHACHA20_POLY1305_SHA256);
+    assert_eq!(group, NamedGroup::X25519);
+}
