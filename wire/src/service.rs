@@ -1,5 +1,7 @@
 //! The trait for a replica, whether it runs in this process or on another node.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
@@ -66,6 +68,18 @@ pub type ServiceResponse = Result<(Response, Body), CallError>;
 pub trait Service: Send + Sync + 'static {
     /// Serves one request. Dropping the future or the response body cancels the request.
     fn call(&self, request: Request, body: Body) -> BoxFuture<'static, ServiceResponse>;
+
+    /// Serves a request to one of the paths that nodes use among themselves, such as those for fragments. `within` is
+    /// the timeout for the head of a response from another process. By default there are no such paths.
+    fn exchange(
+        &self,
+        path: &'static str,
+        _head: Bytes,
+        _payload: Body,
+        _within: Duration,
+    ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
+        Box::pin(futures::future::ready(Err(CallError::Malformed { reason: format!("no such path: {path}") })))
+    }
 
     /// Streams the replica's heartbeats. The stream ends when the replica becomes unreachable.
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat>;

@@ -23,6 +23,7 @@ pub mod usage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -491,6 +492,16 @@ impl Service for NodeInner {
             Ok(life) => until(life, self.answer(request, body)).boxed(),
             Err(error) => futures::future::ready(Err(error)).boxed(),
         }
+    }
+
+    fn exchange(
+        &self,
+        path: &'static str,
+        head: Bytes,
+        payload: Body,
+        _within: Duration,
+    ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
+        PeerHandler::handle(self, path, head, payload)
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {

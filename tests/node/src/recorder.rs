@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::{BoxFuture, pending};
 use futures::stream::BoxStream;
+use holdfast_wire::error::CallError;
 use holdfast_wire::feed::Actor;
 use holdfast_wire::heartbeat::Heartbeat;
 use holdfast_wire::request::{Request, RootRequest};
@@ -100,6 +103,16 @@ impl Service for Recorder {
             });
         }
         response
+    }
+
+    fn exchange(
+        &self,
+        path: &'static str,
+        head: Bytes,
+        payload: Body,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
+        self.node.exchange(path, head, payload, within)
     }
 
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -27,6 +28,15 @@ struct MemoryNetShared {
     /// Directed pairs of hosts whose bytes are held back.
     cut: watch::Sender<HashSet<(String, String)>>,
     pumps: Mutex<Vec<Pump>>,
+    routes: Mutex<HashMap<(String, String), SharedRoute>>,
+}
+
+/// One direction between two hosts.
+#[derive(Default)]
+struct Route {
+    bytes: u64,
+    connections: u64,
+    delay: Duration,
 }
 
 struct Pump {
@@ -34,12 +44,15 @@ struct Pump {
     _task: AbortOnDropHandle<()>,
 }
 
+type SharedRoute = Arc<Mutex<Route>>;
 type AcceptedStream = (DuplexStream, SocketAddr);
 
 impl Default for MemoryNet {
     fn default() -> Self {
         let cut = watch::channel(HashSet::new()).0;
-        Self { shared: Arc::new(MemoryNetShared { listeners: Mutex::default(), cut, pumps: Mutex::default() }) }
+        let shared =
+            MemoryNetShared { listeners: Mutex::default(), cut, pumps: Mutex::default(), routes: Mutex::default() };
+        Self { shared: Arc::new(shared) }
     }
 }
 
@@ -70,6 +83,26 @@ impl MemoryNet {
         self.shared.listeners.lock().retain(|address, _| host_of(address) != host);
         self.shared.pumps.lock().retain(|pump| pump.hosts.0 != host && pump.hosts.1 != host);
     }
+
+    /// Makes every piece of up to 64 KiB on each connection from one host to another take `delay`.
+    pub fn slow_down(&self, from: &str, to: &str, delay: Duration) {
+        self.route(from, to).lock().delay = delay;
+    }
+
+    /// The number of bytes that all hosts have sent so far.
+    pub fn bytes_sent(&self) -> u64 {
+        self.shared.routes.lock().values().map(|route| route.lock().bytes).sum()
+    }
+
+    /// The number of connections that a host has opened so far.
+    pub fn connections_from(&self, host: &str) -> u64 {
+        let routes = self.shared.routes.lock();
+        routes.iter().filter(|((from, _), _)| from == host).map(|(_, route)| route.lock().connections).sum()
+    }
+
+    fn route(&self, from: &str, to: &str) -> SharedRoute {
+        self.shared.routes.lock().entry((from.to_owned(), to.to_owned())).or_default().clone()
+    }
 }
 
 fn host_of(address: &str) -> &str {
@@ -94,11 +127,12 @@ impl Net for HostNet {
             listener.send((far, SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))).map_err(|_| refused())?;
             let (near_read, near_write) = split(near_inner);
             let (far_read, far_write) = split(far_inner);
+            self.net.route(&from, &to).lock().connections += 1;
             let mut pumps = self.net.shared.pumps.lock();
             for (hosts, read, write) in
                 [((from.clone(), to.clone()), near_read, far_write), ((to.clone(), from.clone()), far_read, near_write)]
             {
-                let pumping = pump(hosts.clone(), cut.clone(), read, write);
+                let pumping = pump(hosts.clone(), self.net.route(&hosts.0, &hosts.1), cut.clone(), read, write);
                 pumps.push(Pump { hosts, _task: AbortOnDropHandle::new(tokio::spawn(pumping)) });
             }
             Ok(Box::new(near) as Box<dyn Connection>)
@@ -120,6 +154,7 @@ impl Net for HostNet {
 
 async fn pump(
     hosts: (String, String),
+    route: SharedRoute,
     mut cut: watch::Receiver<HashSet<(String, String)>>,
     mut read: ReadHalf<DuplexStream>,
     mut write: WriteHalf<DuplexStream>,
@@ -130,6 +165,12 @@ async fn pump(
             Ok(0) | Err(_) => break,
             Ok(count) => count,
         };
+        route.lock().bytes += count as u64;
+        let delay = route.lock().delay;
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
+
         if cut.wait_for(|cut| !cut.contains(&hosts)).await.is_err() || write.write_all(&buffer[..count]).await.is_err()
         {
             break;

@@ -75,6 +75,17 @@ impl Service for RemoteReplica {
         .boxed()
     }
 
+    fn exchange(
+        &self,
+        path: &'static str,
+        head: Bytes,
+        payload: Body,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<(Bytes, Body), CallError>> {
+        let remote = self.clone();
+        async move { remote.client.exchange(&remote.target, path, head, payload, within).await }.boxed()
+    }
+
     fn heartbeats(&self) -> BoxStream<'static, Heartbeat> {
         let (client, target) = (self.client.clone(), self.target.clone());
         async move {
