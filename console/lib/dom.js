@@ -52,6 +52,10 @@ export const column = (title, classes) => el("th", { scope: "col", class: classe
  * @param {Children[]} children */
 export const hint = (...children) => el("p", { class: "hint" }, children);
 
+/** A message of the server, which puts commands and settings between backticks.
+ * @param {string} text */
+export const prose = (text) => text.split(/`([^`]+)`/).map((part, at) => at % 2 ? el("code", {}, part) : part);
+
 /** A list to choose from. Without `selected`, its first entry is chosen.
  * @param {Record<string, string>} labels by value @param {string | null} [selected] */
 export function choice(labels, selected) {

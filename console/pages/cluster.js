@@ -1,7 +1,7 @@
 /** @file Cluster health: fault tolerance, space, problems, repairs in progress, traffic, node load and the lag of replication. */
 
 import { call, me } from "../lib/api.js";
-import { column, el, hint, replace, svg } from "../lib/dom.js";
+import { column, el, hint, prose, replace, svg } from "../lib/dom.js";
 import { exact, several, size } from "../lib/format.js";
 import { icon } from "../lib/icons.js";
 import { attempt, trouble } from "../parts/dialog.js";
@@ -80,7 +80,7 @@ async function poll(interval, left, work) {
 
 /** @param {Status} status */
 function overview({ health, problems, doing, todo, groups, tolerance, space, disks = [], rebuilds = [] }) {
-  const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, line)))) : null;
+  const part = (/** @type {string} */ title, /** @type {string[]} */ lines) => lines.length ? el("section", {}, el("h2", {}, title), el("ul", {}, lines.map((line) => el("li", {}, prose(line))))) : null;
   return [
     el("div", { class: `health ${health}`, role: "status" }, icon(health === "ok" ? "check" : "warning"), el("strong", {}, HEALTH[health])),
     headroom(tolerance, space, Math.min(...groups.map(({ voters }) => voters.length))),
@@ -132,7 +132,7 @@ function repairs(disks, rebuilds) {
     return el("label", {}, `Rebuild of ${disk ? named(disk) : name}: ${percent}%, ${size(bytes_left)} left; ${end}.`, el("progress", { max: 100, value: percent }));
   });
   return el("section", { class: "card" }, el("h2", {}, "Disks and rebuilds"),
-    failed.map((disk) => el("p", {}, el("strong", {}, named(disk)), ` has failed: ${disk.detail}`)), progress);
+    failed.map((disk) => el("p", {}, el("strong", {}, named(disk)), prose(` has failed: ${disk.detail}`))), progress);
 }
 
 /** @param {Node} node @param {number} leads @param {Disk | undefined} disk */

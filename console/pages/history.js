@@ -1,7 +1,7 @@
 /** @file A bucket's history: how long it is kept, a chart of its changes, and the choice of a time to rewind to. */
 
 import { call, me, url } from "../lib/api.js";
-import { el, hint, replace } from "../lib/dom.js";
+import { el, hint, prose, replace } from "../lib/dom.js";
 import { count, duration, exact, several, size } from "../lib/format.js";
 import { barChart } from "../parts/chart.js";
 import { attempt, confirm, note, trouble } from "../parts/dialog.js";
@@ -123,6 +123,6 @@ function retention(own, kept, reload) {
   return el("section", { class: "card" }, el("h2", {}, kept ? `History is kept for ${several(kept.days, "day")}` : "History is off"),
     facts ? el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => el("div", {}, el("dt", {}, label), el("dd", {}, value))))
       : hint("With a history, you can rewind this bucket to any later moment, for example after a wrong sync or ransomware. No S3 key can destroy the history."),
-    kept?.warning && el("p", { class: "trouble" }, kept.warning),
+    kept?.warning && el("p", { class: "trouble" }, prose(kept.warning)),
     me().may_change_cluster && el("form", { onsubmit: submit }, el("div", { class: "three" }, el("label", { class: "short" }, "Days to keep", days), el("button", {}, kept ? "Lengthen history" : "Start history")), wrong));
 }

@@ -1,6 +1,6 @@
 /** @file Dialogs and toast notifications. */
 
-import { el, replace } from "../lib/dom.js";
+import { el, prose, replace } from "../lib/dom.js";
 import { icon } from "../lib/icons.js";
 
 /** Shows a dialog, which is removed when it is closed.
@@ -63,7 +63,7 @@ export function note(text, action) {
 export function trouble(error) {
   const { message, code, request, status } = /** @type {import("../lib/api.js").Failure} */ (error);
   const facts = [code, request && `request ${request}`].filter(Boolean).join(" · ");
-  return el("div", { class: "trouble", role: "alert" }, icon("warning"), el("div", {}, el("p", {}, message || String(error)), facts && el("small", {}, facts, request && status === 403 && [" · ", el("a", { href: `#/why/${request}` }, "Why denied?")])));
+  return el("div", { class: "trouble", role: "alert" }, icon("warning"), el("div", {}, el("p", {}, prose(message || String(error))), facts && el("small", {}, facts, request && status === 403 && [" · ", el("a", { href: `#/why/${request}` }, "Why denied?")])));
 }
 
 /** Runs `work` while the focused button shows as busy, and displays any error.

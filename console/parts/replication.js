@@ -1,7 +1,7 @@
 /** @file Replication: a bucket's state, the notice that it is read-only, and the lag of all buckets. */
 
 import { call, me } from "../lib/api.js";
-import { column, el, hint, replace } from "../lib/dom.js";
+import { column, el, hint, prose, replace } from "../lib/dom.js";
 import { count, duration } from "../lib/format.js";
 import { attempt } from "./dialog.js";
 import { to } from "./frame.js";
@@ -50,7 +50,7 @@ export async function replication(box, bucket, own) {
     hint(facts.join(" · ")),
     state.role === "suspended" ? hint("Nothing is sent until an administrator starts replication again.")
       : !state.complete && state.role !== "fenced" && hint("The copy is incomplete until both sides have been compared."),
-    state.error ? el("p", { class: "trouble" }, `Last error: ${state.error}`) : state.failing && el("p", { class: "trouble" }, "Replication is failing. An administrator can see why.")));
+    state.error ? el("p", { class: "trouble" }, prose(`Last error: ${state.error}`)) : state.failing && el("p", { class: "trouble" }, "Replication is failing. An administrator can see why.")));
 }
 
 /** Shows the lag of every replicated bucket and of the site. A box that would be empty is hidden.

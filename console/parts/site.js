@@ -1,7 +1,7 @@
 /** @file The pair of sites: this site's role and lag, and the notice that its identities come from the other site. */
 
 import { call } from "../lib/api.js";
-import { el, hint, replace } from "../lib/dom.js";
+import { el, hint, prose, replace } from "../lib/dom.js";
 import { count, duration, exact } from "../lib/format.js";
 
 /** @typedef {{role: keyof typeof ROLES, partner: string, settings_lag_seconds: number, objects_lag_seconds: number, last_contact: string | null,
@@ -29,7 +29,7 @@ export function showSite(box, site) {
     incomplete_buckets.length > 0 && `Buckets without a complete copy: ${count(incomplete_buckets.length)}.`, site.error && `Last error: ${site.error}`];
   replace(box, el("h2", {}, "Second site"), role === "fenced" ? el("p", { class: "trouble" }, ROLES[role]) : hint(ROLES[role]),
     el("dl", { class: "facts line" }, Object.entries(facts).map(([label, value]) => el("div", {}, el("dt", {}, label), el("dd", {}, value)))),
-    troubles.map((text) => text && el("p", { class: "trouble" }, text)));
+    troubles.map((text) => text && el("p", { class: "trouble" }, prose(text))));
 }
 
 /** The notice of a site at which replicated identities cannot be changed. */

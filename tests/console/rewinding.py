@@ -79,6 +79,7 @@ def a_preview_is_discarded_when_the_form_changes(world: World) -> None:
     # The field shows the browser's time zone, which is not that of the server.
     page = world.page(timezone_id="Asia/Kolkata", viewport={"width": 360, "height": 740})
     world.open(page, "history", BUCKET, "")
+    expect(page.locator(".trouble code")).to_have_text(f"holdfast bucket quota {BUCKET} --bytes SIZE")
     type_time_of_accident(world, page, timezone(timedelta(hours=5, minutes=30)))
     named(page, "button", "Preview").click()
     expect(named(page, "button", "Rewind 4 objects")).to_be_visible()
