@@ -1,8 +1,8 @@
 //! Queries on the histories of buckets: their sizes, their activity, and the plan of a rewind.
 
 use holdfast_wire::history::{
-    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, HistoryState, PAGE_INLINE_BYTES,
-    PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
+    ActivityQuery, ChangeCounts, HistoryPosition, HistoryQuery, HistoryResponse, HistoryState, HistoryUsage,
+    PAGE_INLINE_BYTES, PlannedStep, RewindPlan, RewindQuery, RewindStep, SLOTS_MAX,
 };
 use holdfast_wire::id::{BucketId, ObjectKey, Seq};
 use holdfast_wire::object::{Object, PieceSource};
@@ -29,10 +29,10 @@ impl Index {
         due.into_iter().map(|(bucket, _)| *bucket).collect()
     }
 
-    /// The number of retained objects and changes in all histories.
-    pub fn history_rows(&self) -> u64 {
+    /// The size of all histories.
+    pub fn history_usage(&self) -> HistoryUsage {
         let state = self.0.state.read();
-        state.resident.histories.values().map(|history| history.usage.objects + history.usage.changes).sum()
+        state.resident.histories.values().fold(HistoryUsage::default(), |sum, history| sum.plus(history.usage))
     }
 }
 

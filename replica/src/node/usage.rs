@@ -19,13 +19,17 @@ pub struct BucketMetrics {
     pub held: BTreeMap<String, Usage>,
     /// Bucket quotas, reported only by the root leader.
     pub quotas: BTreeMap<String, Quota>,
+    /// The part of all buckets' bytes that their histories hold.
+    pub history_bytes: u64,
 }
 
 impl Host {
     pub(super) fn bucket_metrics(&self) -> BucketMetrics {
         let mut sums: BTreeMap<BucketId, (Option<String>, Usage)> = BTreeMap::new();
+        let mut history_bytes = 0;
         let groups = self.groups();
         for group in groups.iter().filter(|group| group.id() != GroupId::ROOT && group.leads()) {
+            history_bytes += group.index().history_usage().bytes;
             for one in group.index().usages() {
                 let name = || group.index().stored_bucket(one.bucket).map(|bucket| bucket.name.to_string());
                 let (_, sum) = sums.entry(one.bucket).or_insert_with(|| (name(), Usage::default()));
@@ -38,6 +42,7 @@ impl Host {
         BucketMetrics {
             held: named(sums.into_values().filter_map(|(name, usage)| Some((name?, usage))).collect()),
             quotas: buckets.iter().filter_map(|bucket| bound(bucket)).take(NAMED_MAX).collect(),
+            history_bytes,
         }
     }
 }

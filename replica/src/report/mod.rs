@@ -211,9 +211,10 @@ impl Reporter {
         let held = groups.iter().map(|group| {
             let kept = group.index().kept();
             let all = group.index().total_usage().weight();
+            let history = group.index().history_usage();
             GroupFigures {
                 group: group.id(),
-                rows: all.objects + kept.objects + group.index().history_rows(),
+                rows: all.objects + kept.objects + history.objects + history.changes,
                 bytes: all.bytes + kept.bytes,
                 reads: group.reads(),
             }

@@ -56,6 +56,9 @@ const GAUGES: &[Metric<NodeMetrics>] = &[
     }),
     ("holdfast_undelete_objects", "Deleted or overwritten objects that can be restored.", |m| m.kept.objects),
     ("holdfast_undelete_bytes", "Bytes retained for undelete.", |m| m.kept.bytes),
+    ("holdfast_history_bytes", "Bytes of all histories, in the shards that the node leads.", |m| {
+        m.buckets.history_bytes
+    }),
     (
         "holdfast_disk_slow_microseconds",
         "99th percentile of log sync latency while the disk is slow, otherwise 0.",

@@ -116,6 +116,11 @@ async fn a_ruined_bucket_is_rewound() {
         assert!(history["days"] == 7 && history["bytes"].as_u64() > Some(600_000), "{history}");
         let status = cluster.holdfast(0, &["cluster", "status"]).await?.1;
         assert!(status.contains("DAYS OF HISTORY"), "{status}");
+        let mut measured = 0.0;
+        for node in 0..cluster.nodes().count() {
+            measured += cluster.metric(node, "holdfast_history_bytes").await?.unwrap_or(0.0);
+        }
+        assert!(Some(measured) >= history["bytes"].as_f64(), "{measured} bytes, and {history}");
 
         holdfast(cluster, 0, "bucket history plain --off").await?;
         let remove = async || holdfast(cluster, 0, "bucket remove plain").await.map_err(|error| error.to_string());
