@@ -245,7 +245,10 @@ pub struct LastChange {
 }
 
 pub fn encode<T: Serialize>(record: &T) -> Bytes {
-    postcard::to_extend(record, vec![VERSION]).expect("a record is always encodable").into()
+    // Most records are counters and times, which then need no second allocation.
+    let mut bytes = Vec::with_capacity(64);
+    bytes.push(VERSION);
+    postcard::to_extend(record, bytes).expect("a record is always encodable").into()
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordDecodeError> {
